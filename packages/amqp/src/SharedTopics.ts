@@ -35,6 +35,10 @@ class Taken implements Publisher {
   }
 }
 
+const acknowledgerOf = (publisher: Publisher | undefined) => ({
+  acknowledged: (tag: number, error: StorageError | undefined) => publisher?.settled(tag, error === undefined)
+})
+
 const refusal = new StorageError({ reason: "full", message: "a queue refused the message" })
 
 class Joined implements SharedTopics {
@@ -47,23 +51,25 @@ class Joined implements SharedTopics {
 
   constructor(private readonly space: TenantSpace) {}
 
-  share(message: AmqpMessage): number {
-    if (this.isTaking) return 0
-    const shared = toTopicMessage(message, self, (topic) => this.space.publishTopic(topic, undefined))
+  share(message: AmqpMessage, publisher?: Publisher): number {
+    const shared = this.isTaking ? undefined : toTopicMessage(message, self, (topic) => this.space.publishTopic(topic, undefined))
+    const waits = publisher !== undefined && shared !== undefined && shared.qos > 0
+    if (!waits) publisher?.settled(0, true)
     if (shared === undefined) return 0
     const { streams } = this.space.routes.route(shared.topic)
     const own = streams.filter(({ taker }) => taker === this).length
-    return this.space.publish(shared) - own
+    return Math.max(0, this.space.publish(shared, waits ? acknowledgerOf(publisher) : undefined) - own)
+  }
+
+  whenRouted(callback: () => void): void {
+    this.space.whenRouted(callback)
   }
 
   delay(exchange: string, message: AmqpMessage, delayMs: number, publisher: Publisher | undefined, tag: number): void {
     const nowMs = this.space.time.nowMs()
     const payload = encodeDelayed(exchange, message)
     const waiting = new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, undefined, nowMs, 0, self, undefined)
-    const acknowledger = {
-      acknowledged: (_: number, error: StorageError | undefined) => publisher?.settled(tag, error === undefined)
-    }
-    const id = this.space.delayed.schedule(waiting, nowMs + delayMs, acknowledger, 0)
+    const id = this.space.delayed.schedule(waiting, nowMs + delayMs, acknowledgerOf(publisher), tag)
     if (id === undefined) publisher?.settled(tag, false)
   }
 
@@ -77,12 +83,15 @@ class Joined implements SharedTopics {
     for (const [filter, binding] of this.bindingsByFilter) {
       if (wanted.delete(filter)) continue
       routes.unbindStream(binding)
+      routes.watcher?.subscribed(filter, true, -1)
       this.bindingsByFilter.delete(filter)
     }
     for (const filter of wanted) {
       const binding = { topic: `${self}/${filter}`, filter, taker: this }
       this.bindingsByFilter.set(filter, binding)
       routes.bindStream(binding)
+      // To other nodes the exchange is a persistent subscriber.
+      if (filter !== delayedTopic) routes.watcher?.subscribed(filter, true, 1)
     }
   }
 

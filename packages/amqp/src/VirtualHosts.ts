@@ -16,8 +16,10 @@ import * as Effect from "effect/Effect"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
-  /** Answers how many took it. */
-  share(message: AmqpMessage): number
+  /** Answers how many took it. `publisher` is told once in any case, when all of them have it. */
+  share(message: AmqpMessage, publisher?: Publisher): number
+  /** Calls back when all nodes go by the bindings of now. */
+  whenRouted?(callback: () => void): void
   delay(exchange: string, message: AmqpMessage, delayMs: number, publisher: Publisher | undefined, tag: number): void
   /** Bindings may have changed. */
   follow(host: VirtualHost): void
@@ -117,7 +119,8 @@ export class VirtualHosts {
         run(Effect.zipRight(told, Effect.sync(done)))
         return ready
       },
-      share: (message) => topics.share(message),
+      share: (message, publisher) => topics.share(message, publisher),
+      whenRouted: topics.whenRouted?.bind(topics),
       delay: (exchange, message, delayMs, publisher, tag) => topics.delay(exchange, message, delayMs, publisher, tag),
       changed: () => topics.follow(host)
     })

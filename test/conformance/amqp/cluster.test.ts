@@ -4,9 +4,11 @@
  */
 import { type ChannelModel, connect } from "amqplib"
 import kafkajs from "kafkajs"
+import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { ClusterProcesses } from "../../support/ClusterProcesses.js"
 import { until } from "../../support/Until.js"
+import { obey, rules } from "./Rules.js"
 
 describe("AMQP in a cluster", () => {
   let cluster: ClusterProcesses
@@ -25,6 +27,13 @@ describe("AMQP in a cluster", () => {
     connection.on("error", () => {})
     open.push(connection)
     return connection
+  }
+  const mqttAt = (nodeId: number) => connectAsync(`mqtt://127.0.0.1:${cluster.node(nodeId).port}`)
+  /** The node of the virtual host, and one that has nothing of it. */
+  const places = async () => {
+    const nodes = (await cluster.status(1))?.nodes ?? []
+    const home = nodes.find(({ holds }) => holds?.virtualHosts.includes("default"))?.nodeId as number
+    return { home, other: cluster.nodeIds.find((nodeId) => nodeId !== home) as number }
   }
 
   beforeAll(async () => {
@@ -78,14 +87,42 @@ describe("AMQP in a cluster", () => {
     expect(read).toEqual(["one", "two"])
   })
 
+  it("shares amq.topic with MQTT clients of every node; a queue that is full holds up nothing", async () => {
+    const { other } = await places()
+    const channel = await (await come(other)).createConfirmChannel()
+    await channel.assertQueue("full", { exclusive: true, maxLength: 0, arguments: { "x-overflow": "reject-publish" } })
+    await channel.bindQueue("full", "amq.topic", "full")
+    const clients = await Promise.all(cluster.nodeIds.map(mqttAt))
+    await clients[other - 1]?.publishAsync("full", "refused", { qos: 1 })
+    const { queue } = await channel.assertQueue("", { exclusive: true })
+    await channel.bindQueue(queue, "amq.topic", "up.#")
+    const heard: Array<string> = []
+    for (const [index, client] of clients.entries()) {
+      for (const qos of [0, 1, 2] as const) await client.publishAsync("up/a", "by MQTT", { qos })
+      client.on("message", (topic) => heard.push(`${index} ${topic}`))
+      await client.subscribeAsync("down/#", { qos: 1 })
+    }
+    expect((await channel.checkQueue(queue)).messageCount).toBe(9)
+    channel.publish("amq.topic", "down.a", Buffer.from("by AMQP"), { persistent: true })
+    await channel.waitForConfirms()
+    await until(() => heard.length >= 3, "subscribers of all nodes have it")
+    expect(heard.sort()).toEqual(["0 down/a", "1 down/a", "2 down/a"])
+    for (const client of clients) await client.endAsync()
+  })
+
+  describe("through a node that owns nothing", () => {
+    it.each(Object.entries(rules))("%s", async (_, rule) =>
+      obey(`amqp://guest:guest@127.0.0.1:${ports.get((await places()).other)}`, rule)
+    )
+  })
+
   it("tells clients to try again while the node of a virtual host is lost, and has all when it is back", async () => {
     const keeper = await (await come(1)).createConfirmChannel()
     await keeper.assertQueue("kept", { durable: true })
     keeper.sendToQueue("kept", Buffer.from("still here"), { persistent: true })
     await keeper.waitForConfirms()
-    const nodes = (await cluster.status(1))?.nodes ?? []
-    const home = nodes.find(({ holds }) => holds?.virtualHosts.includes("default"))?.nodeId as number
-    const other = cluster.nodeIds.find((nodeId) => nodeId !== home) as number
+    await keeper.bindQueue("kept", "amq.topic", "kept.#")
+    const { home, other } = await places()
     await cluster.node(home).kill9()
     const refusal = () =>
       come(other).then(
@@ -94,9 +131,17 @@ describe("AMQP in a cluster", () => {
       )
     // amqplib names the method with which it was refused, and not the text.
     await until(async () => (await refusal()).includes("ConnectionClose"), "clients are refused")
+    const mqtt = await mqttAt(other)
+    await mqtt.publishAsync("kept/a", "meanwhile", { qos: 1 })
+    await mqtt.endAsync()
     await cluster.node(home).start()
     await until(async () => (await refusal()) === "", "clients are let in again")
-    const message = await (await (await come(other)).createChannel()).get("kept")
-    expect(message === false ? undefined : message.content.toString()).toBe("still here")
+    const kept: Array<string> = []
+    await (await (await come(other)).createChannel()).consume("kept", (message) => void kept.push(String(message?.content)))
+    await until(
+      () => kept.length >= 2,
+      () => `the queue has what it had, and what it missed: ${kept}`
+    )
+    expect(kept).toEqual(["still here", "meanwhile"])
   })
 })

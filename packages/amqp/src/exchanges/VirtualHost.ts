@@ -36,8 +36,10 @@ export interface HostPorts {
   readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done) => void
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
-  /** Gives a message that passed `amq.topic` to the topics that all protocols share; answers how many took it. */
-  readonly share: (message: AmqpMessage) => number
+  /** Gives a message that passed `amq.topic` to the topics that all protocols share; answers how many took it, and tells `publisher` in any case. */
+  readonly share: (message: AmqpMessage, publisher?: Publisher) => number
+  /** Calls back when other nodes go by the bindings of `amq.topic` too. */
+  readonly whenRouted?: ((callback: () => void) => void) | undefined
   /** Bindings of `amq.topic` may have changed. */
   readonly changed: () => void
   /** Gives the message to the exchange after that time. */
@@ -115,6 +117,7 @@ export class VirtualHost implements QueueHost {
   private deliver(message: AmqpMessage, route: Route, publisher: Publisher | undefined, tag: number): number {
     const { queues } = route
     const { length } = queues
+    if (route.isShared && message.persistent && publisher !== undefined) return this.deliverShared(message, route, publisher, tag)
     const shared = route.isShared ? this.ports.share(message) : 0
     if (length === 1) {
       ;(queues[0] as Queue).publish(message, publisher, tag)
@@ -127,6 +130,16 @@ export class VirtualHost implements QueueHost {
     const all = publisher === undefined ? undefined : new Gathering(length, publisher, tag)
     for (let index = 0; index < length; index++) (queues[index] as Queue).publish(message, all, 0)
     return length
+  }
+
+  /** The confirm waits for subscribers of other protocols and nodes too. */
+  private deliverShared(message: AmqpMessage, { queues }: Route, publisher: Publisher, tag: number): number {
+    // Held up by one until it is known that anybody takes it.
+    const all = new Gathering(queues.length + 2, publisher, tag)
+    const count = this.ports.share(message, all) + queues.length
+    for (const queue of queues) queue.publish(message, all, 0)
+    if (count > 0) all.settled(0, true)
+    return count
   }
 
   declareExchange(declaration: ExchangeDeclaration, done: Done): void {
@@ -157,7 +170,10 @@ export class VirtualHost implements QueueHost {
 
   bind(binding: Binding, done: Done): void {
     this.exchangeNamed(binding.source).matcher.check(binding)
-    this.change({ change: "put", definition: { kind: "binding", binding } }, this.isDurable(binding), done)
+    const { whenRouted } = this.ports
+    const isShared = binding.source === sharedExchange && whenRouted !== undefined
+    const bound: Done = isShared ? (error) => whenRouted(() => done(error)) : done
+    this.change({ change: "put", definition: { kind: "binding", binding } }, this.isDurable(binding), bound)
   }
 
   unbind(binding: Binding, done: Done): void {

@@ -72,9 +72,15 @@ export interface Route {
   readonly version: number
 }
 
-/** The route of a message that another node has passed on: that one has seen to groups and streams. */
+/** The route of a message that another node has passed on: that one has seen to groups and stored topics. */
 export const receivedRoute = (route: Route): Route =>
-  (route.received ??= { ...route, groups: none, streams: none, peers: undefined, isReceived: true })
+  (route.received ??= {
+    ...route,
+    groups: none,
+    streams: route.streams.filter(({ taker }) => taker !== undefined),
+    peers: undefined,
+    isReceived: true
+  })
 
 /** Is told of every subscription that comes or goes. */
 export interface RouteWatcher {
