@@ -1,6 +1,5 @@
 /**
- * Topics in S3 and the storage below them: over a double, and over a real server, Ceph's, which is there in `npm run test:full` and where
- * somebody has installed it.
+ * Topics in S3 and the storage below them: over a double, and over a real server, Ceph's, in `npm run test:full`.
  */
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import * as S3ObjectStore from "@effectmq/storage/S3ObjectStore"
@@ -12,7 +11,8 @@ import { objectStoreSuite } from "../../packages/storage/test/ObjectStoreSuite.j
 import { S3Double } from "../../packages/storage/test/S3Double.js"
 import { CephServer, cephTools } from "../support/CephServer.js"
 import { isFull } from "../support/Full.js"
-import { survivesItsBroker } from "../support/S3Topics.js"
+import { isTakenOver } from "../support/S3Takeover.js"
+import { doubleAccess, survivesItsBroker } from "../support/S3Topics.js"
 import { needs } from "../support/Tool.js"
 
 describe("topics in S3", () => {
@@ -23,15 +23,15 @@ describe("topics in S3", () => {
   afterAll(() => server?.stop())
 
   it("outlive their broker and its disk", async () => {
-    const { endpoint } = server
-    const access = { endpoint, bucket: "bucket", accessKeyId: "key", secretAccessKey: "secret" }
-    await survivesItsBroker(access, "brokers/one", (isAway) => {
+    await survivesItsBroker(doubleAccess(server), "brokers/one", (isAway) => {
       server.fault = () => (isAway ? "gone" : undefined)
     })
   })
+
+  it("are taken over from a node that stands still or is killed", { timeout: 120_000 }, () => isTakenOver(doubleAccess(server)))
 })
 
-describe.runIf(needs("S3 on Ceph", ...cephTools))("S3 on Ceph", () => {
+describe.runIf(isFull && needs("S3 on Ceph", ...cephTools))("S3 on Ceph", () => {
   let server: CephServer
   beforeAll(async () => {
     server = await CephServer.start()
@@ -57,12 +57,15 @@ describe.runIf(needs("S3 on Ceph", ...cephTools))("S3 on Ceph", () => {
     await survivesItsBroker({ endpoint, bucket: "tests", accessKeyId, secretAccessKey }, "topics")
   })
 
-  if (isFull) {
-    let count = 0
-    suite("object engine", () => ({
-      layer: ObjectEngine.layer(smallObjects).pipe(Layer.provide(Layer.orDie(store(`engine-${count++}`)))),
-      survives: true,
-      runs: 8
-    }))
-  }
+  it("topics are taken over from a node that stands still or is killed", { timeout: 120_000 }, () => {
+    const { endpoint, accessKeyId, secretAccessKey } = server
+    return isTakenOver({ endpoint, bucket: "tests", accessKeyId, secretAccessKey })
+  })
+
+  let count = 0
+  suite("object engine", () => ({
+    layer: ObjectEngine.layer(smallObjects).pipe(Layer.provide(Layer.orDie(store(`engine-${count++}`)))),
+    survives: true,
+    runs: 8
+  }))
 })

@@ -4,7 +4,11 @@
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { connect } from "amqplib"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { HdfsDouble } from "../../packages/storage/test/HdfsDouble.js"
+import { S3Double } from "../../packages/storage/test/S3Double.js"
+import { doubleAccess, s3Settings } from "../support/S3Topics.js"
 import { until } from "../support/Until.js"
 import { type Broker, isStandIn, startBroker } from "./broker.js"
 import { RawClient, unique } from "./RawClient.js"
@@ -13,20 +17,61 @@ import { RawKafkaClient } from "./RawKafkaClient.js"
 describe.skipIf(isStandIn)("storage engines of topics", () => {
   const lines: Array<string> = []
   let broker: Broker
+  let s3: S3Double
+  let hdfs: HdfsDouble
   beforeAll(async () => {
-    broker = await startBroker({ "kafka.tcp.port": 0, "amqp.tcp.port": 0, "log.level": "info" }, (line) => lines.push(line))
+    s3 = await S3Double.start()
+    hdfs = await HdfsDouble.start()
+    const stores = { ...s3Settings(doubleAccess(s3), "engines"), "storage.hdfs.url": hdfs.url, "storage.hdfs.user": "broker" }
+    broker = await startBroker({ ...stores, "kafka.tcp.port": 0, "amqp.tcp.port": 0, "log.level": "info" }, (line) =>
+      lines.push(line)
+    )
   })
-  afterAll(() => broker?.stop())
+  afterAll(async () => {
+    await broker?.stop()
+    await s3?.stop()
+    await hdfs?.stop()
+  })
 
   const api = async (method: string, path: string, body?: unknown) => {
     const url = `http://127.0.0.1:${broker.adminPort}/api/v1/${path}`
     const response = await fetch(url, body === undefined ? { method } : { method, body: JSON.stringify(body) })
     return { status: response.status, body: JSON.parse((await response.text()) || "{}") }
   }
-  const kafka = async () => {
+  const portOf = async (name: string): Promise<number> => {
     const { listeners } = (await api("GET", "status")).body
-    return RawKafkaClient.open(listeners.find((listener: { name: string }) => listener.name === "kafka.tcp").port)
+    return listeners.find((listener: { name: string }) => listener.name === name).port
   }
+  const kafka = async () => RawKafkaClient.open(await portOf("kafka.tcp"))
+
+  it.each(["memory", "file", "rocksdb", "s3", "hdfs"])("serves MQTT, Kafka and AMQP clients from %s", async (engine) => {
+    const name = unique()
+    expect((await api("PUT", `topics/${name}`, { engine, mqttFilter: `${name}/#` })).body.engine).toBe(engine)
+    const [mqtt, producer] = [await RawClient.connect(broker.port, 5), await kafka()]
+    const amqp = await connect(`amqp://guest:guest@127.0.0.1:${await portOf("amqp.tcp")}`)
+    const channel = await amqp.createConfirmChannel()
+    await mqtt.publish(`${name}/x`, "1", 1)
+    expect(await producer.produced(name, 2)).toBe(ErrorCode.none)
+    channel.publish("amq.topic", `${name}.x`, Buffer.from("333"), { persistent: true })
+    await channel.waitForConfirms()
+    // The confirm has waited for the topic.
+    expect((await api("GET", `topics/${name}/partitions`)).body[0].endOffset).toBe(3)
+    await channel.assertQueue(name, { durable: true, arguments: { "x-queue-type": "stream" } })
+    await channel.prefetch(10)
+    const sizes: Array<number | undefined> = []
+    await channel.consume(name, (message) => void sizes.push(message?.content.length), {
+      arguments: { "x-stream-offset": "first" }
+    })
+    await until(() => sizes.length >= 3, "all three are read")
+    expect(sizes).toEqual([1, 2, 3])
+    const { queue } = await channel.assertQueue(unique(), { durable: true, arguments: { "x-effectmq-engine": engine } })
+    channel.sendToQueue(queue, Buffer.from("queued"), { persistent: true })
+    await channel.waitForConfirms()
+    expect(await channel.get(queue)).toMatchObject({ content: Buffer.from("queued") })
+    await amqp.close()
+    producer.socket.destroy()
+    mqtt.destroy()
+  })
 
   it("refuses an engine that the broker does not have, by name, from the admin API and from Kafka clients", async () => {
     const name = unique()
@@ -87,7 +132,8 @@ describe.skipIf(isStandIn)("storage engines of topics", () => {
     })()
     for (const [from, to] of [
       ["file", "rocksdb"],
-      ["rocksdb", "memory"],
+      ["rocksdb", "s3"],
+      ["s3", "memory"],
       ["memory", "file"]
     ]) {
       const count = sent.length

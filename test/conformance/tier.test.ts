@@ -85,6 +85,6 @@ describe.skipIf(isStandIn).each(["hdfs", "s3"] as const)("the storage tier in %s
     expect((await api("PUT", `topics/${name}`, { engine: "hdfs" })).body.engine).toBe("hdfs")
     expect(await client.produced(name, 1000)).toBe(ErrorCode.none)
     expect(await fetchedBytes(name)).toBeGreaterThan(1000)
-    expect(hdfs.paths.some((path) => path.startsWith("/effectmq/topics/node-1/log/"))).toBe(true)
+    expect(hdfs.paths.some((path) => path.startsWith("/effectmq/topics/log/"))).toBe(true)
   })
 })

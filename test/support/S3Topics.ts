@@ -15,7 +15,14 @@ export interface S3Access {
   readonly secretAccessKey: string
 }
 
-const settingsOf = ({ accessKeyId, bucket, endpoint, secretAccessKey }: S3Access, prefix: string): Settings => ({
+export const doubleAccess = ({ endpoint }: Pick<S3Access, "endpoint">): S3Access => ({
+  endpoint,
+  bucket: "bucket",
+  accessKeyId: "key",
+  secretAccessKey: "secret"
+})
+
+export const s3Settings = ({ accessKeyId, bucket, endpoint, secretAccessKey }: S3Access, prefix: string): Settings => ({
   "storage.s3.endpoint": endpoint,
   "storage.s3.bucket": bucket,
   "storage.s3.prefix": prefix,
@@ -28,7 +35,7 @@ const settingsOf = ({ accessKeyId, bucket, endpoint, secretAccessKey }: S3Access
 export const survivesItsBroker = async (access: S3Access, prefix: string, away?: (isAway: boolean) => void): Promise<void> => {
   const [kafkaPort, amqpPort] = [await freePort(), await freePort()]
   const settings = {
-    ...settingsOf(access, prefix),
+    ...s3Settings(access, prefix),
     "kafka.tcp.port": kafkaPort,
     "amqp.tcp.port": amqpPort,
     "kafka.groups.initialDelayMs": 0

@@ -7,7 +7,7 @@
  * - In a cluster the topic is on the node of its virtual host.
  */
 import { Controller, type ControllerService, stamp } from "@effectmq/metadata/Controller"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { has, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
@@ -31,6 +31,10 @@ export const streamTopicOf = (queue: string): string =>
 
 /** The setting of a topic that was made for a stream: the stream's name. */
 const madeFor = "effectmq.amqp.stream"
+
+/** Whether the topic was made for a stream, or has the name of a queue, which may be one. */
+export const isStreamTopic = (image: Image, { name, settings, tenant }: Topic): boolean =>
+  settings?.some(({ key }) => key === madeFor) === true || image.amqpByKey.has(nameKey(tenant, `queue/${name}`))
 
 /** A stream's part of the world, open. */
 export interface OpenStream {

@@ -169,16 +169,17 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
         return space
       }).pipe(Effect.catchTag("OffsetOutOfRange", (error) => Effect.die(trimmedWhileOpening(error))))
 
+    /** Tenants whose bindings are tried again with the next upkeep. */
+    const unbound = new Set<TenantSpace>()
     const followStreams = (space: TenantSpace) =>
-      space.streams
-        .follow(metadata.image())
-        .pipe(
-          Effect.catchAll((error) =>
-            Effect.logError("a stream binding cannot be opened").pipe(
-              Effect.annotateLogs({ tenant: space.tenant, reason: error.reason, error: error.message })
-            )
+      space.streams.follow(metadata.image()).pipe(
+        Effect.tapError(({ reason }) => Effect.sync(() => reason === "io" && unbound.add(space))),
+        Effect.catchAll((error) =>
+          Effect.logError("a stream binding cannot be opened").pipe(
+            Effect.annotateLogs({ tenant: space.tenant, reason: error.reason, error: error.message })
           )
         )
+      )
 
     const configure = (space: TenantSpace) => {
       space.retained.limits = options.retained
@@ -222,7 +223,10 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
       })
     )
 
-    const maintain = (space: TenantSpace) => Effect.zipRight(tellOfRefusals(space), space.maintain)
+    const maintain = (space: TenantSpace) => {
+      if (unbound.delete(space)) run(opening.withPermits(1)(Effect.suspend(() => followStreams(space))))
+      return Effect.zipRight(tellOfRefusals(space), space.maintain)
+    }
     yield* Effect.suspend(() => Effect.forEach([...spacesByTenant.values()], maintain, { discard: true })).pipe(
       Effect.catchAll((error) =>
         Effect.logError("the MQTT log cannot be trimmed").pipe(

@@ -29,12 +29,17 @@ export interface StreamFollowing {
   readonly run: (effect: Effect.Effect<void>) => void
 }
 
+/** Subscribers get records of this age again when a partition is taken over: its lost node may not have passed them on. */
+const takeoverReplayMs = 15_000
+
 export class Streams {
   private readonly boundByTopic = new Map<string, Bound>()
   /** Topics of the tenant when the metadata were last looked at; undefined before that. */
   private knownTopicIds: ReadonlySet<number> | undefined
   private readers: StreamReaders | undefined
   private lastAppended: StreamPartition | undefined
+  /** Messages of other nodes that a queue refused, since the log last said so. */
+  private refusedCount = 0
 
   constructor(
     readonly tenant: string,
@@ -64,7 +69,7 @@ export class Streams {
   /** Appends to the stream's partition for the message's topic; `publish.done` follows where one is given. */
   append(binding: StreamBinding, message: Message, publish: PendingPublish | undefined): void {
     if (binding.taker !== undefined) {
-      binding.taker.take(message, publish)
+      binding.taker.take(message, publish?.route.isReceived === true ? this.received(publish) : publish)
       return
     }
     const partitions = this.boundByTopic.get(binding.topic)?.partitions
@@ -89,6 +94,11 @@ export class Streams {
   save(): void {
     const { following } = this
     if (following === undefined) return
+    if (this.refusedCount > 0) {
+      const line = Effect.logWarning("queues have refused messages that were published on other nodes")
+      following.run(Effect.annotateLogs(line, { tenant: this.tenant, count: this.refusedCount }))
+      this.refusedCount = 0
+    }
     for (const { partitions, topic } of this.boundByTopic.values()) {
       partitions.forEach(({ settled }, index) => {
         if (settled !== undefined) following.positions.set(topic.topicId, index, settled)
@@ -129,6 +139,17 @@ export class Streams {
     })
   }
 
+  /** Another node sends again what fails here, and holds back all behind it: right for a disk that fails, not for a queue that is full. */
+  private received(publish: PendingPublish): Pick<PendingPublish, "done"> {
+    return {
+      done: (error) => {
+        const isRefused = error !== undefined && this.engines.all.every((engine) => engine.fenced() === undefined)
+        if (isRefused) this.refusedCount++
+        publish.done(isRefused ? undefined : error)
+      }
+    }
+  }
+
   private sum(of: (partition: StreamPartition) => number): number {
     let sum = 0
     for (const { partitions } of this.boundByTopic.values()) for (const partition of partitions) sum += of(partition)
@@ -163,6 +184,11 @@ export class Streams {
         if (known?.isRemote === isRemote) {
           known.place = place
           continue
+        }
+        if (known?.isRemote === true && engine.isShared === true) {
+          const recent = yield* shard.offsetForTimestamp(this.time.nowMs() - takeoverReplayMs)
+          const positions = this.following?.positions
+          positions?.set(topic.topicId, index, Math.max(recent, positions.get(topic.topicId, index) ?? 0))
         }
         known?.flush()
         known?.stop()

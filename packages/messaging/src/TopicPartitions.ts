@@ -11,7 +11,7 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { partitionChannel, PartitionRefused, PartitionRpcs } from "@effectmq/schemas/rpc/PartitionRpcs"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError, type OffsetOutOfRange, type StorageErrorReason } from "@effectmq/storage/StorageError"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
@@ -64,6 +64,18 @@ const refusalOf = (error: StorageError | OffsetOutOfRange): PartitionRefused =>
     ? new PartitionRefused({ reason: error.reason, message: error.message })
     : new PartitionRefused({ reason: "trimmed", message: `offset ${error.offset} is not there` })
 
+/** Answers their base offsets. Nothing is appended behind a batch that is refused. */
+const appendAll = (shard: Shard, batches: ReadonlyArray<Uint8Array>): Effect.Effect<ReadonlyArray<number>, StorageError> =>
+  Effect.async((resume) => {
+    const baseOffsets: Array<number> = []
+    const done: AppendCallback = (error, baseOffset) => {
+      if (error !== undefined) resume(Effect.fail(error))
+      else if (baseOffsets.push(baseOffset) === batches.length) resume(Effect.succeed(baseOffsets))
+    }
+    for (const batch of batches) if (shard.append(batch, done) < 0) break
+    if (batches.length === 0) resume(Effect.succeed(baseOffsets))
+  })
+
 /** Lets other nodes use the partitions that this one has. */
 const served = Effect.gen(function* () {
   const metadata = yield* Metadata
@@ -88,14 +100,8 @@ const served = Effect.gen(function* () {
   ): Effect.Effect<A, PartitionRefused> =>
     Effect.flatMap(open({ tenant, topic, partition }), (shard) => Effect.mapError(use(shard), refusalOf))
   const handlers = PartitionRpcs.toLayer({
-    "partitions1.Append": ({ batch, ...id }) =>
-      using(id, (shard) =>
-        Effect.async<{ readonly baseOffset: number }, StorageError>((resume) => {
-          shard.append(batch, (error, baseOffset) =>
-            resume(error === undefined ? Effect.succeed({ baseOffset }) : Effect.fail(error))
-          )
-        })
-      ),
+    "partitions1.Append": ({ batches, ...id }) =>
+      using(id, (shard) => Effect.map(appendAll(shard, batches), (baseOffsets) => ({ baseOffsets }))),
     "partitions1.Ends": (id) =>
       using(id, (shard) =>
         Effect.succeed({
@@ -147,9 +153,9 @@ const make = Effect.gen(function* () {
     })
 
   const callsOf = (id: ShardId): RemoteCalls => ({
-    append: (batch) =>
+    append: (batches) =>
       Effect.retry(
-        call(id, (calls) => Effect.map(calls.Append({ ...id, batch }), ({ baseOffset }) => baseOffset)),
+        call(id, (calls) => Effect.map(calls.Append({ ...id, batches }), ({ baseOffsets }) => baseOffsets)),
         { while: (error) => error instanceof NotThere, schedule: Schedule.spaced(againMs), times: awayMsMax / againMs }
       ),
     read: (fromOffset, options) => call(id, (calls) => calls.Read({ ...id, fromOffset, ...options })),

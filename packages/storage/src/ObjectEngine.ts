@@ -7,13 +7,13 @@
 import { Meters } from "@effectmq/metrics/Meters"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { EngineName } from "@effectmq/schemas/Ids"
-import type { ShardId } from "@effectmq/schemas/ShardId"
+import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { Disk } from "./Disk.js"
 import { DiskCache } from "./internal/objects/DiskCache.js"
-import { ObjectLog } from "./internal/objects/ObjectLog.js"
+import { ObjectLog, type Sharing } from "./internal/objects/ObjectLog.js"
 import { type ObjectLogOptions, resolveObjectLogOptions } from "./internal/objects/ObjectLogOptions.js"
 import { ShardNames } from "./internal/objects/ShardNames.js"
 import { StoreCalls, toStorageError } from "./internal/objects/StoreCalls.js"
@@ -24,11 +24,15 @@ import { ObjectStore, ObjectStoreError, type ObjectStoreService } from "./Object
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
 
+export type { Sharing }
+
 export type ObjectEngineOptions = {
   readonly [K in keyof ObjectLogOptions]?: ObjectLogOptions[K] | undefined
 } & {
   /** What topics call the engine. */
   readonly name: EngineName
+  /** Without it, opening a shard takes it from whoever has it. */
+  readonly sharing?: Sharing | undefined
   /**
    * A directory for blocks that were read, and how large they may come to be; none keeps them in memory only. The names of shards are there
    * too: with it, an engine starts while the store is away.
@@ -103,7 +107,7 @@ const service = (name: EngineName, log: ObjectLog, upkeep: Upkeep, names: ShardN
     name,
     open: (id, options) =>
       Effect.suspend(() => {
-        const before = log.shardsByName.get(`${id.tenant}/${id.topic}/${id.partition}`)?.options
+        const before = log.shardsByName.get(shardIdToString(id))?.options
         const isSet = before?.retentionMs !== options.retentionMs || before?.retentionBytes !== options.retentionBytes
         const opening = attempt(`opening ${id.topic}/${id.partition}`, async () => {
           const shard = await log.open(id, options)
@@ -119,6 +123,10 @@ const service = (name: EngineName, log: ObjectLog, upkeep: Upkeep, names: ShardN
         await log.remove(id)
         await names?.note(id, false)
       }),
+    release: (id) => {
+      const shard = log.shardsByName.get(shardIdToString(id))
+      if (shard !== undefined) shard.isReleased = true
+    },
     clean: attempt("cleaning", () => upkeep.clean("all")),
     unsupported: ({ durability }) =>
       durability === "fsync" ? undefined : `acknowledges nothing before it is stored: durability ${durability} is not to be had`,
@@ -166,7 +174,7 @@ export const make = (given: Options<ObjectEngineOptions>) =>
         : new DiskCache(disk, () => live.current.diskCache ?? { directory: "", bytesMax: 0 })
     const calls = new StoreCalls(store, runtime)
     const log = yield* Effect.acquireRelease(
-      Effect.sync(() => new ObjectLog(calls, () => bounds.current, { now, random, stored }, cache)),
+      Effect.sync(() => new ObjectLog(calls, () => bounds.current, { now, random, stored, sharing: options.sharing }, cache)),
       (log) => Effect.promise(() => log.close(options.closeTimeoutMs ?? 10_000))
     )
     const upkeep = new Upkeep(log, now)

@@ -25,6 +25,13 @@ export interface ShardEngineService {
    * undefined: it can. Looked at when a topic is made or changed; an engine without this member keeps all.
    */
   unsupported?(options: ShardOptions): string | undefined
+  /**
+   * All nodes of the cluster use its store: a shard may have been another node's a moment ago. It removes the shards of deleted topics by
+   * itself.
+   */
+  readonly isShared?: boolean
+  /** Another node may take the shard over from now on. If one does, the next `open` gives another shard. */
+  release?(id: ShardId): void
   /** Whether it can keep what is cold in a tier. */
   readonly hasTier?: boolean
   /** Of an engine that moves what is cold to a tier: why that takes nothing now; undefined while it does. */

@@ -19,11 +19,14 @@ interface StoredShard {
   readonly id: ShardId
 }
 
-const found = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<ReadonlyArray<StoredShard>, StorageError> => {
+const found = (
+  engines: ReadonlyArray<ShardEngineService>,
+  topic: StoredTopic
+): Effect.Effect<ReadonlyArray<StoredShard>, StorageError> => {
   const names = [topic.engine, ...(topic.formerEngines ?? [])]
   return Effect.map(
     Effect.forEach(
-      engines.all.filter(({ name }) => names.includes(name)),
+      engines.filter(({ name }) => names.includes(name)),
       (engine) => Effect.map(engine.list, (ids) => ids.map((id) => ({ engine, id })))
     ),
     (lists) => lists.flat().filter(({ id }) => id.tenant === topic.tenant && id.topic === topic.name)
@@ -32,10 +35,14 @@ const found = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<
 
 /** Those that something was stored in, or that are open; asking makes none. */
 export const list = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<ReadonlyArray<ShardId>, StorageError> =>
-  Effect.map(found(engines, topic), (shards) => [...new Map(shards.map(({ id }) => [shardIdToString(id), id])).values()])
+  Effect.map(found(engines.all, topic), (shards) => [...new Map(shards.map(({ id }) => [shardIdToString(id), id])).values()])
 
-/** Removes all that is stored under the name of the topic. */
+/** Removes all that is stored under the name of the topic. Shared engines see to that themselves. */
 export const remove = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<void, StorageError> =>
-  Effect.flatMap(found(engines, topic), (shards) =>
-    Effect.forEach(shards, ({ engine, id }) => engine.remove(id), { discard: true })
+  Effect.flatMap(
+    found(
+      engines.all.filter(({ isShared }) => isShared !== true),
+      topic
+    ),
+    (shards) => Effect.forEach(shards, ({ engine, id }) => engine.remove(id), { discard: true })
   )

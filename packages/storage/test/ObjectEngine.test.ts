@@ -3,7 +3,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
 import type { Shard } from "@effectmq/storage/Shard"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import { suite } from "./EngineSuite.js"
@@ -233,6 +233,45 @@ describe("two owners of a shard in an object store", () => {
       for (const [offset, value] of acknowledged) expect([seed, offset, stored.get(offset)]).toEqual([seed, offset, value])
       for (const node of nodes) await node.close()
     }
+  })
+
+  it("a node takes a shard from another only with leave, and knows at once whether one that it released was taken", async () => {
+    const { store } = faultyStore()
+    let owner = 1
+    const refusal = new StorageError({ reason: "not-owner", message: "another's" })
+    const node = (nodeId: number) =>
+      start(engineOver(store, { sharing: { nodeId, mayTake: () => (nodeId === owner ? Effect.void : Effect.fail(refusal)) } }))
+    const [one, other] = [await node(1), await node(2)]
+    await own(one, "1")
+    await expect(other.open("a")).rejects.toMatchObject({ reason: "not-owner" })
+    owner = 2
+    one.engine.release?.(idOf("a"))
+    await own(other, "2")
+    owner = 1
+    expect(await valuesOf(await one.open("a"))).toEqual(["1", "2"])
+    await one.close()
+    await other.close()
+  })
+
+  it("a sweep by the former owner leaves the log of the new one alone", async () => {
+    const { store } = faultyStore()
+    const [one, other, third] = [await start(engineOver(store)), await start(engineOver(store)), await start(engineOver(store))]
+    await one.open("a")
+    await own(other, "1".padEnd(900))
+    await run(one.engine.clean)
+    expect(await valuesOf(await third.open("a"))).toEqual(["1"])
+    for (const node of [one, other, third]) await node.close()
+  })
+
+  it("a node whose log was swept while it had no shard loses nothing of its next one", async () => {
+    const { store } = faultyStore()
+    const [one, other] = [await start(engineOver(store)), await start(engineOver(store))]
+    await own(one, "gone".padEnd(900))
+    await run(one.engine.remove(idOf("a")))
+    await run(other.engine.clean)
+    await own(one, "kept")
+    expect(await valuesOf(await other.open("a"))).toEqual(["kept"])
+    for (const node of [one, other]) await node.close()
   })
 
   it("a node takes a shard back that another had meanwhile", async () => {

@@ -10,6 +10,7 @@ import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import * as fc from "fast-check"
 import { afterEach, expect, it } from "vitest"
+import { engineOver, faultyStore } from "./ObjectSupport.js"
 import { append, batchOf, fileLayer, idOf, plainOptions, readAll, type Running, seeded, start, until } from "./Support.js"
 
 const open: Array<Running> = []
@@ -31,9 +32,11 @@ const openIn = (engines: ShardEngines.ShardEnginesService, name: string, options
 const topicsIn = (engine: ShardEngineService) =>
   Effect.runPromise(Effect.map(engine.list, (ids) => ids.map(({ topic }) => topic)))
 
-it("moves what compaction has left, with its gaps and its start, to files, and leaves nothing behind", async () => {
-  const disk = new SimulatedDisk(seeded(1))
-  const [old, file] = [await memory("old"), await started(fileLayer(disk))]
+it.each([
+  ["files", () => fileLayer(new SimulatedDisk(seeded(1)))],
+  ["objects", () => engineOver(faultyStore().store)]
+])("moves what compaction has left, with its gaps and its start, to %s, and leaves nothing behind", async (_, layer) => {
+  const [old, file] = [await memory("old"), await started(layer(), "file")]
   const engines = ShardEngines.make([old, file])
   const options = { ...plainOptions, cleanup: "compact" } as const
   const shard = await openIn(engines, "old", options)
@@ -86,6 +89,22 @@ it("loses and doubles nothing, whenever it is moved, stopped and started", async
     { weight: 1, arbitrary: fc.record({ kind: fc.constant("start" as const) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant("trim" as const), at: fc.nat(20) }) }
   )
+  const [move, trim] = [{ kind: "move" }, { kind: "trim", at: 0 }] as const
+  // It is wanted back in the engine that it is just leaving.
+  const backAndForth = [
+    move,
+    move,
+    move,
+    move,
+    { kind: "append", count: 1 } as const,
+    move,
+    trim,
+    move,
+    { kind: "start" } as const,
+    move,
+    trim,
+    move
+  ]
   await fc.assert(
     fc.asyncProperty(fc.array(command, { maxLength: 40, size: "max" }), async (commands) => {
       const names = ["one", "two", "three"]
@@ -145,6 +164,6 @@ it("loses and doubles nothing, whenever it is moved, stopped and started", async
       expect(holders.flat()).toEqual(["a"])
       expect(holders[at]).toEqual(["a"])
     }),
-    { numRuns: 80 }
+    { numRuns: 80, examples: [[backAndForth]] }
   )
 })

@@ -81,7 +81,9 @@ export const PlaceTopic = command("PlaceTopic", {
   tenant,
   name,
   nodeId: Schema.optional(Schema.Int),
-  partitions: Schema.optional(Schema.Array(Schema.Int))
+  partitions: Schema.optional(Schema.Array(Schema.Int)),
+  /** `partitions` lie whole in this engine, which all nodes reach. While it is the topic's, they are taken from fenced nodes too. */
+  sharedEngine: Schema.optional(EngineName)
 })
 export const DeleteTopic = command("DeleteTopic", { tenant, name })
 

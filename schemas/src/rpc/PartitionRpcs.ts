@@ -15,10 +15,10 @@ export class PartitionRefused extends Schema.TaggedError<PartitionRefused>()("Pa
   message: Schema.String
 }) {}
 
-/** Answers when the batch is as durable as the topic asks for. */
+/** Answers when all batches are as durable as the topic asks for. */
 export const Append = Rpc.make("Append", {
-  payload: { ...place, batch: Schema.Uint8ArrayFromSelf },
-  success: Schema.Struct({ baseOffset: Schema.Int }),
+  payload: { ...place, batches: Schema.Array(Schema.Uint8ArrayFromSelf) },
+  success: Schema.Struct({ baseOffsets: Schema.Array(Schema.Int) }),
   error: PartitionRefused
 })
 

@@ -2,6 +2,7 @@
  * HDFS as the settings say: the engine hdfs, and a store for the tier. Its client is loaded only where an address is set.
  */
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import type { Sharing } from "@effectmq/storage/ObjectEngine"
 import type { ObjectStore, ObjectStoreError } from "@effectmq/storage/ObjectStore"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -25,12 +26,12 @@ export const store = (settings: Settings, folder: string): Layer.Layer<ObjectSto
   ).pipe(Layer.mapError(refused))
 }
 
-/** undefined where no address is set. In a cluster each node keeps what it stores in a folder of its own, as it does on its disk. */
-export const layer = (settings: Settings): Layer.Layer<ShardEngine, StorageError> | undefined => {
-  const objects = store(settings, `topics/node-${settings["node.id"]}`)
+/** undefined where no address is set. All nodes use one folder. */
+export const layer = (settings: Settings, sharing: Sharing): Layer.Layer<ShardEngine, StorageError> | undefined => {
+  const objects = store(settings, "topics")
   if (objects === undefined) return undefined
   return ShardEngines.lazy(async () => {
     const { layer } = await import("@effectmq/storage/ObjectEngine")
-    return layer({ name: "hdfs" }).pipe(Layer.provide(objects))
+    return layer({ name: "hdfs", sharing }).pipe(Layer.provide(objects))
   })
 }

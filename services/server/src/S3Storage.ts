@@ -4,6 +4,7 @@
 import { join } from "node:path"
 import process from "node:process"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import type { Sharing } from "@effectmq/storage/ObjectEngine"
 import type { ObjectStore, ObjectStoreError } from "@effectmq/storage/ObjectStore"
 import type { S3Credentials } from "@effectmq/storage/S3Credentials"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
@@ -64,9 +65,9 @@ export const store = (
   ).pipe(Layer.mapError(refused))
 }
 
-/** undefined where no bucket is set. Each node keeps what it stores in a folder of its own, as it does on its disk. */
-export const layer = (settings: Settings): Layer.Layer<ShardEngine, StorageError> | undefined => {
-  const objects = store(settings, `topics/node-${settings["node.id"]}`)
+/** undefined where no bucket is set. All nodes use one folder. */
+export const layer = (settings: Settings, sharing: Sharing): Layer.Layer<ShardEngine, StorageError> | undefined => {
+  const objects = store(settings, "topics")
   if (objects === undefined) return undefined
   const diskCacheBytes = settings["storage.s3.diskCacheBytes"]
   const directory = join(settings["data.dir"], "s3-cache")
@@ -74,6 +75,7 @@ export const layer = (settings: Settings): Layer.Layer<ShardEngine, StorageError
     const { layer } = await import("@effectmq/storage/ObjectEngine")
     return layer({
       name: "s3",
+      sharing,
       gatherMs: settings["storage.s3.gatherMs"],
       cacheBytes: settings["storage.s3.memoryCacheBytes"],
       diskCache: diskCacheBytes === 0 ? undefined : { directory, bytesMax: diskCacheBytes }

@@ -27,12 +27,14 @@ import * as ClusterAlarms from "./ClusterAlarms.js"
 import * as ClusterSettings from "./ClusterSettings.js"
 import * as Amqp from "./Amqp.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
+import { joinedTogether } from "./joinedTogether.js"
 import * as Kafka from "./Kafka.js"
 import * as Mqtt from "./Mqtt.js"
 import { messagingOptions } from "./MqttSettings.js"
 import * as NodeState from "./NodeState.js"
 import * as Security from "./Security.js"
 import { ServerSettings, type ServerSettingsService } from "./ServerSettings.js"
+import { SharedStores } from "./SharedStores.js"
 import * as Storage from "./Storage.js"
 import * as StorageFault from "./StorageFault.js"
 import * as TenantRemoval from "./TenantRemoval.js"
@@ -82,6 +84,7 @@ export const layer = (serverSettings: ServerSettingsService, replaced: Replaced 
   const possible = connectionsPossible(openFilesMax())
   const liveWithRoom = live.map((settings) => withRoom(settings, possible))
   const { settings } = serverSettings.atStart
+  const shared = new SharedStores(settings["node.id"])
   return AdminApi.layer.pipe(
     Layer.provideMerge(
       Layer.mergeAll(
@@ -90,20 +93,20 @@ export const layer = (serverSettings: ServerSettingsService, replaced: Replaced 
         StorageFault.layer,
         TenantRemoval.layer,
         TopicMoves.layer,
-        TopicKeeper.layer
+        TopicKeeper.layer(settings["node.id"])
       )
     ),
     Layer.provideMerge(Kafka.layer(live, serverSettings.atStart)),
-    Layer.provideMerge(Amqp.layer(live, serverSettings.atStart)),
-    Layer.provideMerge(Mqtt.layer(live, serverSettings.atStart)),
+    Layer.provideMerge(joinedTogether(Mqtt.layer(live, serverSettings.atStart), Amqp.layer(live, serverSettings.atStart))),
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
     Layer.provideMerge(TopicPartitions.layer),
     Layer.provideMerge(replaced),
     Layer.provideMerge(Security.layer(live)),
+    Layer.provideMerge(shared.layer),
     // From here upward the settings are those of the cluster.
     Layer.provideMerge(ClusterSettings.layer),
     Layer.provideMerge(Cluster.layer(settings)),
-    Layer.provideMerge(Storage.layer(live)),
+    Layer.provideMerge(Storage.layer(live, shared)),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits))),
     Layer.provideMerge(Layer.mergeAll(admin(settings, live), Alarms.layer(), ProcessMeters.layer())),
     Layer.provideMerge(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, Layer.succeed(ServerSettings, serverSettings))),

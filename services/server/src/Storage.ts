@@ -14,15 +14,16 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Layer from "effect/Layer"
 import * as HdfsStorage from "./HdfsStorage.js"
 import * as S3Storage from "./S3Storage.js"
+import type { SharedStores } from "./SharedStores.js"
 import { withTier } from "./StorageTier.js"
 
-const others = (live: Live<Settings>): ReadonlyArray<Layer.Layer<ShardEngine, StorageError>> =>
+const others = (live: Live<Settings>, shared: SharedStores): ReadonlyArray<Layer.Layer<ShardEngine, StorageError>> =>
   [
     RocksEngine.layerOnDemand(
       live.map((now) => ({ directory: join(now["data.dir"], "rocksdb"), syncIntervalMs: now["storage.wal.syncIntervalMs"] }))
     ),
-    S3Storage.layer(live.current),
-    HdfsStorage.layer(live.current)
+    shared.add(S3Storage.layer(live.current, shared)),
+    shared.add(HdfsStorage.layer(live.current, shared))
   ].filter((engine) => engine !== undefined)
 
 const file = (live: Live<Settings>): Layer.Layer<ShardEngine, StorageError> =>
@@ -34,8 +35,8 @@ const file = (live: Live<Settings>): Layer.Layer<ShardEngine, StorageError> =>
     }))
   )
 
-export const layer = (live: Live<Settings>) =>
+export const layer = (live: Live<Settings>, shared: SharedStores) =>
   ShardEngines.layer({
     memory: live.map((now) => ({ bytesMax: now["storage.memory.bytesMax"] })),
-    others: [withTier(file(live), live.current), ...others(live)]
+    others: [withTier(file(live), live.current), ...others(live, shared)]
   })

@@ -5,6 +5,7 @@
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
+import { isFirstAlive } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { OpenedTopic } from "@effectmq/schemas/admin/Storage"
 import type { EngineName } from "@effectmq/schemas/Ids"
@@ -19,6 +20,7 @@ import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
+import { storedName } from "./SharedEngine.js"
 
 const putsAtOnce = 8
 const retryMs = 10_000
@@ -38,7 +40,7 @@ interface Keeping {
 const keeping = (engines: ReadonlyArray<ShardEngineService>): ReadonlyArray<Keeping> =>
   engines.flatMap(({ definitions, name }) => (definitions === undefined ? [] : [{ engine: name, definitions }]))
 
-/** What an engine has, as text by the topic's name. */
+/** What an engine has, as text by the topic's stored name. */
 type Known = Map<string, string>
 
 const look = ({ definitions }: Keeping, image: Image): Effect.Effect<Known, StorageError> =>
@@ -56,14 +58,16 @@ const follow = ({ definitions, engine }: Keeping, known: Known, image: Image): E
   Effect.gen(function* () {
     const clusterId = image.cluster?.clusterId ?? ""
     // What the broker keeps for itself is of no use elsewhere.
-    const wanted = [...image.topicsByName].filter(([, topic]) => topic.engine === engine && !topic.name.startsWith("__"))
+    const wanted = [...image.topicsByName.values()]
+      .filter((topic) => topic.engine === engine && !topic.name.startsWith("__"))
+      .map(({ owners: _, ...topic }) => [nameKey(topic.tenant, storedName(topic)), topic] as const)
     yield* Effect.forEach(
       wanted,
       ([name, topic]) => {
         const definition: Kept = { clusterId, topic }
         const text = JSON.stringify(definition)
         if (known.get(name) === text) return Effect.void
-        const stored = definitions.put({ tenant: topic.tenant, topic: topic.name, definition })
+        const stored = definitions.put({ tenant: topic.tenant, topic: storedName(topic), definition })
         return Effect.map(stored, () => void known.set(name, text))
       },
       { concurrency: putsAtOnce, discard: true }
@@ -77,52 +81,59 @@ const follow = ({ definitions, engine }: Keeping, known: Known, image: Image): E
     }
   })
 
-/** Follows the metadata for as long as it lives. */
-export const layer: Layer.Layer<never, never, Metadata | ShardEngines> = Layer.scopedDiscard(
-  Effect.gen(function* () {
-    const metadata = yield* Metadata
-    const keepers = keeping((yield* ShardEngines).all)
-    if (keepers.length === 0) return
-    yield* Effect.forEach(keepers, (keeper) =>
-      Effect.gen(function* () {
-        const changes = yield* Queue.sliding<void>(1)
-        yield* Queue.offer(changes, undefined)
-        yield* Effect.acquireRelease(
-          Effect.sync(() =>
-            metadata.onChange(({ after, before }) => {
-              if (after.topicsByName !== before.topicsByName) changes.unsafeOffer(undefined)
-            })
-          ),
-          (stop) => Effect.sync(stop)
-        )
-        let known: Known | undefined
-        const keep = Effect.gen(function* () {
-          known ??= yield* look(keeper, metadata.image())
-          yield* follow(keeper, known, metadata.image())
-        }).pipe(
-          Effect.tapError(({ message }) =>
-            Effect.logWarning("the definitions of topics cannot be kept beside their data for now").pipe(
-              Effect.annotateLogs({ engine: keeper.engine, error: message })
-            )
-          ),
-          Effect.retry(Schedule.spaced(retryMs))
-        )
-        yield* Effect.forkScoped(Effect.forever(Effect.zipRight(Queue.take(changes), keep)))
-      })
-    )
-  })
-)
+/** Follows the metadata for as long as it lives. One node writes for all. */
+export const layer = (nodeId: number): Layer.Layer<never, never, Metadata | ShardEngines> =>
+  Layer.scopedDiscard(
+    Effect.gen(function* () {
+      const metadata = yield* Metadata
+      const keepers = keeping((yield* ShardEngines).all)
+      if (keepers.length === 0) return
+      yield* Effect.forEach(keepers, (keeper) =>
+        Effect.gen(function* () {
+          const changes = yield* Queue.sliding<void>(1)
+          yield* Queue.offer(changes, undefined)
+          yield* Effect.acquireRelease(
+            Effect.sync(() =>
+              metadata.onChange(({ after, before }) => {
+                if (after.topicsByName !== before.topicsByName || after.nodesById !== before.nodesById)
+                  changes.unsafeOffer(undefined)
+              })
+            ),
+            (stop) => Effect.sync(stop)
+          )
+          let known: Known | undefined
+          const keep = Effect.gen(function* () {
+            if (!isFirstAlive(metadata.image(), nodeId)) {
+              known = undefined
+              return
+            }
+            known ??= yield* look(keeper, metadata.image())
+            yield* follow(keeper, known, yield* metadata.sync)
+          }).pipe(
+            Effect.tapError(({ message }) =>
+              Effect.logWarning("the definitions of topics cannot be kept beside their data for now").pipe(
+                Effect.annotateLogs({ engine: keeper.engine, error: message })
+              )
+            ),
+            Effect.retry(Schedule.spaced(retryMs))
+          )
+          yield* Effect.forkScoped(Effect.forever(Effect.zipRight(Queue.take(changes), keep)))
+        })
+      )
+    })
+  )
 
 /** Makes the topic as it was. What lies in it is not news for MQTT subscribers: it is bound to its filter after it was made. */
 const open = (kept: Kept) =>
   Effect.gen(function* () {
     const controller = yield* Controller
     const metadata = yield* Metadata
-    const { createdAtMs: _, formerEngines: __, mqttFilter, topicId: ___, ...config } = kept.topic
+    const { createdAtMs, owners: _, formerEngines: __, mqttFilter, topicId: ___, ...config } = kept.topic
     const { name, tenant } = config
     if (!metadata.image().tenantsById.has(tenant))
       yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
-    yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...config })
+    // Its records are found by its name and the time at which it was made.
+    yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), atMs: createdAtMs, ...config })
     if (mqttFilter !== undefined)
       yield* controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, mqttFilter })
   })
@@ -134,9 +145,12 @@ export const openAll: Effect.Effect<ReadonlyArray<OpenedTopic>, StorageError, Co
     const opened: Array<OpenedTopic> = []
     for (const { definitions, engine } of keeping((yield* ShardEngines).all)) {
       for (const one of yield* definitions.list) {
-        const about = { tenant: one.tenant, name: one.topic, engine }
         const kept = keptOf(one)
-        if (topicOf(metadata.image(), one.tenant, one.topic) !== undefined) opened.push({ ...about, state: "known" })
+        const about = { tenant: one.tenant, name: kept?.topic.name ?? one.topic, engine }
+        const present = topicOf(metadata.image(), about.tenant, about.name)
+        if (present !== undefined && storedName(present) === one.topic) opened.push({ ...about, state: "known" })
+        else if (present !== undefined)
+          opened.push({ ...about, state: "refused", reason: "another topic has its name: delete that one first" })
         else if (kept === undefined) opened.push({ ...about, state: "refused", reason: "its definition is of a later release" })
         else {
           const made = yield* Effect.either(open(kept))

@@ -48,6 +48,15 @@ interface Kept {
 
 const keyOf = (topic: string, partition: number): string => `${topic}/${partition}`
 
+/** What a lost node can have stored without answering for it. */
+const tailBytes = 32 * 1024 * 1024
+
+/** Where the last `tailBytes` begin, about. */
+const tailOffset = (shard: Shard): number => {
+  const count = shard.committedOffset() - shard.startOffset()
+  return shard.committedOffset() - Math.ceil(count * Math.min(1, tailBytes / shard.sizeBytes()))
+}
+
 export class ProducerStore implements ProducerTableHost {
   /** As the topic has them, until their partition is opened. */
   private readonly snapshotsByKey = new Map<string, Buffer>()
@@ -96,14 +105,14 @@ export class ProducerStore implements ProducerTableHost {
     for (const { table } of this.keptByKey.values()) table.sequences.limits = limits
   }
 
-  /** The table of a partition, rebuilt where it is opened for the first time. */
-  table(topicId: number, shard: Shard): Effect.Effect<ProducerTable, StorageError | OffsetOutOfRange> {
+  /** The table of a partition, rebuilt where it is opened for the first time. `isShared`: other nodes may have written it. */
+  table(topicId: number, shard: Shard, isShared = false): Effect.Effect<ProducerTable, StorageError | OffsetOutOfRange> {
     const key = keyOf(shard.id.topic, shard.id.partition)
     return this.opening.withPermits(1)(
       Effect.suspend(() => {
         const kept = this.keptByKey.get(key)
         if (kept !== undefined && kept.table.shard === shard && kept.table.topicId === topicId) return Effect.succeed(kept.table)
-        return this.rebuild(key, topicId, shard)
+        return this.rebuild(key, topicId, shard, isShared)
       })
     )
   }
@@ -159,12 +168,15 @@ export class ProducerStore implements ProducerTableHost {
     if (this.builder.count > 0) this.shard.append(this.builder.finish(), () => {})
   }
 
-  private rebuild(key: string, topicId: number, shard: Shard) {
+  private rebuild(key: string, topicId: number, shard: Shard, isShared: boolean) {
     return Effect.gen(this, function* () {
       const sequences = new ProducerSequences(this.limits)
       const stored = this.snapshotsByKey.get(key)
       const found = stored === undefined ? undefined : decodeProducerSnapshot(stored)
-      const snapshot = found?.topicId === topicId ? found : undefined
+      const own = found?.topicId === topicId ? found : undefined
+      // Snapshots of other nodes are on their disks: the end of the log says what producers may send again.
+      const tail = isShared ? { offset: tailOffset(shard), producers: [] } : undefined
+      const snapshot = own !== undefined && own.offset >= (tail?.offset ?? 0) ? own : tail
       if (snapshot !== undefined) {
         const end = shard.committedOffset()
         // A topic that does not wait for its disk may have lost its last records in a crash: their producers may begin anywhere.
@@ -176,7 +188,7 @@ export class ProducerStore implements ProducerTableHost {
           if (batchBaseOffset(batch) >= from) sequences.replay(batch, nowMs)
         })
       }
-      const table = new ProducerTable(shard, topicId, sequences, this, snapshot !== undefined)
+      const table = new ProducerTable(shard, topicId, sequences, this, own !== undefined)
       this.keptByKey.set(key, { table, offset: snapshot?.offset ?? 0 })
       this.snapshotsByKey.delete(key)
       return table

@@ -137,7 +137,7 @@ export class TenantTopics {
     return Effect.gen(this, function* () {
       const engine = yield* this.engines.engine(topic.engine)
       const shard = yield* engine.open({ tenant: topic.tenant, topic: topic.name, partition: index }, shardOptionsOf(topic))
-      const producers = yield* this.producers.table(topic.topicId, shard)
+      const producers = yield* this.producers.table(topic.topicId, shard, engine.isShared)
       const partition = new Partition(topic, index, shard, producers)
       const partitions = this.partitionsByTopic.get(topic.name) ?? []
       partitions[index] = partition

@@ -10,10 +10,12 @@ import type { EngineName } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as TopicShards from "@effectmq/storage/TopicShards"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Random from "effect/Random"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import { trimFrames } from "../codec/FrameMemory.js"
@@ -53,7 +55,9 @@ const make = (options: TopicsOptions) =>
           { tenant, topic: "__producers", partition: 0 },
           { durability: "fsync", cleanup: "compact" }
         )
-        const firstProducerId = (options.nodeId % 2 ** 20) * producerIdsPerNode
+        // Records in a shared store outlive this disk: a node that begins anew must not give the ids of their producers again.
+        const skipped = engines.all.some(({ isShared }) => isShared) ? yield* Random.nextIntBetween(0, producerIdsPerNode / 4) : 0
+        const firstProducerId = (options.nodeId % 2 ** 20) * producerIdsPerNode + skipped
         const producers = yield* ProducerStore.open(shard, systemTime, { firstProducerId })
         const topics = new TenantTopics(tenant, options.nodeId, metadata, engines, producers, elsewhere)
         topicsByTenant.set(tenant, topics)
@@ -70,13 +74,7 @@ const make = (options: TopicsOptions) =>
         )
       )
     /** Of a tenant none of whose clients was here. */
-    const removeUnopened = ({ engine: name, name: topic, tenant }: Topic) =>
-      opening.withPermits(1)(
-        Effect.gen(function* () {
-          const engine = yield* engines.engine(name)
-          for (const id of yield* engine.list) if (id.tenant === tenant && id.topic === topic) yield* engine.remove(id)
-        })
-      )
+    const removeUnopened = (topic: Topic) => opening.withPermits(1)(TopicShards.remove(engines, topic))
 
     const stopFollowing = metadata.onChange((delta) => {
       const { after, before } = delta

@@ -1,5 +1,5 @@
 /**
- * A partition that another node has, as a shard: appends go there one after the other, in the order of their coming.
+ * A partition that another node has, as a shard: appends go there in the order of their coming. What gathers during one call goes with the next.
  *
  * Invariants
  * - `done` follows the answer of the other node. Where that is not known, because the link broke, it is an error, and who sends again may
@@ -19,7 +19,7 @@ export interface ShardEnds {
 
 /** What is asked of the node that has it. */
 export interface RemoteCalls {
-  append(batch: Uint8Array): Effect.Effect<number, StorageError>
+  append(batches: ReadonlyArray<Uint8Array>): Effect.Effect<ReadonlyArray<number>, StorageError>
   read(fromOffset: number, options: Pick<ReadOptions, "bytesMax" | "keyPatterns">): Effect.Effect<ReadResult, StorageError>
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError>
 }
@@ -31,6 +31,8 @@ interface Waiting {
 
 const waitingBytesMax = 32 * 1024 * 1024
 const congestedBytes = waitingBytesMax / 4
+/** Of one call, unless one batch has more. */
+const sentBytesMax = 4 * 1024 * 1024
 /** Of one answer. */
 const readBytesMax = 4 * 1024 * 1024
 
@@ -103,12 +105,21 @@ export class RemoteShard implements Shard {
   }
 
   private readonly sendAll: Effect.Effect<void> = Effect.gen(this, function* () {
-    for (let next = this.waiting.shift(); next !== undefined; next = this.waiting.shift()) {
-      const { batch, done } = next
-      const answer = yield* Effect.either(this.calls.append(batch))
-      this.waitingBytes -= batch.length
-      if (answer._tag === "Right") done(undefined, answer.right)
-      else done(answer.left, -1)
+    while (this.waiting.length > 0) {
+      let bytes = 0
+      let count = 0
+      for (const { batch } of this.waiting) {
+        if (count > 0 && bytes + batch.length > sentBytesMax) break
+        bytes += batch.length
+        count++
+      }
+      const sent = this.waiting.splice(0, count)
+      const answer = yield* Effect.either(this.calls.append(sent.map(({ batch }) => batch)))
+      this.waitingBytes -= bytes
+      for (const [index, { done }] of sent.entries()) {
+        if (answer._tag === "Right") done(undefined, answer.right[index] as number)
+        else done(answer.left, -1)
+      }
     }
     this.isSending = false
   })

@@ -3,7 +3,8 @@
  *
  * A cluster in which all nodes know of it shares partitions: a topic's are given to the nodes as it is made. What is stored of a partition
  * lies on its node, so that it stays there whether or not the node is alive, and goes to another, empty, only when the node is taken out of
- * the cluster. A node alone has all partitions, and nothing is written down.
+ * the cluster. Partitions in a store that all nodes share go to others as soon as their node is fenced.
+ * A node alone has all partitions, and nothing is written down.
  */
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
@@ -41,6 +42,14 @@ export const ownerOf = ({ nodesById }: Nodes, { owners }: Pick<Topic, "owners">,
   const owner = owners?.[partition]
   return owner === undefined || owner === 0 || !nodesById.has(String(owner)) ? undefined : owner
 }
+
+/** Whether the node that has the partition is fenced. */
+export const isOnLostNode = ({ nodesById }: Nodes, { owners }: Pick<Topic, "owners">, partition: number): boolean =>
+  nodesById.get(String(owners?.[partition]))?.fencedAtMs !== undefined
+
+/** Whether no node that is alive has a lower number: this one does what one must do for all. */
+export const isFirstAlive = ({ nodesById }: Nodes, nodeId: number): boolean =>
+  [...nodesById.values()].every((node) => node.nodeId >= nodeId || node.fencedAtMs !== undefined)
 
 /** Whether this node has the partition. */
 export const has = (image: Nodes, nodeId: number, topic: Pick<Topic, "owners">, partition: number): boolean =>

@@ -7,7 +7,7 @@ import * as Either from "effect/Either"
 import { type Image, topicOf } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
-import { ownerOf, sharesPartitions, spread } from "./Placement.js"
+import { isOnLostNode, ownerOf, sharesPartitions, spread } from "./Placement.js"
 import { checkFilter, checkInt, checkText, checkTopicName, invalid } from "./validate.js"
 
 const checkSettings = (settings: TopicConfig["settings"] = []) => {
@@ -108,8 +108,8 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   return done({ _tag: "TopicConfigured", tenant, name, ...defined({ ...config, owners }), ...movedTo(command.engine, topic) })
 }
 
-/** What a node has is never taken from it: of two that ask for a partition the first gets it. */
-export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeId, partitions }) => {
+/** What lies on a node is never taken from it: of two that ask for a partition the first gets it. */
+export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeId, partitions, sharedEngine }) => {
   const topic = topicOf(image, tenant, name)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))
   const wrong = nodeId === undefined ? undefined : checkOwners(image, [nodeId], 1)
@@ -119,7 +119,10 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeI
     nodeId === undefined
       ? spread(image, name, 0, topic.partitions)
       : Array.from({ length: topic.partitions }, (_, index) => (partitions?.includes(index) === true ? nodeId : 0))
-  const owners = wished.map((wish, index) => ownerOf(image, topic, index) ?? wish)
+  const movable = new Set(sharedEngine === topic.engine ? partitions : [])
+  const owners = wished.map((wish, index) =>
+    movable.has(index) && isOnLostNode(image, topic, index) ? wish : (ownerOf(image, topic, index) ?? wish)
+  )
   if (owners.every((owner, index) => owner === (topic.owners?.[index] ?? 0))) return done()
   const { topicId, engine, formerEngines, createdAtMs, ...config } = topic
   return done({ _tag: "TopicConfigured", ...config, owners })

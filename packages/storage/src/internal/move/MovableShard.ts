@@ -27,13 +27,13 @@ interface Held {
 type Listener = (committedOffset: number) => void
 
 export class MovableShard implements Shard {
-  readonly id: ShardId
   private held: Held | undefined
   private readonly stopByListener = new Map<object, { readonly listener: Listener; stop: () => void }>()
 
-  constructor(private shard: Shard) {
-    this.id = shard.id
-  }
+  constructor(
+    private shard: Shard,
+    readonly id: ShardId
+  ) {}
 
   /** The shard of the engine that has it now. */
   get current(): Shard {

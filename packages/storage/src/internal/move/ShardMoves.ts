@@ -6,12 +6,12 @@
  * - While a copy is not whole, a marker shard lies beside it: after a crash the copying goes on, and the older engine counts.
  * - The older engine's shard is removed once the new one has all of it durably.
  */
-import { createHash } from "node:crypto"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
+import { isMarker, markerOf } from "../../MoveMarker.js"
 import { compacts, type Shard, type ShardOptions } from "../../Shard.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
@@ -27,12 +27,6 @@ const retryAfterMs = 1000
 /** What the broker keeps for itself stays in the engine that it was made in. */
 const isOwn = ({ topic }: ShardId): boolean => topic.startsWith("__")
 
-const markerOf = ({ partition, tenant, topic }: ShardId): ShardId => ({
-  tenant,
-  topic: `__moving.${createHash("sha256").update(topic).digest("hex").slice(0, 32)}`,
-  partition
-})
-
 const markerOptions: ShardOptions = { durability: "fsync", cleanup: "delete" }
 
 class Place {
@@ -40,7 +34,7 @@ class Place {
   isMoving = false
 
   constructor(
-    readonly shard: MovableShard,
+    public shard: MovableShard,
     /** The engine that has the shard. */
     public home: ShardEngineService,
     /** The engine that it is wanted in. */
@@ -67,14 +61,15 @@ export class ShardMoves {
 
   /** The engine, with shards that can be moved. */
   movable(engine: ShardEngineService): ShardEngineService {
-    const { backup, definitions, fenced, hasTier, tierFault, unsupported } = engine
+    const { backup, definitions, fenced, hasTier, isShared, tierFault, unsupported } = engine
     return {
       name: engine.name,
       open: (id, options) => (isOwn(id) ? engine.open(id, options) : this.openOnce(engine, id, options)),
-      list: Effect.map(engine.list, (ids) => ids.filter(({ topic }) => !topic.startsWith("__moving."))),
+      list: Effect.map(engine.list, (ids) => ids.filter((id) => !isMarker(id))),
       remove: (id) => (isOwn(id) ? engine.remove(id) : this.remove(engine, id)),
       clean: engine.clean,
       fenced: fenced.bind(engine),
+      ...(isShared === undefined ? {} : { isShared }),
       ...(hasTier === undefined ? {} : { hasTier }),
       ...(tierFault === undefined ? {} : { tierFault: tierFault.bind(engine) }),
       ...(backup === undefined ? {} : { backup }),
@@ -113,7 +108,7 @@ export class ShardMoves {
       // Somebody else may have opened it meanwhile.
       const opened = this.placeByKey.get(`${engine.name}/${name}`)
       if (opened !== undefined) return opened.shard
-      const place = new Place(new MovableShard(shard), home, engine, options)
+      const place = new Place(new MovableShard(shard, id), home, engine, options)
       this.placeByKey.set(`${engine.name}/${name}`, place).set(`${home.name}/${name}`, place)
       this.begin(place)
       return place.shard
@@ -124,7 +119,11 @@ export class ShardMoves {
   private keepIn(engine: ShardEngineService, place: Place, options: ShardOptions): Effect.Effect<Shard, StorageError> {
     return Effect.gen(this, function* () {
       place.options = options
-      yield* place.home.open(place.shard.id, options)
+      const { home, shard } = place
+      const reopened = yield* home.open(shard.id, options)
+      // Another node has had it meanwhile: what users of the old one remember is out of date.
+      if (home.isShared === true && home === place.home && reopened !== shard.current)
+        place.shard = new MovableShard(reopened, shard.id)
       place.goal = engine
       this.placeByKey.set(`${engine.name}/${shardIdToString(place.shard.id)}`, place)
       this.begin(place)
@@ -137,7 +136,7 @@ export class ShardMoves {
     if (known !== undefined) return Effect.succeed(known)
     return Effect.map(engine.list, (ids) => {
       const names = new Set(ids.map(shardIdToString))
-      this.namesByEngine.set(engine, names)
+      if (engine.isShared !== true) this.namesByEngine.set(engine, names)
       return names
     })
   }
@@ -278,7 +277,8 @@ export class ShardMoves {
         yield* this.forget(to, markerOf(id))
         return
       }
-      this.placeByKey.delete(`${from.name}/${name}`)
+      // It may be wanted back already.
+      if (place.goal !== from) this.placeByKey.delete(`${from.name}/${name}`)
       // What stays is found and removed at the next start.
       yield* Effect.retry(this.forget(from, id), { times: 10, schedule: Schedule.spaced(retryAfterMs) })
     })

@@ -13,7 +13,8 @@ import * as Effect from "effect/Effect"
 import type { AppendCallback, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
 
-const readBytesMax = 1024 * 1024
+/** Each piece waits for its engine: an object store takes as long for little as for this. */
+const readBytesMax = 8 * 1024 * 1024
 /** Offsets that one batch can span. */
 const spanMax = 2 ** 31 - 1
 

@@ -104,6 +104,10 @@ export class GroupWriter {
     return this.flying.length >= this.options().putsMax
   }
 
+  get isIdle(): boolean {
+    return !this.isHeld && this.pending.length === 0 && this.flying.length === 0
+  }
+
   push(entry: Entry): void {
     this.pending.push(entry)
     const bytes = entry.batch?.length ?? 0
@@ -154,10 +158,12 @@ export class GroupWriter {
 
   private launch(taken: ReadonlyArray<Entry>): void {
     // What waited when its shard was taken over is refused.
-    const entries = taken.filter(({ shard, done }) => {
+    const entries = taken.filter(({ shard, batch, done }) => {
       const { fault } = shard
-      if (fault !== undefined) queueMicrotask(() => done(fault, -1))
-      return fault === undefined
+      if (fault === undefined) return true
+      this.waitingBytes -= batch?.length ?? 0
+      queueMicrotask(() => done(fault, -1))
+      return false
     })
     if (entries.length === 0) return
     const gathered = new Map<ObjectShard, GrowingPart>()

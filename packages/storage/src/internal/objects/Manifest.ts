@@ -20,6 +20,8 @@ export interface Manifest {
   readonly log: string
   /** The number under which that log has entries of this shard: it is never given twice. */
   readonly claim: number
+  /** The owner's node, where several share the store. */
+  readonly nodeId?: number | undefined
   readonly revision: number
   readonly startOffset: number
   readonly endOffset: number
@@ -27,6 +29,18 @@ export interface Manifest {
   readonly cleanEnd: number
   readonly runs: ReadonlyArray<Run>
 }
+
+export type Owner = Pick<Manifest, "log" | "claim" | "nodeId">
+
+export const firstManifest = (owner: Owner): Manifest => ({
+  epoch: 1,
+  revision: 1,
+  startOffset: 0,
+  endOffset: 0,
+  cleanEnd: 0,
+  runs: [],
+  ...owner
+})
 
 interface ManifestJson extends Omit<Manifest, "runs"> {
   readonly runs: ReadonlyArray<RunRow>

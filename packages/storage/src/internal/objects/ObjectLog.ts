@@ -15,7 +15,15 @@ import { BlockReader } from "./BlockReader.js"
 import type { DiskCache } from "./DiskCache.js"
 import { type Entry, type Group, type GroupHost, GroupWriter } from "./GroupWriter.js"
 import { type ClaimStates, encodeCheckpoint, putSeal, takeOver } from "./LogRecovery.js"
-import { isSameOwner, type Manifest, readManifest, type StoredManifest, writeManifest } from "./Manifest.js"
+import {
+  firstManifest,
+  isSameOwner,
+  type Manifest,
+  type Owner,
+  readManifest,
+  type StoredManifest,
+  writeManifest
+} from "./Manifest.js"
 import type { ObjectLogOptions } from "./ObjectLogOptions.js"
 import {
   checkpointKey,
@@ -34,7 +42,15 @@ import type { Run } from "./Run.js"
 import { ShardReader } from "./ShardReader.js"
 import { closedError, hasReason, type StoreCalls } from "./StoreCalls.js"
 
+/** Of an engine whose store other nodes use too. */
+export interface Sharing {
+  readonly nodeId: number
+  /** Asked before a shard is taken from another node. Fails where it is not this node's at this moment. */
+  mayTake(id: ShardId): Effect.Effect<void, StorageError>
+}
+
 export interface ObjectLogHooks {
+  readonly sharing: Sharing | undefined
   readonly now: () => number
   /** Numbers from 0 to 1, for names that nobody else has. */
   readonly random: () => number
@@ -43,6 +59,8 @@ export interface ObjectLogHooks {
 }
 
 const reopenMsMax = 60_000
+/** A log that was not written for so long is not written again: its seal, if it has one, is swept after a month. */
+const idleMsMax = 7 * 24 * 60 * 60 * 1000
 /** Manifests that are written at once where a log has to be opened anew. */
 const claimsAtOnce = 16
 
@@ -58,6 +76,8 @@ export class ObjectLog implements ShardHost, GroupHost {
   private isClosed = false
   private trouble: StorageError | undefined
   private reopenMs = 0
+  private openedAtMs = 0
+  private writtenAtMs = 0
   /** How many runs of open shards lie in each object of the log. */
   private readonly runCountByNumber = new Map<number, number>()
   /** Objects of the log that hold nothing of an open shard. They go once the checkpoint is past them. */
@@ -102,6 +122,8 @@ export class ObjectLog implements ShardHost, GroupHost {
   private newWriter(): GroupWriter {
     const { now, random } = this.hooks
     const name = `${Math.floor(now()).toString(36)}-${Math.floor(random() * 2 ** 48).toString(36)}`
+    this.openedAtMs = now()
+    this.writtenAtMs = now()
     this.runCountByNumber.clear()
     this.emptyNumbers = []
     this.checkpointNext = 0
@@ -125,6 +147,7 @@ export class ObjectLog implements ShardHost, GroupHost {
   }
 
   log(entry: Entry): void {
+    if (this.writer.isIdle && this.hooks.now() - this.writtenAtMs > idleMsMax) this.sealed(this.writer.giveBack())
     this.writer.push(entry)
   }
 
@@ -149,6 +172,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       this.calls.tell(Effect.logInfo("the object store takes appends again"))
     }
     const nowMs = this.hooks.now()
+    this.writtenAtMs = nowMs
     let count = 0
     for (const { shard, batches, part } of group.parts) {
       if (part.run === undefined || shard.isRemoved) continue
@@ -212,6 +236,11 @@ export class ObjectLog implements ShardHost, GroupHost {
     if (shardIdFromString(name) === undefined || keyProblem(manifestKey(id)) !== undefined)
       throw new StorageError({ reason: "malformed", message: `${name} is no shard's name` })
     const known = this.shardsByName.get(name)
+    if (known?.isReleased === true) {
+      // Storing its manifest shows whether another node has had it.
+      await this.store(known, () => known.nextManifest(known.runs))
+      known.isReleased = false
+    }
     // One that another owner has taken is taken back.
     const shard = known !== undefined && known.fault === undefined ? known : await this.openNow(name, id, options)
     shard.options = options
@@ -230,9 +259,13 @@ export class ObjectLog implements ShardHost, GroupHost {
   private async claim(id: ShardId, options: ShardOptions): Promise<ObjectShard> {
     for (;;) {
       const found = await readManifest(this.calls, id)
+      const { sharing } = this.hooks
+      // Between reading and replacing: a node that is given the shard after this answer makes the put fail, or comes after it.
+      if (sharing !== undefined && found !== undefined && found.manifest.nodeId !== sharing.nodeId)
+        await this.calls.run(sharing.mayTake(id))
       const { log } = this.writer
-      const owner = { log, claim: ++this.lastClaim }
-      const manifest = found === undefined ? { ...empty, ...owner } : await this.inherit(found.manifest, owner)
+      const owner = { log, claim: ++this.lastClaim, nodeId: sharing?.nodeId }
+      const manifest = found === undefined ? firstManifest(owner) : await this.inherit(found.manifest, owner)
       let version: ObjectVersion
       try {
         version = await writeManifest(this.calls, id, manifest, found === undefined ? "absent" : { version: found.version })
@@ -250,7 +283,7 @@ export class ObjectLog implements ShardHost, GroupHost {
   }
 
   /** The manifest before, and what the log of the owner before holds beyond it. */
-  private async inherit(before: Manifest, owner: Pick<Manifest, "log" | "claim">): Promise<Manifest> {
+  private async inherit(before: Manifest, owner: Owner): Promise<Manifest> {
     const state = before.log === owner.log ? undefined : (await this.endLog(before.log)).get(before.claim)
     const startOffset = Math.max(before.startOffset, state?.startOffset ?? 0)
     const newer = state?.runs.filter(({ firstOffset }) => firstOffset >= before.endOffset) ?? []
@@ -403,6 +436,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       for (const { done } of entries) this.guard(() => done(closedError(), -1))
       return
     }
+    if (this.hooks.now() - this.openedAtMs > 2 * reopenMsMax) this.reopenMs = 0
     const writer = this.newWriter()
     this.writer = writer
     for (const entry of entries) writer.push(entry)
@@ -410,7 +444,9 @@ export class ObjectLog implements ShardHost, GroupHost {
   }
 
   private async goOn(writer: GroupWriter): Promise<void> {
-    this.calls.tell(Effect.logWarning("another node has taken shards over; the others go on in a new log"))
+    this.calls.tell(
+      Effect.logWarning("the log in the object store was ended: shards that no other node has taken go on in a new one")
+    )
     this.reopenMs = Math.min(reopenMsMax, this.reopenMs === 0 ? this.options().reopenMs : this.reopenMs * 2)
     for (;;) {
       try {
@@ -449,13 +485,4 @@ export class ObjectLog implements ShardHost, GroupHost {
     this.calls.stop()
     for (const { done } of writer.giveBack()) this.guard(() => done(closedError(), -1))
   }
-}
-
-const empty: Omit<Manifest, "log" | "claim"> = {
-  epoch: 1,
-  revision: 1,
-  startOffset: 0,
-  endOffset: 0,
-  cleanEnd: 0,
-  runs: []
 }

@@ -34,6 +34,8 @@ const removedError = () => new StorageError({ reason: "closed", message: "the sh
 export class ObjectShard implements Shard {
   runs: Array<Run>
   isRemoved = false
+  /** Another node may have taken it over: it is left alone until it is opened again. */
+  isReleased = false
   /** Set once another owner has taken the shard over. */
   fault: StorageError | undefined
   /** Since when batches lie in a log, or undefined where all are in segments. */
@@ -82,19 +84,27 @@ export class ObjectShard implements Shard {
     return this.host.isCongested()
   }
 
-  private refusal(batch: Uint8Array): StorageError | undefined {
+  private refusal(batch: Uint8Array, kind: "fresh" | "stored"): StorageError | undefined {
     if (this.isRemoved) return removedError()
     if (this.fault !== undefined) return this.fault
     const { batchBytesMax } = this.host
     if (batch.length > batchBytesMax)
       return new StorageError({ reason: "too-large", message: `a batch has at most ${batchBytesMax} bytes` })
-    const problem = validateBatch(batch)
+    const problem = validateBatch(batch, 0, batch.length, kind)
     if (problem !== undefined) return new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
     return this.host.refusal(batch.length)
   }
 
   append(batch: Uint8Array, done: AppendCallback): number {
-    const error = this.refusal(batch)
+    return this.take(batch, done, "fresh")
+  }
+
+  appendStored(batch: Uint8Array, done: AppendCallback): number {
+    return this.take(batch, done, "stored")
+  }
+
+  private take(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
+    const error = this.refusal(batch, kind)
     if (error !== undefined) {
       queueMicrotask(() => done(error, -1))
       return -1

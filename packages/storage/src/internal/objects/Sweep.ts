@@ -5,10 +5,12 @@
  * - Objects are listed before manifests are read. What is needed of the listed ones is named by then: an owner names his log in the
  *   manifest before he writes to the log, and only the log that a shard's manifest names can make segments for it.
  * - The log that some manifest names as its owner's is that owner's own business.
+ * - Any other log is sealed before its objects go: its node may be alive, and must not go on in a log with gaps.
  * - A seal stays for a month: it keeps an owner who was paused from going on.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { ObjectInfo } from "../../ObjectStore.js"
+import { takeOver } from "./LogRecovery.js"
 import { readManifest } from "./Manifest.js"
 import type { ObjectLog } from "./ObjectLog.js"
 import { logFolder, logOf, objectKey, segmentFolder } from "./ObjectNames.js"
@@ -34,7 +36,7 @@ const remove = async (log: ObjectLog, keys: ReadonlyArray<string>): Promise<numb
 /** Segments of a shard whose manifest names others. */
 const sweepShard = async (log: ObjectLog, id: ShardId, keys: ReadonlyArray<string>): Promise<number> => {
   const shard = log.shardsByName.get(shardIdToString(id))
-  if (shard !== undefined && shard.fault === undefined) {
+  if (shard !== undefined && shard.fault === undefined && !shard.isReleased) {
     const named = new Set(shard.runs.map(({ object }) => objectKey(id, object)))
     const others = keys.filter((key) => !named.has(key))
     if (others.length === 0) return 0
@@ -68,39 +70,42 @@ const sweepSegments = async (log: ObjectLog): Promise<number> => {
   return count
 }
 
-const sweepLogs = async (log: ObjectLog): Promise<number> => {
-  const objectsByLog = new Map<string, Array<ObjectInfo>>()
-  await pages(log, logFolder, (objects) => {
-    for (const object of objects) {
-      const name = logOf(object.key.slice(logFolder.length))
-      const others = objectsByLog.get(name)
-      if (others === undefined) objectsByLog.set(name, [object])
-      else others.push(object)
-    }
-  })
-  objectsByLog.delete(log.logName)
-  if (objectsByLog.size === 0) return 0
+const logOfKey = (key: string): string => logOf(key.slice(logFolder.length))
+
+/** Those of the objects of logs that no manifest needs. */
+const unneeded = async (log: ObjectLog, keys: ReadonlyArray<string>): Promise<ReadonlyArray<string>> => {
+  if (keys.length === 0) return keys
+  const logs = new Set([log.logName])
   const named = new Set<string>()
   for (const id of await log.list()) {
     const shard = log.shardsByName.get(shardIdToString(id))
-    const manifests =
-      shard === undefined || shard.fault !== undefined
-        ? [(await readManifest(log.calls, id))?.manifest]
-        : [shard.manifest, { log: shard.manifest.log, runs: shard.runs }]
-    for (const manifest of manifests) {
+    const isOwn = shard !== undefined && shard.fault === undefined && !shard.isReleased
+    const own = isOwn ? [shard.manifest, { log: shard.manifest.log, runs: shard.runs }] : []
+    // The stored one counts in any case: this node may not know yet that the shard was taken from it.
+    for (const manifest of [...own, (await readManifest(log.calls, id))?.manifest]) {
       if (manifest === undefined) continue
-      objectsByLog.delete(manifest.log)
+      logs.add(manifest.log)
       for (const { object } of manifest.runs) named.add(`${logFolder}${object}`)
     }
   }
+  return keys.filter((key) => !named.has(key) && !logs.has(logOfKey(key)))
+}
+
+const sweepLogs = async (log: ObjectLog): Promise<number> => {
   const sealsBeforeMs = log.nowMs() - sealsKeptMs
-  const unnamed = [...objectsByLog.values()]
-    .flat()
-    .filter(({ key, sizeBytes, modifiedMs }) => !named.has(key) && (sizeBytes > sealBytesMax || modifiedMs < sealsBeforeMs))
-  return remove(
-    log,
-    unnamed.map(({ key }) => key)
-  )
+  const keys: Array<string> = []
+  const recentLogs = new Set<string>()
+  await pages(log, logFolder, (objects) => {
+    for (const { key, modifiedMs, sizeBytes } of objects) {
+      if (logOfKey(key) === log.logName) continue
+      if (modifiedMs >= sealsBeforeMs) recentLogs.add(logOfKey(key))
+      if (sizeBytes > sealBytesMax || modifiedMs < sealsBeforeMs) keys.push(key)
+    }
+  })
+  const found = await unneeded(log, keys)
+  for (const name of new Set(found.map(logOfKey))) if (recentLogs.has(name)) await takeOver(log.calls, name, log.logName)
+  // Its node may have opened a shard just before the seal.
+  return remove(log, await unneeded(log, found))
 }
 
 /** Returns how many objects went. */

@@ -49,7 +49,7 @@ export class Upkeep {
     return this.inTurn(async () => {
       await this.retain()
       for (const shard of [...this.log.shardsByName.values()]) {
-        if (shard.fault !== undefined || shard.isRemoved) continue
+        if (shard.fault !== undefined || shard.isRemoved || shard.isReleased) continue
         if (which === "due" && !this.isDue(shard)) continue
         await (shard.compacts() && (which === "all" || this.isWorthIt(shard)) ? this.compact(shard) : this.merge(shard, which))
       }
@@ -67,6 +67,7 @@ export class Upkeep {
     const moving = [...this.log.shardsByName.values()].map((shard) => {
       const { retentionMs, retentionBytes, cleanup } = shard.options
       if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined) || shard.isRemoved) return undefined
+      if (shard.isReleased) return undefined
       const runs = shard.runs.map((run) => ({ ...run, sizeBytes: runBytes(run) }))
       const cut = retentionCut(runs, shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })
       if (cut === undefined) return undefined
