@@ -10,7 +10,6 @@
  */
 import * as Effect from "effect/Effect"
 import { headerName } from "@effectmq/schemas/record/Headers"
-import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { replayShard } from "@effectmq/storage/replayShard"
@@ -18,10 +17,10 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "./core/DueQueue.js"
 import { Message } from "./Message.js"
-import { appendMessage, appendRemoval, readMessages } from "./MessageRecord.js"
+import { appendMessage, readMessages } from "./MessageRecord.js"
 import type { Acknowledger } from "./Publish.js"
-import { ShardWriter } from "./ShardWriter.js"
 import type { Time } from "./Time.js"
+import { ValueWriter } from "./ValueWriter.js"
 
 export interface DelayedLimits {
   /** Messages that may wait at one time. */
@@ -46,12 +45,6 @@ export interface DelayedEntry {
   readonly scheduling?: Scheduling | undefined
 }
 
-interface Write {
-  readonly id: string
-  readonly entry: DelayedEntry | undefined
-  readonly done: ((error: StorageError | undefined) => void) | undefined
-}
-
 /** What the ids of delayed messages begin with. */
 export const delayedPrefix = "d:"
 
@@ -62,7 +55,7 @@ export class Delayed {
   private readonly entriesById = new Map<string, DelayedEntry>()
   private sizeBytes = 0
   private readonly queue = new DueQueue<string>()
-  private readonly writer: ShardWriter<Write>
+  private readonly writer: ValueWriter<DelayedEntry>
   private stopTimer: (() => void) | undefined
   /** What was given an id in an earlier life and is known today has moved the shard's end. */
   private readonly life: number
@@ -78,8 +71,9 @@ export class Delayed {
     public limits: DelayedLimits
   ) {
     this.life = shard.endOffset()
-    this.writer = new ShardWriter<Write>(shard, time, encodeWrite, (writes, _baseOffset, error) => {
-      for (const { done } of writes) done?.(error)
+    this.writer = new ValueWriter<DelayedEntry>(shard, time, {
+      get: (id) => this.entriesById.get(id),
+      encode: (builder, entry) => appendMessage(builder, entry.message, entry.id, entry.dueMs, headersOf(entry))
     })
   }
 
@@ -164,7 +158,7 @@ export class Delayed {
       if (error !== undefined && this.entriesById.get(id) === entry) this.forget(id)
       acknowledger?.acknowledged(token, error, 0, -1, -1)
     }
-    this.writer.append({ id, entry, done })
+    this.writer.write({ key: id, value: entry, atMs: 0, done })
     this.arm()
     return id
   }
@@ -172,7 +166,7 @@ export class Delayed {
   /** Answers whether there was one; `done` is told what came of its removal. */
   cancel(id: string, done?: (error: StorageError | undefined) => void): boolean {
     if (!this.forget(id)) return false
-    this.writer.append({ id, entry: undefined, done })
+    this.writer.write({ key: id, value: undefined, atMs: 0, done })
     return true
   }
 
@@ -259,11 +253,6 @@ class Firing implements Acknowledger {
       })
     }
   }
-}
-
-const encodeWrite = (builder: RecordBatchBuilder, write: Write): void => {
-  if (write.entry === undefined) appendRemoval(builder, write.id)
-  else appendMessage(builder, write.entry.message, write.id, write.entry.dueMs, headersOf(write.entry))
 }
 
 const headersOf = ({ scheduling }: DelayedEntry): ReadonlyArray<RecordHeader> =>

@@ -10,7 +10,6 @@
  *   against the bounds.
  */
 import * as Effect from "effect/Effect"
-import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -19,9 +18,9 @@ import { type TopicCursor, TopicIndex } from "./core/TopicIndex.js"
 import { Message } from "./Message.js"
 import type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
 import { type RetainedLookup, type RetainedRange, RetainedReplay } from "./RetainedReplay.js"
-import { appendMessage, appendRemoval, readMessages } from "./MessageRecord.js"
-import { ShardWriter } from "./ShardWriter.js"
+import { appendMessage, readMessages } from "./MessageRecord.js"
 import type { Time } from "./Time.js"
+import { ValueWriter } from "./ValueWriter.js"
 
 export type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
 
@@ -30,15 +29,6 @@ export interface RetainedLimits {
   /** Of all of them, topics and properties included. */
   readonly bytesMax: number
   readonly payloadBytesMax: number
-}
-
-interface Write {
-  readonly topic: string
-  /** undefined removes. */
-  readonly entry: RetainedEntry | undefined
-  /** When it was removed. */
-  readonly atMs: number
-  readonly done: ((error: StorageError | undefined) => void) | undefined
 }
 
 /** Of changes read at once. */
@@ -53,7 +43,7 @@ const anyVisitsMax = 32
 
 export class Retained {
   private readonly entries = new TopicIndex<RetainedEntry>()
-  private readonly writer: ShardWriter<Write>
+  private readonly writer: ValueWriter<RetainedEntry>
   private sizeBytes = 0
   /** Of those below `$SYS/`. */
   private volatileBytes = 0
@@ -75,20 +65,13 @@ export class Retained {
     /** May be replaced; what is over a bound that was lowered stays. */
     public limits: RetainedLimits
   ) {
-    this.writer = new ShardWriter<Write>(
-      shard,
-      time,
-      encodeWrite,
-      (writes, _baseOffset, error) => {
-        for (const { done } of writes) done?.(error)
-      },
-      (writes, baseOffset) => {
-        if (baseOffset < 0) return
-        writes.forEach(({ entry }, index) => {
-          if (entry !== undefined) entry.offset = baseOffset + index
-        })
+    this.writer = new ValueWriter<RetainedEntry>(shard, time, {
+      get: (topic) => this.entries.get(topic),
+      encode: (builder, { message }) => appendMessage(builder, message),
+      appended: (entry, offset) => {
+        entry.offset = offset
       }
-    )
+    })
   }
 
   /** Replays the shard. */
@@ -157,23 +140,23 @@ export class Retained {
     }
     if (size === 0) {
       if (!this.remove(message.topic) && done === undefined) return true
-      this.writer.append({ topic: message.topic, entry: undefined, atMs, done })
+      this.writer.write({ key: message.topic, value: undefined, atMs, done })
       return true
     }
     if (this.refuses(message)) {
       if (!this.remove(message.topic)) return false
-      this.writer.append({ topic: message.topic, entry: undefined, atMs, done })
+      this.writer.write({ key: message.topic, value: undefined, atMs, done })
       return true
     }
     const entry = this.put(ownCopy(message), -1)
-    this.writer.append({ topic: message.topic, entry, atMs, done })
+    this.writer.write({ key: message.topic, value: entry, atMs, done })
     return true
   }
 
   /** Removes a topic's message by hand; answers whether there was one. */
   delete(topic: string): boolean {
     if (!this.remove(topic)) return false
-    if (!isVolatile(topic)) this.writer.append({ topic, entry: undefined, atMs: this.time.nowMs(), done: undefined })
+    if (!isVolatile(topic)) this.writer.write({ key: topic, value: undefined, atMs: this.time.nowMs(), done: undefined })
     return true
   }
 
@@ -363,9 +346,4 @@ const ownCopy = (message: Message): Message => {
     message.publisher,
     undefined
   )
-}
-
-const encodeWrite = (builder: RecordBatchBuilder, write: Write): void => {
-  if (write.entry === undefined) appendRemoval(builder, write.topic, write.atMs)
-  else appendMessage(builder, write.entry.message)
 }

@@ -11,6 +11,7 @@
 import type { Message, QoS } from "./Message.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "./Subscriber.js"
 import type { GroupPlace, GroupSnapshot, Holder } from "./core/GroupRecords.js"
+import { Ledger } from "./core/Ledger.js"
 import { matchOf } from "./core/Match.js"
 import { topicHash } from "./core/topicHash.js"
 
@@ -47,14 +48,13 @@ interface Member {
 
 export class SharedGroup implements MessageGroup {
   private readonly members: Array<Member> = []
-  /** By source and offset; undefined where a restored session holds it and its message was not read. */
-  private readonly outstanding: ReadonlyArray<Map<number, LogEntry | undefined>>
+  /** By source: what is outstanding, and what came back. */
+  private readonly ledgers: ReadonlyArray<Ledger<LogEntry>>
   /**
    * By source and offset: who has begun to get what is outstanding; after a restart also what the feed will come by that has been
    * begun or done.
    */
   private readonly begun: ReadonlyArray<Map<number, Holder>>
-  private returned: Array<LogEntry> = []
   private next = 0
   private sticky: Subscriber | undefined
   /** Set by the tenant's space while the group is durable. */
@@ -72,7 +72,7 @@ export class SharedGroup implements MessageGroup {
     private readonly log: GroupLog,
     private readonly journal: HandOutJournal
   ) {
-    this.outstanding = Array.from({ length: log.sourceCount }, () => new Map())
+    this.ledgers = Array.from({ length: log.sourceCount }, () => new Ledger())
     this.begun = Array.from({ length: log.sourceCount }, () => new Map())
   }
 
@@ -101,7 +101,7 @@ export class SharedGroup implements MessageGroup {
   /** Earliest offset by source that a durable member is for: where a restored group begins of which nothing was stored. */
   get since(): ReadonlyArray<number> {
     const members = this.members.filter(({ subscriber }) => subscriber.durable)
-    return this.outstanding.map((_, source) => Math.min(...members.map(({ subscription }) => subscription.since[source] ?? 0)))
+    return this.ledgers.map((_, source) => Math.min(...members.map(({ subscription }) => subscription.since[source] ?? 0)))
   }
 
   /** Looks again at what its members come to: one joined or left. */
@@ -146,10 +146,10 @@ export class SharedGroup implements MessageGroup {
     if (this.passes(source, offset)) return
     const member = this.pick(entry.message)
     if (member === undefined) {
-      this.returned.push(entry)
+      this.ledgers[source]?.giveBack(entry)
       return
     }
-    this.outstanding[source]?.set(offset, entry)
+    this.ledgers[source]?.hold(offset, entry)
     member.subscriber.deliverLogged(entry, member.match)
   }
 
@@ -157,7 +157,7 @@ export class SharedGroup implements MessageGroup {
   private passes(source: number, offset: number): boolean {
     const begun = this.begun[source]
     if (begun === undefined || begun.size === 0 || !begun.has(offset)) return false
-    if (this.outstanding[source]?.has(offset) !== true) begun.delete(offset)
+    if (this.ledgers[source]?.isHeld(offset) !== true) begun.delete(offset)
     return true
   }
 
@@ -169,7 +169,7 @@ export class SharedGroup implements MessageGroup {
 
   /** A member has acknowledged the message, or its session has ended when it had begun. */
   settle(source: number, offset: number): void {
-    this.outstanding[source]?.delete(offset)
+    this.ledgers[source]?.settle(offset)
     const begun = this.begun[source]
     if (begun !== undefined && begun.size > 0 && offset < (this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY)) {
       begun.delete(offset)
@@ -179,16 +179,15 @@ export class SharedGroup implements MessageGroup {
 
   /** A member left without having acknowledged the message: it goes to another, before newer ones. */
   release(source: number, offset: number): void {
-    const outstanding = this.outstanding[source]
-    if (outstanding?.has(offset) !== true) return
+    const ledger = this.ledgers[source]
+    if (ledger?.isHeld(offset) !== true) return
     if (this.begun[source]?.delete(offset) === true) this.journal.handedOut(this, source, offset, undefined)
-    const entry = outstanding.get(offset)
+    const entry = ledger.held(offset)
     if (entry === undefined) {
       this.recover([{ source, offset }])
       return
     }
-    outstanding.delete(offset)
-    this.returned.push(entry)
+    ledger.giveBack(entry)
     this.pump()
   }
 
@@ -199,12 +198,12 @@ export class SharedGroup implements MessageGroup {
 
   /** A restored session holds the message in flight: it is outstanding there. */
   claim(source: number, offset: number, holder: Holder): void {
-    this.outstanding[source]?.set(offset, undefined)
+    this.ledgers[source]?.hold(offset)
     this.begun[source]?.set(offset, holder)
   }
 
   isClaimed(source: number, offset: number): boolean {
-    return this.outstanding[source]?.has(offset) === true
+    return this.ledgers[source]?.isHeld(offset) === true
   }
 
   /** The feed will come by a message that was done before a restart. */
@@ -215,10 +214,10 @@ export class SharedGroup implements MessageGroup {
   /** Reads messages that nobody holds any more from the log, and gives them out. */
   recover(places: ReadonlyArray<{ readonly source: number; readonly offset: number }>): void {
     for (const { source, offset } of places) {
-      this.outstanding[source]?.set(offset, undefined)
+      this.ledgers[source]?.hold(offset)
       this.log.fetch(source, offset, (message) => {
-        this.outstanding[source]?.delete(offset)
-        if (message !== undefined) this.returned.push({ message, source, offset })
+        this.ledgers[source]?.settle(offset)
+        if (message !== undefined) this.ledgers[source]?.giveBack({ message, source, offset })
         this.pump()
       })
     }
@@ -226,33 +225,33 @@ export class SharedGroup implements MessageGroup {
 
   /** The lowest offset of the log that the group still needs. */
   lowestHeld(source: number): number {
-    let lowest = this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY
-    for (const offset of this.outstanding[source]?.keys() ?? []) if (offset < lowest) lowest = offset
-    for (const entry of this.returned) if (entry.source === source && entry.offset < lowest) lowest = entry.offset
-    return lowest
+    const unread = this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY
+    return Math.min(unread, this.ledgers[source]?.lowest ?? unread)
   }
 
   /** What a restart must know. */
   snapshot(feed: GroupFeed): GroupSnapshot {
     const places: Array<GroupPlace> = []
-    this.outstanding.forEach((offsets, source) => {
+    this.ledgers.forEach((ledger, source) => {
       const begun = this.begun[source] as Map<number, Holder>
-      for (const offset of offsets.keys()) places.push({ source, offset, holder: begun.get(offset) })
+      for (const offset of ledger.heldOffsets()) places.push({ source, offset, holder: begun.get(offset) })
       const position = feed.safePosition(source)
       for (const [offset, holder] of begun) {
-        if (offsets.has(offset)) continue
+        if (ledger.isHeld(offset)) continue
         if (offset >= position) places.push({ source, offset, holder })
         // The feed has passed it without it: it is no longer in the log.
         else begun.delete(offset)
       }
+      for (const { offset } of ledger.returned.values()) places.push({ source, offset, holder: undefined })
     })
-    for (const { source, offset } of this.returned) places.push({ source, offset, holder: undefined })
-    return { positions: this.outstanding.map((_, source) => feed.safePosition(source)), places }
+    return { positions: this.ledgers.map((_, source) => feed.safePosition(source)), places }
   }
 
   /** Takes up what was returned, then goes on with the feed. */
   pump(): void {
-    while (this.returned.length > 0 && this.capacity > 0) this.accept(this.returned.shift() as LogEntry)
+    for (const { returned } of this.ledgers) {
+      while (returned.length > 0 && this.capacity > 0) this.accept(returned.shift() as LogEntry)
+    }
     this.feed?.pump()
   }
 

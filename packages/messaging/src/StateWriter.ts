@@ -17,6 +17,8 @@ export interface ChangedState<W> {
   readonly hasChanged: boolean
   /** Gives the builder the records of all that has changed, and after those of each thing what is to be told of it. */
   records(builder: RecordBatchBuilder, nowMs: number): Iterable<W>
+  /** Told at once where their batch begins, unless the shard has refused it already. */
+  appended?(writes: ReadonlyArray<W>, baseOffset: number): void
   written(writes: ReadonlyArray<W>): void
   /** They have changed still: they are asked for again in a while. */
   refused(writes: ReadonlyArray<W>, error: StorageError): void
@@ -29,7 +31,7 @@ export class StateWriter<W> {
   /** Rounds on their way. */
   private rounds = 0
   /** A round was refused; the next waits a while. */
-  private isResting = false
+  isResting = false
 
   constructor(
     private readonly shard: Shard,
@@ -80,7 +82,7 @@ export class StateWriter<W> {
         return
       }
       open++
-      this.shard.append(builder.finish(), (error) => {
+      const baseOffset = this.shard.append(builder.finish(), (error) => {
         if (error === undefined) {
           state.written(batch)
         } else {
@@ -90,6 +92,7 @@ export class StateWriter<W> {
         }
         finish()
       })
+      if (baseOffset >= 0) state.appended?.(batch, baseOffset)
     }
     for (const write of state.records(builder, this.time.nowMs())) {
       writes.push(write)

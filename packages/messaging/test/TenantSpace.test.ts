@@ -236,6 +236,16 @@ describe("shared groups", () => {
     expect(second.received).toEqual(["1"])
   })
 
+  it("give out what several members left in the order of publishing", () => {
+    const world = World.make()
+    const members = ["m1", "m2"].map((id) => new TestSubscriber(world, id, true).subscribe("a", { group: "g" }))
+    for (const text of ["1", "2", "3", "4"]) world.publish("a", text)
+    world.commit()
+    for (const member of members) member.online = false
+    for (const { source, offset, match } of members.flatMap(({ held }) => held)) match.group?.release(source, offset)
+    expect(new TestSubscriber(world, "m3", true).subscribe("a", { group: "g" }).received).toEqual(["1", "2", "3", "4"])
+  })
+
   it("keep messages in the log while nobody is connected", async () => {
     const world = World.make()
     const member = new TestSubscriber(world, "m1", true).subscribe("a", { group: "g" })

@@ -9,7 +9,7 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import { long } from "../codec/FieldTable.js"
 import { bury, type DeathReason, mayEnter, withHeader } from "./Deaths.js"
 import { type Entry, entryState } from "./Entry.js"
-import { Fifo } from "./Fifo.js"
+import { Fifo } from "@effectmq/messaging/core/Fifo"
 import type { Publisher, QueueHost } from "./Queue.js"
 import type { QueueSettings } from "./QueueSettings.js"
 

@@ -8,7 +8,8 @@
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { Entry, entryState } from "./Entry.js"
-import { Fifo } from "./Fifo.js"
+import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Returned } from "@effectmq/messaging/core/Returned"
 import type { LaneStore, LaneStoreOwner, StoredMessage } from "./LaneStore.js"
 import type { MemoryBudget } from "./MemoryBudget.js"
 import { MessageSlab } from "./MessageSlab.js"
@@ -18,6 +19,8 @@ import type { Publisher } from "./Queue.js"
 const readBytesMax = 512 * 1024
 /** Messages that the window has when the next read begins. */
 const windowLow = 1024
+
+const orderOf = ({ order }: Entry): number => order
 
 /** What a lane needs of its queue. */
 export interface LaneOwner {
@@ -30,7 +33,7 @@ export interface LaneOwner {
 }
 
 export class Lane implements LaneStoreOwner {
-  private readonly returned = new Fifo<Entry>()
+  private readonly returned = new Returned(orderOf)
   private readonly window = new Fifo<Entry>()
   private windowBytes = 0
   private nextOrder = 0
@@ -165,17 +168,7 @@ export class Lane implements LaneStoreOwner {
   /** Puts it back where it was. */
   giveBack(entry: Entry): void {
     entry.state = entryState.ready
-    const { returned } = this
-    let low = 0
-    let high = returned.length
-    // Most come in order: look at the end first.
-    if (high > 0 && (returned.at(high - 1) as Entry).order < entry.order) low = high
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((returned.at(middle) as Entry).order < entry.order) low = middle + 1
-      else high = middle
-    }
-    returned.insert(low, entry)
+    this.returned.giveBack(entry)
   }
 
   /** Drops all; `visit` sees those that are in memory. */

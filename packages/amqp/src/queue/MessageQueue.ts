@@ -13,7 +13,7 @@ import { Consumers } from "./Consumers.js"
 import { DeadLetters, withDeliveryCounts } from "./DeadLetters.js"
 import type { DeathReason } from "./Deaths.js"
 import { type Entry, entryState } from "./Entry.js"
-import { Fifo } from "./Fifo.js"
+import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { Lane, type LaneOwner } from "./Lane.js"
 import type { MemoryBudget } from "./MemoryBudget.js"
 import type {

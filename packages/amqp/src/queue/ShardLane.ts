@@ -16,7 +16,7 @@ import type { Entry } from "./Entry.js"
 import type { LaneStore, LaneStoreOwner, ReadCallback, StoredMessage } from "./LaneStore.js"
 import { MessageReader, MessageWriter } from "./MessageRecord.js"
 import type { Publisher } from "./Queue.js"
-import { SettledOffsets } from "./SettledOffsets.js"
+import { SettledOffsets } from "@effectmq/messaging/core/SettledOffsets"
 import type { TickWriter } from "./Turns.js"
 import type { WritePressure } from "./WritePressure.js"
 

@@ -2,7 +2,7 @@
  * Messages that wait in memory for one client, first in first out, with what their payloads come to.
  */
 import type { Delivery } from "./Delivery.js"
-import { Fifo } from "./Fifo.js"
+import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { allowedBytes } from "./Inflight.js"
 import type { AllWaiting, SessionOptions } from "./SessionPorts.js"
 
