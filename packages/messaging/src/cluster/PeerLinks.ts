@@ -53,6 +53,7 @@ export const make = (parts: PeerLinksParts): Effect.Effect<Peers, never, Scope> 
       time,
       open: parts.open,
       isCut: () => metadata.isStale(),
+      fault: () => metadata.fault(),
       warn: (message, fields) => void runFork(Effect.annotateLogs(Effect.logWarning(message), fields))
     })
     yield* Effect.addFinalizer(() => Effect.sync(() => peers.stop()))

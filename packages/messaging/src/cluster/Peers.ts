@@ -26,6 +26,8 @@ export interface PeersParts {
   readonly open: (tenant: string) => void
   /** Whether the cluster may take this node for gone. */
   readonly isCut: () => boolean
+  /** What keeps it cut off until somebody mends it, such as a full disk: publishers do not wait for that. */
+  readonly fault?: () => string | undefined
   readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void
 }
 
@@ -348,8 +350,10 @@ export class Peers implements TenantNodes {
   }
 
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void {
-    if (this.heldBytes > heldBytesMax) {
-      acknowledger?.acknowledged(token, tooMuch, 0, -1, -1)
+    const fault = acknowledger === undefined || acknowledger.isWill === true ? undefined : this.parts.fault?.()
+    if (fault !== undefined || this.heldBytes > heldBytesMax) {
+      const error = fault === undefined ? tooMuch : new StorageError({ reason: "full", message: `this node ${fault}` })
+      acknowledger?.acknowledged(token, error, 0, -1, -1)
       return
     }
     const kept = message.compact()
