@@ -22,12 +22,14 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
   }
   const countFrom = (source: number, from: number, until: number): void => {
     if (from >= until) return
-    const isWaitedFor = (topic: string) => routes.route(topic).logged.length > 0
+    const isWaitedFor = (topic: string) => routes.route(topic).logged.some(({ subscriber }) => !subscriber.online)
     log.read(source, from, pieceBytesMax, isWaitedFor, (entries, nextOffset) => {
       log.isCounting = true
       for (const entry of entries) if (entry.offset < until) count(entry)
       log.isCounting = false
-      time.after(restMs, () => countFrom(source, Math.max(from + 1, nextOffset), until))
+      const goOn = () => countFrom(source, Math.max(from + 1, nextOffset), until)
+      if (log.arrivals.isFleet) log.arrivals.rest(goOn)
+      else time.after(restMs, goOn)
     })
   }
   for (let source = 0; source < log.sourceCount; source++) countFrom(source, log.start(source), log.dispatched(source))

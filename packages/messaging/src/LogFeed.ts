@@ -148,7 +148,7 @@ export class LogFeed<M> implements ReplayRider {
     this.stopReplay()
     this.queue = []
     this.head = 0
-    this.queuedBytes = 0
+    this.addBytes(-this.queuedBytes)
     this.marks = []
     this.missedAway = 0
     this.missedCount = 0

@@ -8,6 +8,7 @@
  * Invariant: a feed is *aboard* a piece if it waited at or behind its beginning when it was asked for. Only then does it get entries of
  * the piece: no other was looked for.
  */
+import type { Arrivals } from "./Arrivals.js"
 import type { LogEntry } from "./Subscriber.js"
 import type { Time } from "./Time.js"
 
@@ -42,6 +43,9 @@ export interface ReplaySource {
 const pieceBytesMax = 256 * 1024
 /** Where at least one in so many messages is wanted, looking for them in the index costs more than reading them all. */
 const denseEvery = 8
+/** With so many riders each message of a dense piece may be a write to another socket: pieces are smaller then. */
+const ridersMany = 256
+const crowdedBytesMax = 64 * 1024
 
 export class LogReplay {
   private readonly riders = new Set<ReplayRider>()
@@ -49,11 +53,14 @@ export class LogReplay {
   /** Where the last piece ended. */
   private reached = 0
   private isDense = false
+  /** `arrivals.count` as the last piece was planned. */
+  private arrivedCount = 0
 
   constructor(
     private readonly source: number,
     private readonly log: ReplaySource,
-    private readonly time: Time
+    private readonly time: Time,
+    private readonly arrivals?: Arrivals
   ) {}
 
   join(rider: ReplayRider): void {
@@ -69,7 +76,10 @@ export class LogReplay {
   private move(): void {
     if (this.moving || this.riders.size === 0) return
     this.moving = true
-    this.time.afterTick(() => this.nextPiece())
+    const { arrivals } = this
+    if (arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(() => this.nextPiece())
+    else this.time.afterTick(() => this.nextPiece())
+    this.arrivedCount = arrivals?.count ?? 0
   }
 
   private nextPiece(): void {
@@ -83,7 +93,7 @@ export class LogReplay {
     log.read(
       source,
       from,
-      pieceBytesMax,
+      this.isDense && riders.size >= ridersMany ? crowdedBytesMax : pieceBytesMax,
       (topic) => log.wants(topic),
       (entries, nextOffset, lostCount) => {
         for (const rider of lostCount === 0 ? [] : riders) {

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { Arrivals } from "./Arrivals.js"
 import type { Message } from "./Message.js"
 import { LogReplay } from "./LogReplay.js"
 import { LogSource } from "./LogSource.js"
@@ -65,7 +66,8 @@ export class MessageLog {
     private readonly time: Time,
     /** Runs an effect in the background; failures are the effect's own to handle. */
     private readonly run: (effect: Effect.Effect<void>) => void,
-    private readonly onCommitted: (publish: PendingPublish) => void
+    private readonly onCommitted: (publish: PendingPublish) => void,
+    readonly arrivals = new Arrivals(time)
   ) {
     const reader = {
       published: (publish: PendingPublish) => this.published(publish),
@@ -77,7 +79,7 @@ export class MessageLog {
       wants: (topic: string) => this.readers.wantsAgain(topic),
       giveOut: (entries: ReadonlyArray<LogEntry>) => this.giveOutAgain(entries)
     }
-    this.replays = shards.map((_, source) => new LogReplay(source, replayed, time))
+    this.replays = shards.map((_, source) => new LogReplay(source, replayed, time, arrivals))
   }
 
   get sourceCount(): number {

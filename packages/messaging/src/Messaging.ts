@@ -20,6 +20,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
+import { Arrivals } from "./Arrivals.js"
 import { type PeerOrigin, readPeerOrigin } from "./cluster/PeerInbox.js"
 import * as PeerLinks from "./cluster/PeerLinks.js"
 import type { Peers } from "./cluster/Peers.js"
@@ -81,6 +82,8 @@ export const defaultMessagingOptions: MessagingOptions = {
 }
 
 export interface MessagingService {
+  /** To be told of each connection that a listener accepts. */
+  readonly arrivals?: Arrivals
   /** The tenant's space; opened on first use. */
   space(tenant: string): Effect.Effect<TenantSpace, StorageError>
   /** Those opened so far. */
@@ -110,6 +113,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
     const run = (effect: Effect.Effect<void>) => void Runtime.runFork(runtime)(effect)
     const spacesByTenant = new Map<string, TenantSpace>()
     const feedQueues = new FeedQueues()
+    const arrivals = new Arrivals(time)
     const opening = yield* Effect.makeSemaphore(1)
     let peers: Peers | undefined
     const elsewhere = Option.getOrUndefined(yield* Effect.serviceOption(TopicPartitions))
@@ -143,7 +147,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
         }
         const logShards = yield* openLog(engine, tenant, sourceCount)
         const routes = new RouteTable(sourceCount, routeTimer)
-        const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish))
+        const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish), arrivals)
         const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained)
         const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options.delayed)
         const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)
@@ -276,6 +280,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
             )
           })
         ),
+      arrivals,
       spaces: () => [...spacesByTenant.values()],
       ...(peers === undefined ? {} : { join: joined(peers) })
     }

@@ -63,6 +63,17 @@ describe("a feed", () => {
     expect(feedQueues.bytes).toBe(0)
   })
 
+  it("gives its room back to all feeds when it is cleared", () => {
+    const feedQueues = new FeedQueues()
+    const world = World.make({ feedQueues })
+    const reader = new TestSubscriber(world, "reader", true, 0).subscribe("a").follow()
+    world.publish("a", "waits")
+    world.commit()
+    expect(feedQueues.bytes).toBeGreaterThan(0)
+    reader.feed?.clear()
+    expect(feedQueues.bytes).toBe(0)
+  })
+
   it("counts what is in properties", () => {
     const world = World.make({ feedQueueBytesMax: 300_000 })
     const durable = new TestSubscriber(world, "durable", true, 1).subscribe("a").follow()

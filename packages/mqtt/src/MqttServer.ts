@@ -263,7 +263,10 @@ const make = (given: MqttServerOptions) =>
 
     // Finalizers run last to first: listeners drain, then sessions are saved.
     yield* Effect.addFinalizer(() => Effect.zipRight(tenants.willsPublished, tenants.saveAll))
-    const accept: ConnectionAcceptor = (connection) => new ClientConnection(connection, context)
+    const accept: ConnectionAcceptor = (connection) => {
+      messaging.arrivals?.arrived()
+      return new ClientConnection(connection, context)
+    }
     const nodes = yield* brokerNodes
     const relay = Option.getOrUndefined(yield* Effect.serviceOption(Relay))
     if (nodes !== undefined && relay !== undefined) {

@@ -31,7 +31,7 @@ interface CommonListenOptions extends Partial<ConnectionOptions> {
   readonly port: number
   /** The setting that the port comes from: named to whoever finds it taken. */
   readonly portSetting?: string | undefined
-  /** Connections that the system holds while they wait for their accept. Default 1024. */
+  /** Connections that the system holds while they wait for their accept. Default: as many as the system allows. */
   readonly backlog?: number | undefined
   /** Also where processes share their ports (`node:cluster`), this one alone listens here. Default false. */
   readonly exclusive?: boolean | undefined
@@ -68,5 +68,6 @@ export interface WssListenOptions extends CommonListenOptions {
 
 export type ListenOptions = TcpListenOptions | TlsListenOptions | WsListenOptions | WssListenOptions
 
-export const defaultBacklog = 1024
+/** A fleet comes back at once. The system lowers it to what it allows (`net.core.somaxconn`). */
+export const defaultBacklog = 65_535
 export const defaultHandshakeTimeoutMs = 10_000

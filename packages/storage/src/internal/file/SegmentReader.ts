@@ -15,8 +15,9 @@ import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { readFully } from "../../Disk.js"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { batchPasses, type KeyFilter, offsetInBatch } from "../BatchTail.js"
+import { matchingBatches } from "./BatchKeys.js"
 import type { Segment } from "./Segment.js"
-import { type Chunk, type ChunkBatch, type ChunkDetails, decodeDetails } from "./SegmentIndex.js"
+import { type Chunk, type ChunkDetails, decodeDetails } from "./SegmentIndex.js"
 import { chunkIndexOf, markIndexOf, type SegmentTables } from "./SegmentTables.js"
 
 const pieceBytesMin = 64 * 1024
@@ -137,17 +138,7 @@ export class SegmentReader {
     bytesMax: number,
     filter: KeyFilter
   ): Promise<Array<Buffer>> {
-    const ordinals = new Set(details.unreadable)
-    for (const { key, ordinals: of } of details.keys) if (filter(key)) for (const ordinal of of) ordinals.add(ordinal)
-    const matching: Array<ChunkBatch> = []
-    let bytes = 0
-    for (const ordinal of [...ordinals].sort((a, b) => a - b)) {
-      const batch = details.batches[ordinal]
-      if (batch.endOffset <= from) continue
-      if (matching.length > 0 && bytes + batch.sizeBytes > bytesMax) break
-      matching.push(batch)
-      bytes += batch.sizeBytes
-    }
+    const matching = matchingBatches(details, from, bytesMax, filter)
     const batches: Array<Buffer> = []
     for (let first = 0, last = 0; first < matching.length; first = last + 1) {
       const start = matching[first].position
