@@ -5,6 +5,7 @@
  *   --peers a,b      of effectmq, effectmq-2 (in two processes), mosquitto, mosquitto-nodelay, aedes, flashmq
  *   --runs 5         runs per case and peer; the median counts
  *   --seconds 3      measured seconds of a run, after a warm-up of one (latency: five)
+ *   --before DIR     measure the build in another clone too, and say what has changed
  *   --write          put the rows into docs/benchmarks.md
  *   --profiles DIR   write a profile of each run of EffectMQ there, which Chromium's developer tools open; the figures are lower then
  *
@@ -34,6 +35,7 @@ const { values: options, positionals } = parseArgs({
     runs: { type: "string", default: "5" },
     seconds: { type: "string", default: "3" },
     write: { type: "boolean", default: false },
+    before: { type: "string" },
     profiles: { type: "string" },
     list: { type: "boolean", default: false }
   }
@@ -62,12 +64,16 @@ if (options.list) {
 }
 const chosen = (options.cases ?? Object.keys(cases).join(",")).split(",")
 const asked = (options.peers ?? "effectmq,mosquitto,mosquitto-nodelay,aedes,flashmq").split(",")
+if (options.before !== undefined) {
+  process.env.BENCH_BEFORE = resolve(options.before)
+  asked.push("before")
+}
 const runs = Number(options.runs)
 const seconds = Number(options.seconds)
 const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
 if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
   say(
-    `usage: npm run bench -- mqtt|amqp|cluster|kafka|metadata [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
+    `usage: npm run bench -- mqtt|amqp|cluster|kafka|metadata|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
   )
   if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
   process.exit(2)
@@ -91,7 +97,8 @@ let failures = 0
 const rows = []
 for (const name of chosen) {
   const one = cases[name]
-  const among = present.filter((peer) => one.among === undefined || one.among.includes(peer))
+  // The other clone takes part wherever other brokers do.
+  const among = present.filter((peer) => one.among === undefined || one.among.includes(peer === "before" ? "mosquitto" : peer))
   const results = Object.fromEntries(among.map((peer) => [peer, []]))
   const broken = new Set()
   for (let run = 0; run < Math.min(runs, one.runsMax ?? runs); run++) {
@@ -118,7 +125,7 @@ for (const name of chosen) {
 say(`\n${table(rows)}`)
 if (options.write) {
   const date = new Date().toISOString().slice(0, 10)
-  const about = `${date}, ${runs} runs of ${seconds} s; ${versionText}; ${machine}`
+  const about = `${date}, ${runs} runs of ${seconds} s`
   writePage(fileURLToPath(new URL("../../docs/benchmarks.md", import.meta.url)), rows, about)
 }
 process.exit(failures === 0 ? 0 : 1)

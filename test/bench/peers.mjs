@@ -113,7 +113,7 @@ const isHealthy = (port) =>
   })
 
 /** Starts EffectMQ on a data directory of its own, or on the given one; `settings` are configuration keys. */
-export const startEffectmq = async ({ settings = {}, dataDir, isTls = false, processes = 1 } = {}) => {
+export const startEffectmq = async ({ settings = {}, dataDir, isTls = false, processes = 1, program = bin } = {}) => {
   const folder = dataDir ?? temporaryFolder()
   const port = await freePort()
   const adminPort = await freePort()
@@ -131,10 +131,9 @@ export const startEffectmq = async ({ settings = {}, dataDir, isTls = false, pro
   const profiling = profiles === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profiles}`]
   const child = start(brokerCore, process.execPath, [
     ...profiling,
-    bin,
+    program,
     "start",
-    "--processes",
-    String(processes),
+    ...(processes === 1 ? [] : ["--processes", String(processes)]),
     "--data-dir",
     folder,
     ...flags
@@ -158,8 +157,15 @@ const twoProcesses = {
   start: async () => startEffectmq({ processes: 2, settings: { "cluster.rpc.port": await freePort() } })
 }
 
+/** Another clone that is set up, named by `--before`. */
+const before = {
+  version: () => JSON.parse(readFileSync(join(process.env.BENCH_BEFORE, "services/cli/package.json"), "utf8")).version,
+  start: (options) => startEffectmq({ ...options, program: join(process.env.BENCH_BEFORE, "services/cli/bin/effectmq.js") })
+}
+
 export const peers = {
   effectmq,
+  before,
   "effectmq-2": twoProcesses,
   mosquitto: mosquitto(false),
   "mosquitto-nodelay": mosquitto(true),

@@ -10,6 +10,7 @@ const endOf = (section) => `<!-- ${section}: end -->`
 /** Columns, in their order. */
 const peerNames = {
   effectmq: "EffectMQ",
+  before: "earlier build",
   mosquitto: "Mosquitto",
   "mosquitto-nodelay": "Mosquitto, no delay",
   aedes: "aedes",
@@ -59,15 +60,11 @@ export const rowOf = (name, one, results) => {
     if (of(peer) === undefined) return "did not work"
     const more = ["p50", "uncached"].filter((key) => medianOf(peer, key) !== undefined)
     const moreText = more.map((key) => `, ${key} ${number(medianOf(peer, key))}`).join("")
-    return `${number(of(peer))}${moreText}${spread(results[peer].map((run) => run.value))}`
+    return `${number(of(peer))}${moreText}${peer === "effectmq" ? spread(results[peer].map((run) => run.value)) : ""}`
   }
   const beside = ["mosquitto", "mosquitto-nodelay"].map((peer) => compare(one, of("effectmq"), of(peer)))
   const [ratio, ratioNoDelay] = beside.map((comparison) => (comparison === undefined ? "" : `${comparison.ratio.toFixed(2)}x`))
   const { goal, met } = judge(one, of("effectmq"), one.must.bound === undefined ? beside : [])
-  const cores = Object.entries(peerNames).map(([peer, peerName]) => {
-    const broker = medianOf(peer, "brokerCpu")
-    return broker === undefined ? "" : `${peerName} ${broker.toFixed(2)}/${medianOf(peer, "generatorCpu").toFixed(2)}`
-  })
   return {
     case: name,
     what: one.title,
@@ -76,8 +73,7 @@ export const rowOf = (name, one, results) => {
     ratio: one.must.bound === undefined ? ratio : "",
     "ratio, no delay": one.must.bound === undefined ? ratioNoDelay : "",
     goal,
-    met: met === undefined ? "" : met ? "yes" : "no",
-    "cores used by broker/generator": cores.filter((text) => text !== "").join(", ")
+    met: met === undefined ? "" : met ? "yes" : "no"
   }
 }
 
