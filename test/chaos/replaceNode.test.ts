@@ -25,7 +25,7 @@ const traffic = async (nodes: ClusterProcesses, nodeId: number) => {
   const publisher = new SessionClient({ port, clientId: `publisher-${nodeId}` })
   clients.push(subscriber, publisher)
   await until(() => subscriber.connected && publisher.connected, `clients are on node ${nodeId}`, 60_000)
-  expect(await subscriber.subscribe("work/#", 1)).toBe(1)
+  expect(await subscriber.subscribe(`work/${nodeId}`, 1)).toBe(1)
   let isOver = false
   const acknowledged: Array<string> = []
   const publishing = (async () => {

@@ -307,8 +307,8 @@ export const mutants = {
   "a node that is heard of again stays fenced": {
     suite: "metadata",
     path: liveness,
-    find: "isFenced && roll.isThere(node.nodeId, now, options.heartbeatMs * 2)",
-    replace: "isFenced && roll.isThere(node.nodeId, now, -1)",
+    find: "isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)",
+    replace: "isFenced && nodeLiveness.isThere(node.nodeId, now, -1)",
     seed: 47
   }
 }

@@ -30,7 +30,7 @@ it("says what listens where, where the data is, who may connect and how to begin
     "mqtt://0.0.0.0:1883",
     "wss://[::1]:8085/mqtt",
     "/var/lib/x",
-    "only clients on this machine",
+    "clients on this machine, until there is a user",
     "mosquitto_pub -h 127.0.0.1 -p 1883 -t hello/world -m 'Hello'"
   ]) {
     expect(text).toContain(part)

@@ -79,7 +79,7 @@ const sessionsLayer = Layer.sync(Sessions, () => {
   }
 })
 
-/** Changes made through any API of this file. */
+/** Changes made through the API that was started last. */
 export const auditEvents: Array<AuditEvent> = []
 
 const messagesInMemory = Messaging.layer({ engine: "memory", durability: "os", logShards: 1 }).pipe(
@@ -93,7 +93,10 @@ const withoutUsers = (settings: Settings) =>
   Layer.mergeAll(
     Alarms.layer(),
     PasswordHash.layer({ costLog2: 4, scramIterations: 4096 }),
-    AuditLog.layerMemory(auditEvents),
+    Layer.suspend(() => {
+      auditEvents.length = 0
+      return AuditLog.layerMemory(auditEvents)
+    }),
     sessionsLayer,
     messagesInMemory
   ).pipe(

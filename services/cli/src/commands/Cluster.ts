@@ -183,7 +183,7 @@ const restore = Command.make("restore", { file, ...settingsOptions }, (options) 
     const restored = yield* Effect.mapError(restoreMetadata(settings, options.file), (error) => failed(error.message))
     const { topics, users, version, dataDir, memberIds } = restored
     yield* line(
-      `Restored into ${dataDir}: topics ${topics}, users ${users}, as of event ${version}, ` +
+      `${topics} topics and ${users} users, as of event ${version}, are restored into ${dataDir}, ` +
         (memberIds.length === 1
           ? `for a cluster of node ${memberIds[0]} alone.`
           : `for a cluster of the nodes ${memberIds.join(", ")}: each of them needs the same restore before its first start.`)

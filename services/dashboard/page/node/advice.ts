@@ -5,6 +5,8 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-takes-no-writes":
     "Make room on the disk, or replace it; then start the node again where it says that the log is fenced.",
   "storage-slow": "Look for other programs that use this disk. Topics with the durability interval wait for no sync.",
+  "storage-tier-away":
+    "Check the address, keys and bucket of the tier; the log has the cause. Topics grow on the disk meanwhile.",
   "event-loop-slow": "The node has more to do than one core can: move clients to another node, or look for one that floods it.",
   "memory-high": "Look for clients that read slowly, and for long queues, under Clients; lower the limits of what may wait.",
   "connections-near-limit": "Raise limits.connectionsMax, or add a node.",
