@@ -1,63 +1,70 @@
 /**
- * Every suite of the repository, one project per workspace and per ring of `test/`.
+ * Every suite of the repository. Run all with `vitest run --config vitest.workspace.ts`, those of one workspace or one ring of `test/` with
+ * `--project <name>`. Imports between packages resolve to their TypeScript sources (the condition `source`), so unit tests need no build; the
+ * suites that start the real process do.
  *
- * Run all with `vitest run --config vitest.workspace.ts`, one with `--project <name>`. Imports between packages resolve to
- * their TypeScript sources (the condition `source`), so unit tests need no build; the suites that start the real process
- * (clients, chaos, scale) do.
- *
- * Files of a project share a process and its modules: to import `effect` anew for each of them took longer than all unit tests. So a
- * test leaves nothing behind: no global, variable of the environment, server or timer.
+ * Vitest runs one project after the other, each in new processes that import `effect` anew. So without `--project` the suites are joined
+ * into a few projects. Files of a project share processes and modules: a test leaves no global, variable of the environment, server or timer.
  */
 import { existsSync, readdirSync } from "node:fs"
+import { basename } from "node:path"
+import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { defineConfig } from "vitest/config"
+import { isFull, longest } from "./test/support/Full.js"
 
 const root = fileURLToPath(new URL(".", import.meta.url))
 const conditions = ["source", "module", "node", "development|production"]
 
-const project = (name: string, folder: string, limits: { testMs: number; alone?: boolean } = { testMs: 30_000 }) => ({
+interface Group {
+  readonly name: string
+  readonly folders: ReadonlyArray<string>
+  readonly testMs: number
+  /** One file at a time: its brokers have deadlines for each other, or need the whole machine. */
+  readonly alone?: boolean
+}
+
+const below = (folder: string) =>
+  readdirSync(`${root}${folder}`)
+    .map((name) => `${folder}/${name}`)
+    .filter((path) => existsSync(`${root}${path}/package.json`))
+
+const workspaces = ["schemas", ...below("packages"), ...below("services")]
+
+const groups: ReadonlyArray<Group> = [
+  { name: "behaviour", folders: [...workspaces, "test/tidy", "test/conformance", "test/clients"], testMs: 60_000 },
+  { name: "load", folders: ["test/sim", "test/install", "test/scale"], testMs: 300_000, alone: isFull },
+  { name: "chaos", folders: ["test/chaos"], testMs: 300_000, alone: true }
+]
+
+const isChosen = process.argv.some((word) => word.startsWith("--project"))
+const apart = (group: Group) => group.folders.map((folder) => ({ ...group, name: basename(folder), folders: [folder] }))
+
+const project = ({ name, folders, testMs, alone = false }: Group) => ({
   resolve: { conditions },
   ssr: { resolve: { conditions, externalConditions: ["node"] } },
   test: {
     name,
-    root: `${root}${folder}`,
-    include: ["**/*.test.ts"],
-    exclude: ["**/node_modules/**", "**/dist/**"],
+    root,
+    include: folders.map((folder) => `${folder}/**/*.test.ts`),
+    exclude: ["**/node_modules/**", "**/dist/**", ...(isFull || isChosen ? [] : longest)],
     environment: "node" as const,
     pool: "forks" as const,
-    poolOptions: { forks: { singleFork: limits.alone === true, isolate: false } },
-    testTimeout: limits.testMs,
-    hookTimeout: limits.testMs,
+    poolOptions: { forks: { singleFork: alone, isolate: false } },
+    testTimeout: testMs,
+    hookTimeout: testMs,
     teardownTimeout: 20_000,
     server: { deps: { inline: [/^@effectmq\//, /^effectmq/] } }
   }
 })
-
-const below = (folder: string) =>
-  readdirSync(`${root}${folder}`, { withFileTypes: true })
-    .filter((entry) => entry.isDirectory() && existsSync(`${root}${folder}/${entry.name}/package.json`))
-    .map((entry) => project(entry.name, `${folder}/${entry.name}/test`))
-
-const ring = (name: string, limits: { testMs: number; alone?: boolean }) =>
-  existsSync(`${root}test/${name}`) ? [project(name, `test/${name}`, limits)] : []
 
 export default defineConfig({
   test: {
     passWithNoTests: true,
     reporters: ["default", `${root}.ci/RingTimes.mjs`],
     pool: "forks",
-    poolOptions: { forks: { minForks: 1, maxForks: 2, isolate: false } },
-    projects: [
-      project("schemas", "schemas/test"),
-      ...below("packages"),
-      ...below("services"),
-      ...ring("tidy", { testMs: 60_000 }),
-      ...ring("conformance", { testMs: 60_000 }),
-      ...ring("sim", { testMs: 120_000 }),
-      ...ring("clients", { testMs: 60_000, alone: true }),
-      ...ring("install", { testMs: 300_000, alone: true }),
-      ...ring("chaos", { testMs: 300_000, alone: true }),
-      ...ring("scale", { testMs: 300_000, alone: true })
-    ]
+    // More than there are cores on a small machine: most tests wait for sockets and timers.
+    poolOptions: { forks: { minForks: 1, maxForks: 3, isolate: false } },
+    projects: (isChosen ? groups.flatMap(apart) : groups).map(project)
   }
 })

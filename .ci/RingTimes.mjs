@@ -12,7 +12,7 @@ export default class RingTimes {
   secondsByRing = new Map()
 
   onTestModuleEnd(module) {
-    const ring = module.project.name in shares ? module.project.name : "packages"
+    const ring = Object.keys(shares).find((name) => module.moduleId.includes(`/test/${name}/`)) ?? "packages"
     const { collectDuration, duration } = module.diagnostic()
     this.secondsByRing.set(ring, (this.secondsByRing.get(ring) ?? 0) + (collectDuration + duration) / 1000)
   }

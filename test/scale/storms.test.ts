@@ -197,7 +197,7 @@ describe("storms", () => {
     figures(`${silent} silent connections and ${silent / 4} silent clients`, `at most ${mebibytes(grown)} more; ${told(seen)}`)
   })
 
-  const logins = size("LOGINS", 1000)
+  const logins = size("LOGINS", 1000, 20)
   it(`of ${logins} wrong passwords: right ones are let in, and the end is not held up`, async () => {
     // Whoever waits when this is over gives up: nobody hashes for them any more.
     stage = await begin({ settings: { "mqtt.connectTimeoutSeconds": 2, "log.level": "error" } })

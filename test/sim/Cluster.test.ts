@@ -6,7 +6,7 @@ import { sized } from "../support/Full.js"
 import { simulateCluster } from "./cluster/ClusterSimulation.js"
 import { runSimulation } from "./runSimulation.js"
 
-const seeds = sized({ test: 60, full: 600 })
+const seeds = sized({ test: 20, full: 600 })
 
 describe("a Raft group", () => {
   it("keeps what it promises under faults, and goes on when they stop", {

@@ -7,7 +7,7 @@ import { sized } from "../support/Full.js"
 import { simulateMetadata } from "./metadata/MetadataSimulation.js"
 import { runSimulation } from "./runSimulation.js"
 
-const seeds = sized({ test: 8, full: 60 })
+const seeds = sized({ test: 3, full: 60 })
 
 describe("the metadata of a cluster", () => {
   it("keep what they promise under faults, and go on when they stop", {

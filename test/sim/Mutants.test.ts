@@ -45,6 +45,7 @@ describe("a bug put in on purpose", () => {
         if ((await simulations.runSeed(suite ?? "cluster", next)).faults.length > 0) found = next
       }
       expect(found).toBeDefined()
+      if (found !== seed) console.warn(`${name}: seed ${found} finds it; write that into mutants.mjs to save the search`)
     })
   }
 })

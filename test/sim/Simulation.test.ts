@@ -8,7 +8,7 @@ import { describe, expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { simulate } from "./Simulation.js"
 
-const { EFFECTMQ_SIM_SEED: one, EFFECTMQ_SIM_SEEDS: many = sized({ test: 20, full: 200 }) } = process.env
+const { EFFECTMQ_SIM_SEED: one, EFFECTMQ_SIM_SEEDS: many = sized({ test: 10, full: 200 }) } = process.env
 const seeds = one === undefined ? Array.from({ length: Number(many) }, (_, index) => index + 1) : [Number(one)]
 
 /** Seeds of one test: few enough for its time on a machine that does other things besides. */

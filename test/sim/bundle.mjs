@@ -2,7 +2,7 @@
  * Bundles `Main.ts` (or another entry) with all of this repository's sources that it needs; what is installed stays outside. The bundle lies below
  * `node_modules/.cache`, so that it finds what is installed.
  */
-import { rmSync } from "node:fs"
+import { renameSync, rmSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { build } from "esbuild"
@@ -21,10 +21,12 @@ const installedOutside = {
 /** Answers the URL of the bundle. `plugins` may change what goes in; `name` keeps their bundles apart. */
 export const bundleSimulation = async (name = "main", entry = "test/sim/Main.ts", plugins = []) => {
   const outfile = join(root, "node_modules", ".cache", "effectmq-simulation", `${name}.mjs`)
+  // Another run may be reading the bundle.
+  const fresh = `${outfile}.${process.pid}`
   await build({
     absWorkingDir: root,
     entryPoints: [entry],
-    outfile,
+    outfile: fresh,
     bundle: true,
     format: "esm",
     platform: "node",
@@ -34,6 +36,7 @@ export const bundleSimulation = async (name = "main", entry = "test/sim/Main.ts"
     logLevel: "warning",
     plugins: [...plugins, installedOutside]
   })
+  renameSync(fresh, outfile)
   return pathToFileURL(outfile).href
 }
 

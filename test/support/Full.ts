@@ -8,3 +8,15 @@ export const isFull = process.env.EFFECTMQ_TEST_FULL === "1"
 
 /** A size, a number of seeds or rounds: one for each of the two. */
 export const sized = ({ test, full }: { readonly test: number; readonly full: number }): number => (isFull ? full : test)
+
+/** Suites that have no small size. `npm test` leaves them to `npm run test:full`; `--project` runs them too. */
+export const longest = [
+  "test/chaos/clocks.test.ts",
+  "test/chaos/cluster.test.ts",
+  "test/chaos/clusterCommand.test.ts",
+  "test/chaos/full-disk-cluster.test.ts",
+  "test/chaos/fuzzCluster.test.ts",
+  "test/chaos/localCluster.test.ts",
+  "test/chaos/networks.test.ts",
+  "test/chaos/replaceNode.test.ts"
+]
