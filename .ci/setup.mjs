@@ -75,6 +75,7 @@ const hasPython = (module) =>
   ["python3", "/usr/bin/python3"].some((python) => spawnSync(python, ["-c", `import ${module}`]).status === 0)
 
 const toolsByPackage = {
+  chromium: () => onPath("chromium"),
   mosquitto: () => onPath("mosquitto"),
   "mosquitto-clients": () => onPath("mosquitto_pub") && onPath("mosquitto_sub"),
   "python3-paho-mqtt": () => hasPython("paho.mqtt.client"),

@@ -309,6 +309,6 @@ export const mutants = {
     path: liveness,
     find: "isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)",
     replace: "isFenced && nodeLiveness.isThere(node.nodeId, now, -1)",
-    seed: 47
+    seed: 12
   }
 }

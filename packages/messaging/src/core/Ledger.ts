@@ -1,6 +1,6 @@
 /**
  * The records of one shard that consumers who share it have not settled: those that somebody holds, and those that came back. It knows no
- * protocol and no consumer. Where every record of a shard is to be settled, `SettledOffsets` says the same in less memory (ADR 11).
+ * protocol and no consumer. Where every record of a shard is to be settled, `SettledOffsets` says the same in less memory (ADR 10).
  */
 import { Returned } from "./Returned.js"
 
