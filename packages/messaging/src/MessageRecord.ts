@@ -98,13 +98,47 @@ export const readMessages = (
   removed?: (key: string, atMs: number) => void
 ): void => {
   const cursor = new RecordCursor(batch)
+  const { bytes } = cursor
+  // Records come in runs of one topic and publisher: key and headers are decoded once for each run.
+  const [keys, headers] = [new LastRange(bytes), new LastRange(bytes)]
+  let key = ""
+  let last: Message | undefined
   while (cursor.next()) {
-    const key = cursor.bytes.toString("utf8", cursor.keyStart, Math.max(cursor.keyStart, cursor.keyEnd))
+    const keyEnd = Math.max(cursor.keyStart, cursor.keyEnd)
+    if (!keys.repeats(cursor.keyStart, keyEnd)) {
+      key = bytes.toString("utf8", cursor.keyStart, keyEnd)
+      last = undefined
+    }
     if (wants !== undefined && !wants(key)) continue
-    if (cursor.valueEnd < cursor.valueStart) removed?.(key, cursor.timestampMs)
-    else visit(messageAt(cursor, key), cursor.offset, key)
+    if (cursor.valueEnd < cursor.valueStart) {
+      removed?.(key, cursor.timestampMs)
+      continue
+    }
+    const isSame = headers.repeats(cursor.valueEnd, cursor.end)
+    last = isSame && last !== undefined && isPlain(last) ? plainAt(cursor, last) : messageAt(cursor, key)
+    visit(last, cursor.offset, key)
   }
 }
+
+class LastRange {
+  private start = 0
+  private length = -1
+
+  constructor(private readonly bytes: Buffer) {}
+
+  /** Whether the range has the same bytes as that of the call before. */
+  repeats(start: number, end: number): boolean {
+    const { bytes, length, start: before } = this
+    this.start = start
+    this.length = end - start
+    if (length !== end - start) return false
+    for (let at = length - 1; at >= 0; at--) if (bytes[start + at] !== bytes[before + at]) return false
+    return true
+  }
+}
+
+const plainAt = ({ bytes, timestampMs, valueEnd, valueStart }: RecordCursor, { publisher, qos, topic }: Message): Message =>
+  new Message(topic, bytes, valueStart, valueEnd, qos, false, undefined, timestampMs, 0, publisher, undefined)
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
