@@ -1,6 +1,6 @@
 /**
- * Three nodes with clients on all of them, and load of QoS 1 and 2 between them, while one after the other is killed (`kill -9`) or stands
- * still until the others go on without it (SIGSTOP). Persistent subscribers get all that was acknowledged.
+ * Three nodes with clients on all of them, and load of QoS 1 and 2 between them, while one after the other is killed (`kill -9`), is not
+ * heard (a one-way cut) or stands still (SIGSTOP) until the others go on without it. Persistent subscribers get all that was acknowledged.
  *
  * EFFECTMQ_CHAOS_ROUNDS: how many faults (3). EFFECTMQ_CHAOS_SEED: repeats their order.
  */
@@ -70,6 +70,14 @@ describe("clients on three nodes", () => {
         node.pause()
         await goesOn(`while node ${nodeId} stands still`)
         node.resume()
+      } else if (round % 3 === 1) {
+        const others = nodes.nodeIds.filter((other) => other !== nodeId)
+        for (const other of others) nodes.links.cut(nodeId, other, "silent")
+        const isFenced = async () =>
+          (await nodes.status(others[0] as number))?.nodes.find((one) => one.nodeId === nodeId)?.fenced === true
+        await until(isFenced, `node ${nodeId} is fenced`, 60_000)
+        await goesOn(`while node ${nodeId} is not heard`)
+        nodes.links.heal()
       } else {
         await node.kill9()
         await goesOn(`without node ${nodeId}`)

@@ -1,5 +1,5 @@
 /**
- * Three brokers with clients on each of them, under faults; see `broker/BrokerSimulation`.
+ * Three to five brokers with clients on each of them, under faults; see `broker/BrokerSimulation`.
  */
 import { expect, it } from "vitest"
 import { sized } from "../support/Full.js"
@@ -12,12 +12,15 @@ it("a cluster is one broker to its clients: nothing is missed, comes twice at Qo
 }, async () => {
   let arrived = 0
   let troubles = 0
+  let aimed = 0
   for (const seed of seeds) {
     const { faults, stats, trace } = await simulateBroker(seed)
     expect(faults, `npm run sim -- --suite broker --seed ${seed}\n${trace.slice(-20).join("\n")}`).toEqual([])
     arrived += stats.arrived
     troubles += stats.faults
+    aimed += stats.aimed
   }
   expect(arrived).toBeGreaterThan(100 * seeds.length)
+  expect(aimed).toBeGreaterThan(0)
   expect(troubles).toBeGreaterThan(seeds.length)
 })

@@ -11,6 +11,7 @@ import * as MqttServer from "@effectmq/mqtt/MqttServer"
 import * as SessionStore from "@effectmq/mqtt/SessionStore"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
+import * as Relay from "@effectmq/network/Relay"
 import { emptyContents } from "@effectmq/raft/MemoryRaftStore"
 import * as RpcRaftTransport from "@effectmq/raft/RpcRaftTransport"
 import type { Member } from "@effectmq/schemas/raft/Membership"
@@ -32,6 +33,7 @@ import * as Layer from "effect/Layer"
 import { sayFailure } from "../cluster/SayFailure.js"
 import { anybody } from "../SimNode.js"
 import { SlowDisk } from "../SlowDisk.js"
+import { watchedTransport } from "./Moments.js"
 
 export interface BrokerNodeParts {
   readonly world: VirtualWorld
@@ -40,6 +42,8 @@ export interface BrokerNodeParts {
   readonly messaging: Partial<Messaging.MessagingOptions>
   /** Longest usual time of a call of the disk. */
   readonly diskMsMax: number
+  /** One of `moments` has come between two nodes. */
+  readonly onMoment: (moment: string, nodeIds: readonly [number, number]) => void
 }
 
 export class BrokerNode {
@@ -114,7 +118,8 @@ export class BrokerNode {
       Layer.provide(Layer.mergeAll(Messaging.layer(messaging), SessionStore.layer({}))),
       Layer.provideMerge(MemoryNetwork.layer()),
       Layer.provide(Layer.mergeAll(ShardEngines.layerOf([engine]), ConnectionLimits.layer())),
-      Layer.provide(metadata),
+      Layer.provide(Layer.merge(metadata, Relay.layer)),
+      Layer.provide(watchedTransport((moment, from) => parts.onMoment(moment, [from, nodeId]))),
       Layer.provide(Layer.merge(nodes.layer(process, nodeId, address), PrometheusMeters.layerMemory))
     )
   }

@@ -1,5 +1,5 @@
 /**
- * One run of the simulation of a cluster of brokers: three nodes, MQTT clients that obey the protocol on each of them, and faults, all drawn
+ * One run of the simulation of a cluster of brokers: three to five nodes, MQTT clients that obey the protocol on each of them, and faults, all drawn
  * from one seed. Then faults stop, everybody comes back, everything drains, and what happened is judged as if it had been one broker. The
  * same seed gives the same run.
  *
@@ -13,15 +13,17 @@ import { checks, liveServed } from "../Checks.js"
 import { Ledger, type QoS } from "../Ledger.js"
 import { ModelClient, neverExpires } from "../ModelClient.js"
 import { BrokerNode } from "./BrokerNode.js"
+import { moments } from "./Moments.js"
 
-const nodeCount = 3
 const stepsMax = 150
 /** In which a healthy cluster has long done everything. */
 const drainMs = 90_000
 /** Longer than anything waits to be sent again. */
 const quietMs = 5_000
 
-type Action = "publish" | "subscribe" | "unsubscribe" | "connect" | "reset" | "wait" | "kill" | "powerLoss" | "pause" | "cut"
+type Action = "publish" | "subscribe" | "unsubscribe" | "connect" | "reset" | "wait" | "rival" | "aim" | "fault"
+
+const faults = ["kill", "powerLoss", "pause", "cut", "cutOneWay", "breakLinks"] as const
 
 const topics = ["a/x", "a/y", "b/x"]
 const filters = ["a/x", "a/+", "a/#", "+/x"]
@@ -37,10 +39,16 @@ class BrokerSimulation {
   private readonly network: SimulatedNetwork
   private readonly nodes: ReadonlyArray<BrokerNode>
   private readonly clients: ReadonlyArray<Placed>
+  /** One on each node, all with the same client id. */
+  private readonly rivals: ReadonlyArray<Placed>
+  private readonly links: SimulatedNodes
   private readonly ledger: Ledger
   /** One node at a time is in trouble: the others are a majority. */
   private isTroubled = false
   private faultCount = 0
+  /** The moment that the next fault waits for. */
+  private aimedAt: string | undefined
+  private aimedCount = 0
 
   constructor(private readonly seed: number) {
     this.world = new VirtualWorld({ seed })
@@ -49,33 +57,27 @@ class BrokerSimulation {
     this.network = new SimulatedNetwork(world)
     this.ledger = new Ledger(() => world.startMs + world.nowMs)
     const plan = new SeededRandom(seed, 3)
-    const members = Array.from({ length: nodeCount }, (_, index) => ({ nodeId: index + 1, address: `node-${index + 1}:1` }))
+    const members = Array.from({ length: plan.int(3, 5) }, (_, index) => ({ nodeId: index + 1, address: `node-${index + 1}:1` }))
+    this.links = new SimulatedNodes(world, this.network)
     const parts = {
       world,
-      nodes: new SimulatedNodes(world, this.network),
+      nodes: this.links,
+      onMoment: this.onMoment.bind(this),
       members,
       messaging: { logShards: plan.int(1, 2), feedQueueMax: plan.pick([3, 1000]), maintainIntervalMs: plan.pick([150, 2000]) },
       diskMsMax: plan.pick([0, 2, 10])
     }
     this.nodes = members.map(({ nodeId }) => new BrokerNode(parts, nodeId))
-    this.clients = this.nodes.flatMap((node) =>
-      [neverExpires, 0].map((expirySeconds, index) => ({
-        node,
-        client: new ModelClient(
-          {
-            clientId: `c${node.nodeId}${index === 0 ? "kept" : "live"}`,
-            version: 5,
-            expirySeconds,
-            receiveMaximum: plan.pick([3, 65_535]),
-            chunkBytes: 100_000,
-            windowBytes: 65_536,
-            will: undefined,
-            resubscribes: true
-          },
-          this.ledger
-        )
-      }))
-    )
+    const place = (node: BrokerNode, clientId: string, expirySeconds: number): Placed => {
+      const receiveMaximum = plan.pick([3, 65_535])
+      const usual = { version: 5, chunkBytes: 100_000, windowBytes: 65_536, will: undefined, resubscribes: true } as const
+      return { node, client: new ModelClient({ ...usual, clientId, expirySeconds, receiveMaximum }, this.ledger) }
+    }
+    this.clients = this.nodes.flatMap((node) => [
+      place(node, `c${node.nodeId}kept`, neverExpires),
+      place(node, `c${node.nodeId}live`, 0)
+    ])
+    this.rivals = this.nodes.map((node) => place(node, "rival", 0))
   }
 
   async run() {
@@ -98,7 +100,8 @@ class BrokerSimulation {
         published: sent.length,
         acknowledged: sent.filter(({ ackedAt }) => ackedAt !== undefined).length,
         arrived: ledger.epochs.reduce((sum, { arrivals }) => sum + arrivals.length, 0),
-        faults: this.faultCount
+        faults: this.faultCount,
+        aimed: this.aimedCount
       }
     }
   }
@@ -116,12 +119,16 @@ class BrokerSimulation {
       this.poll()
     }
     this.ledger.note("--- faults stop")
+    this.aimedAt = undefined
     while (this.isTroubled && this.isFine) await this.rest()
     if (this.isFine) await this.drain()
+    this.judgeRivals(0)
+    for (const rival of this.rivals) this.connect(rival)
     for (const { client, node } of this.clients) {
       for (const topic of topics) this.inNode(node, () => client.canPublish && this.publish(client, topic, 1))
     }
     if (this.isFine) await this.drain()
+    if (this.isFine) this.judgeRivals(1)
   }
 
   private async rest(): Promise<void> {
@@ -137,7 +144,7 @@ class BrokerSimulation {
   }
 
   private on(node: BrokerNode): ReadonlyArray<Placed> {
-    return this.clients.filter((placed) => placed.node === node)
+    return [...this.clients, ...this.rivals].filter((placed) => placed.node === node)
   }
 
   private inNode(node: BrokerNode, action: () => unknown): void {
@@ -145,7 +152,7 @@ class BrokerSimulation {
   }
 
   private poll(): void {
-    for (const { client, node } of this.clients) this.inNode(node, () => client.poll())
+    for (const { client, node } of [...this.clients, ...this.rivals]) this.inNode(node, () => client.poll())
   }
 
   // --- what happens
@@ -160,10 +167,9 @@ class BrokerSimulation {
       [5, "connect"],
       [0.5, "reset"],
       [1, "wait"],
-      [0.4, "kill"],
-      [0.3, "powerLoss"],
-      [0.4, "pause"],
-      [0.4, "cut"]
+      [3, "rival"],
+      [2, "aim"],
+      [0.7, "fault"]
     ])
     switch (action) {
       case "publish":
@@ -188,38 +194,71 @@ class BrokerSimulation {
         return this.inNode(node, () => client.state !== "offline" && client.reset())
       case "wait":
         return
-      default:
-        if (this.isTroubled) return
-        this.isTroubled = true
-        this.faultCount++
-        void this.trouble(action, node).then(() => {
-          this.isTroubled = false
-        })
+      case "rival":
+        for (let left = random.int(1, 2); left > 0; left--) this.connect(random.pick(this.rivals))
+        return
+      case "aim":
+        this.aimedAt = random.pick(moments)
+        return
+      case "fault":
+        return this.strike(node, random.pick(this.nodes.filter((other) => other !== node)))
     }
   }
 
+  /** The fault comes before whatever the frame makes its node send can arrive. */
+  private onMoment(moment: string, nodeIds: readonly [number, number]): void {
+    if (moment !== this.aimedAt || this.isTroubled) return
+    this.aimedAt = undefined
+    this.aimedCount++
+    this.ledger.note(`* aimed at "${moment}", node ${nodeIds.join(" to node ")}`)
+    const [from, to] = nodeIds.map((nodeId) => this.nodes[nodeId - 1]) as [BrokerNode, BrokerNode]
+    this.world.root.post(() => (this.random.chance(0.5) ? this.strike(from, to) : this.strike(to, from)))
+  }
+
+  private strike(node: BrokerNode, other: BrokerNode): void {
+    if (this.isTroubled) return
+    this.isTroubled = true
+    this.faultCount++
+    void this.trouble(this.random.pick(faults), node, other).then(() => {
+      this.isTroubled = false
+    })
+  }
+
   private connectAll(): void {
-    for (const { client, node } of this.clients) {
-      this.inNode(node, () => {
-        if (client.state === "offline" && node.network !== undefined) client.connect(node.network, false)
-      })
-    }
+    for (const placed of this.clients) this.connect(placed)
+  }
+
+  private connect({ client, node }: Placed): void {
+    this.inNode(node, () => {
+      if (client.state === "offline" && node.network !== undefined) client.connect(node.network, false)
+    })
+  }
+
+  private judgeRivals(least: number): void {
+    const nodeIds = this.rivals.filter(({ client }) => client.state !== "offline").map(({ node }) => node.nodeId)
+    if (nodeIds.length > 1 || nodeIds.length < least) this.ledger.fault(`one client id is connected on the nodes [${nodeIds}]`)
   }
 
   private publish(client: ModelClient, topic: string, qos: QoS): void {
     client.publish({ topic, qos, retain: false, delaySeconds: 0, padding: 10 })
   }
 
-  private async trouble(kind: "kill" | "powerLoss" | "pause" | "cut", node: BrokerNode): Promise<void> {
+  private async trouble(kind: (typeof faults)[number], node: BrokerNode, other: BrokerNode): Promise<void> {
     const { random, world, network, ledger } = this
-    const ms = random.pick([50, 1000, 4000])
+    const ms = random.pick([50, 50, 1000, 4000, 8000])
     ledger.note(`* ${kind} node ${node.nodeId} for ${ms} ms`)
     if (kind === "pause") {
       node.process.pause()
       await world.sleep(ms)
       node.process.resume()
+    } else if (kind === "breakLinks") {
+      this.links.breakLinks(node.process, other.process)
+    } else if (kind === "cutOneWay") {
+      network.cut(node.process, other.process)
+      await world.sleep(ms)
+      network.heal()
     } else if (kind === "cut") {
-      const others = this.nodes.filter((other) => other !== node).map(({ process }) => process)
+      const others = this.nodes.filter((one) => one !== node).map(({ process }) => process)
       network.partition([node.process], others)
       await world.sleep(ms)
       network.heal()
@@ -243,7 +282,8 @@ class BrokerSimulation {
       this.connectAll()
       await this.rest()
       const count = ledger.epochs.reduce((sum, epoch) => sum + epoch.arrivals.length, 0)
-      if (count !== arrivals || clients.some(({ client }) => !client.idle)) quietSinceMs = world.nowMs
+      const isClaiming = this.rivals.some(({ client }) => client.state === "connecting")
+      if (isClaiming || count !== arrivals || clients.some(({ client }) => !client.idle)) quietSinceMs = world.nowMs
       arrivals = count
       if (world.nowMs - quietSinceMs > quietMs) return
     }

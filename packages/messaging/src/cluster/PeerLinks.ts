@@ -54,6 +54,7 @@ export const make = (parts: PeerLinksParts): Effect.Effect<Peers, never, Scope> 
       open: parts.open,
       isCut: () => metadata.isStale(),
       fault: () => metadata.fault(),
+      catchUp: (done) => void runFork(Effect.map(Effect.isSuccess(metadata.sync), done)),
       warn: (message, fields) => void runFork(Effect.annotateLogs(Effect.logWarning(message), fields))
     })
     yield* Effect.addFinalizer(() => Effect.sync(() => peers.stop()))

@@ -28,6 +28,8 @@ export interface PeersParts {
   readonly isCut: () => boolean
   /** What keeps it cut off until somebody mends it, such as a full disk: publishers do not wait for that. */
   readonly fault?: () => string | undefined
+  /** Makes the metadata here as new as the leader's, and says whether that worked. */
+  readonly catchUp: (done: (isCaughtUp: boolean) => void) => void
   readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void
 }
 
@@ -88,6 +90,9 @@ export class Peers implements TenantNodes {
   private missing: Set<number> | undefined
   private missingUntilMs = Number.POSITIVE_INFINITY
   private isOwnFenced = false
+  /** `behind`: this node was cut off or stood still, and may have been fenced without knowing it. */
+  private metadata: "current" | "behind" | "catching up" = "current"
+  private lookedAtMs = Number.POSITIVE_INFINITY
   private openUntilMs = 0
   private lostAtMs = Number.NEGATIVE_INFINITY
   /** Those of clients that were here before the others took this node for gone: what waits here is not published again. */
@@ -164,6 +169,8 @@ export class Peers implements TenantNodes {
       this.missingUntilMs = this.uptimeMs() + joinMsMax
       for (const call of this.calls) call.close("this node is fenced")
     }
+    // The others have their time to tell from when this node counts again.
+    if (!isOwnFenced && this.isOwnFenced) this.missingUntilMs = this.uptimeMs() + joinMsMax
     this.isOwnFenced = isOwnFenced
     this.confirmed()
     this.look()
@@ -361,14 +368,28 @@ export class Peers implements TenantNodes {
     this.held.push({ space, message: kept, acknowledger, token })
   }
 
+  /** Hearing of a leader again is not enough: the word that this node was fenced comes after that. */
+  private checkMetadata(nowMs: number): void {
+    const isCut = this.parts.isCut()
+    if (isCut || nowMs - this.lookedAtMs > lookMsMax) this.metadata = "behind"
+    this.lookedAtMs = nowMs
+    if (isCut || this.metadata !== "behind") return
+    this.metadata = "catching up"
+    this.parts.catchUp((isCaughtUp) => {
+      if (this.metadata === "catching up") this.metadata = isCaughtUp ? "current" : "behind"
+      if (isCaughtUp) this.look()
+    })
+  }
+
   private look(): void {
     const nowMs = this.uptimeMs()
+    this.checkMetadata(nowMs)
     if (this.missing === undefined && !this.isOwnFenced) {
       this.missing = new Set([...this.nodesById.values()].flatMap(({ isFenced, nodeId }) => (isFenced ? [] : [nodeId])))
     }
     const isLate = nowMs > this.missingUntilMs
     const isCertain = this.missing !== undefined && (this.missing.size === 0 || isLate)
-    const isOpen = isCertain && this.isRestored && !this.parts.isCut()
+    const isOpen = isCertain && this.isRestored && this.metadata === "current"
     this.openUntilMs = isOpen ? this.parts.time.nowMs() + lookMsMax : 0
     if (isCertain && this.joining.length > 0) {
       if (this.missing !== undefined && this.missing.size > 0) {

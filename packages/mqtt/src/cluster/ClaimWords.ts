@@ -20,6 +20,8 @@ export interface Granted {
   readonly number: number
   /** The node that has the client's session, or shall have it. */
   readonly home: number
+  /** A node did not say what it has: sessions are to be compared. */
+  readonly isUncertain: boolean
 }
 
 /** The client is in, or has gone: the next claim may be looked at. */

@@ -13,7 +13,8 @@ import type { Scope } from "effect/Scope"
 import type { ClaimedId, ClientIds } from "../core/ConnectionContext.js"
 import type { SessionRegistry } from "../SessionRegistry.js"
 import { type ClaimWord, type Compared, clientsChannel, type Found, type Granted } from "./ClaimWords.js"
-import { ClientIdKeeper } from "./ClientIdKeeper.js"
+import { ClientIdKeeper, silentMsMax } from "./ClientIdKeeper.js"
+import { OpenQuestions } from "./OpenQuestions.js"
 
 export interface ClientClaimsParts {
   readonly nodes: BrokerNodes
@@ -28,8 +29,7 @@ const againMs = 50
 const keeperMsMax = 5_000
 /** Sessions in one question. */
 const comparedMax = 2_000
-/** How often a node that has just begun asks one that does not answer yet. */
-const compareTriesMax = 20
+const compareAgainMs = 500
 
 const settledNowhere: ClaimedId = { home: undefined, settled: () => {} }
 
@@ -77,9 +77,10 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
     )
     const ask = (target: NodeTarget, word: ClaimWord, done: (answer: unknown) => void) => questions.ask(target, word, done)
     const targetOf = (nodeId: number) => nodes.alive().find((node) => node.nodeId === nodeId)
+    const open = new OpenQuestions(time)
     const keeper: ClientIdKeeper = new ClientIdKeeper({
       alive: nodes.alive,
-      ask,
+      ask: (target, word, done) => ask(target, word, open.add(target.nodeId, silentMsMax, done)),
       uptimeMs,
       after: (delayMs, task) => time.after(delayMs, task),
       silent: (nodeId, clientId) =>
@@ -89,33 +90,47 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
         })
     })
 
-    const compare = (target: NodeTarget, tries: number): void => {
+    /** Nodes with which sessions are compared in a moment. */
+    const due = new Set<number>()
+    let isOver = false
+    const compareLater = (nodeId: number): void => {
+      if (isOver || due.has(nodeId)) return
+      due.add(nodeId)
+      time.after(compareAgainMs, () => {
+        due.delete(nodeId)
+        compare(nodeId)
+      })
+    }
+    /** Until the node has answered, or is fenced. */
+    const compare = (nodeId: number): void => {
+      const target = targetOf(nodeId)
+      if (isOver || target === undefined || nodeId === own) return
       for (const [tenant, registry] of parts.registries()) {
         const all = registry.seen()
         for (let at = 0; at < all.length; at += comparedMax) {
           const sessions = all.slice(at, at + comparedMax)
           ask(target, { is: "compare", tenant, sessions }, (answer) => {
-            if (answer !== undefined) {
-              for (const clientId of (answer as Compared).older) registry.leave(clientId, true)
-            } else if (tries > 1 && targetOf(target.nodeId) !== undefined) {
-              time.after(againMs * 4, () => compare(target, tries - 1))
-            }
+            if (answer === undefined) compareLater(nodeId)
+            else for (const clientId of (answer as Compared).older) registry.leave(clientId, true)
           })
         }
       }
-    }
-    const compareAll = () => {
-      for (const target of nodes.alive()) if (target.nodeId !== own) compare(target, compareTriesMax)
     }
     let known = new Set(nodes.alive().map(({ nodeId }) => nodeId))
     const stop = nodes.onChange(() => {
       const before = known
       known = new Set(nodes.alive().map(({ nodeId }) => nodeId))
       // One of the two was away.
-      for (const target of nodes.alive()) if (!before.has(target.nodeId)) compare(target, compareTriesMax)
+      for (const nodeId of known) if (!before.has(nodeId)) compare(nodeId)
+      open.keepOnly(known)
     })
-    yield* Effect.addFinalizer(() => Effect.sync(stop))
-    compareAll()
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        isOver = true
+        stop()
+      })
+    )
+    for (const nodeId of known) compare(nodeId)
 
     const claim = (
       tenant: string,
@@ -125,17 +140,18 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
       done: (claimed: ClaimedId) => void
     ): void => {
       const target = nodes.keeperOf(`${tenant}\0${clientId}`)
-      ask(target, { is: "claim", tenant, clientId, isClean }, (answer) => {
+      const settle = (answer: unknown) => ask(target, { is: "settled", number: (answer as Granted).number }, () => {})
+      const answered = (answer: unknown) => {
         if (answer !== undefined) {
-          const { home, number } = answer as Granted
-          const settled = () => ask(target, { is: "settled", number }, () => {})
+          const { home, isUncertain } = answer as Granted
+          if (isUncertain) for (const nodeId of known) compareLater(nodeId)
           const there = home === own ? undefined : targetOf(home)
           const isNew = there === undefined && !isClean && parts.registry(tenant)?.get(clientId) === undefined
           if (isNew && nodes.lost().length > 0) {
             const fields = { clientId, nodes: nodes.lost().join(" ") }
             parts.log("info", "nodes are lost: a client whose session lies there gets a new one", fields)
           }
-          done({ home: there, settled })
+          done({ home: there, settled: () => settle(answer) })
         } else if (uptimeMs() < untilMs) {
           time.after(againMs, () => claim(tenant, clientId, isClean, untilMs, done))
         } else {
@@ -143,9 +159,11 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
             clientId,
             nodeId: target.nodeId
           })
+          for (const nodeId of known) compareLater(nodeId)
           done(settledNowhere)
         }
-      })
+      }
+      ask(target, { is: "claim", tenant, clientId, isClean }, open.add(target.nodeId, keeperMsMax, answered, settle))
     }
     return {
       claim: (tenant, clientId, isClean, done) => claim(tenant, clientId, isClean, uptimeMs() + keeperMsMax, done)

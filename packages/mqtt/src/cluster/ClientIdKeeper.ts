@@ -22,7 +22,8 @@ export interface KeeperParts {
 
 export const silentMsMax = 3_000
 const againMs = 50
-const claimMsMax = 10_000
+/** From the grant on. Shorter than the next client waits for its turn. */
+const claimMsMax = 2_000
 /** For one id. */
 const waitingMax = 1_000
 
@@ -72,7 +73,6 @@ export class ClientIdKeeper {
     const number = ++this.number
     this.heldByKey.set(held.key, held)
     this.heldByNumber.set(number, held)
-    held.stopWaiting = this.parts.after(claimMsMax, () => this.settled(number))
     const { clientId, isClean, tenant } = claim
     const seen = new Map<number, number>()
     const nodes = this.parts.alive()
@@ -84,7 +84,8 @@ export class ClientIdKeeper {
         const isOlder = !isClean && target.nodeId !== home && (seen.get(target.nodeId) ?? 0) > 0
         if (isOlder) this.parts.ask(target, { is: "drop", tenant, clientId }, () => {})
       }
-      answer({ number, home })
+      held.stopWaiting = this.parts.after(claimMsMax, () => this.settled(number))
+      answer({ number, home, isUncertain: seen.size < nodes.length })
     }
     const untilMs = this.parts.uptimeMs() + silentMsMax
     for (const target of nodes) {
@@ -93,14 +94,14 @@ export class ClientIdKeeper {
         target.nodeId === from
           ? ({ is: "look", tenant, clientId } as const)
           : ({ is: "find", tenant, clientId, isClean } as const)
-      this.find(target, word, untilMs, ({ seenAtMs }) => {
-        seen.set(target.nodeId, seenAtMs)
+      this.find(target, word, untilMs, (found) => {
+        if (found !== undefined) seen.set(target.nodeId, found.seenAtMs)
         if (--left === 0) decide()
       })
     }
   }
 
-  private find(target: NodeTarget, word: Find | Look, untilMs: number, done: (found: Found) => void): void {
+  private find(target: NodeTarget, word: Find | Look, untilMs: number, done: (found: Found | undefined) => void): void {
     const { parts } = this
     parts.ask(target, word, (answer) => {
       if (answer !== undefined) return done(answer as Found)
@@ -110,7 +111,7 @@ export class ClientIdKeeper {
         return
       }
       parts.silent(target.nodeId, word.clientId)
-      done({ seenAtMs: 0 })
+      done(undefined)
     })
   }
 }
