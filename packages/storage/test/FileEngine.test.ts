@@ -4,7 +4,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import type { MetersService } from "@effectmq/metrics/Meters"
 import { Meters } from "@effectmq/metrics/Meters"
-import type { DiskFile } from "@effectmq/storage/Disk"
+import { DiskError, type DiskFile } from "@effectmq/storage/Disk"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { lend } from "@effectmq/storage/LentBatch"
@@ -220,6 +220,20 @@ describe("durability", () => {
 })
 
 describe("bounds", () => {
+  it("a checkpoint syncs the short tails of many shards together, and a failed sync among them fences", async () => {
+    const disk = new SimulatedDisk(seeded(13))
+    const { engine, open } = await bare(disk)
+    for (const name of ["a", "b", "c"]) await append(await open(name), [{ key: "k", value }])
+    const sync = disk.sync.bind(disk)
+    const waiting: Array<(error: DiskError) => void> = []
+    disk.sync = (file) => (file.path.endsWith(".log") ? new Promise((_, reject) => waiting.push(reject)) : sync(file))
+    const cleaned = run(engine.clean)
+    await until(() => waiting.length === 3)
+    for (const [index, fail] of waiting.entries()) fail(new DiskError(index === 1 ? "EIO" : "ENOSPC", "a test"))
+    await cleaned
+    expect(engine.fenced()?.reason).toBe("fenced")
+  })
+
   it("thousands of shards share few open files and one log", async () => {
     const disk = new SimulatedDisk(seeded(3))
     const one = await start(fileLayer(disk, { walFileBytes: 200_000 }))

@@ -29,6 +29,8 @@ import { type WalOwner, WriteAheadLog } from "./WriteAheadLog.js"
 import { WriteBehind } from "./WriteBehind.js"
 
 const noBytes = new Uint8Array(0)
+/** Cleaning looks at so many before clients have their turn. */
+const shardsPerTurn = 256
 
 export interface FileLogHooks {
   readonly now: () => number
@@ -372,7 +374,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async #clean(which: "due" | "all"): Promise<void> {
     if (which === "all") await this.checkpoint()
     let failure: unknown
+    let seen = 0
     for (const shard of [...this.shardsByNumber.values()]) {
+      if (++seen % shardsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve))
       if (!this.#goOn()) break
       try {
         await this.#endAged(shard)
@@ -405,11 +409,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     const { retentionMs, retentionBytes } = shard.options
     if (retentionMs === undefined && retentionBytes === undefined) return
     const nowMs = this.hooks.now()
-    const runs = function* () {
-      yield* shard.segments
-      yield* shard.committedTail()
-    }
-    const cut = retentionCut(runs(), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })
+    const cut = retentionCut(shard.committedRuns(), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })
     const growing = shard.segments[shard.segments.length - 1]
     if (growing !== undefined && !growing.sealed) {
       // What grows slowly is sealed in time, so that it can go when its time has come.

@@ -264,8 +264,9 @@ export class FileShard implements Shard {
     this.host.discard(gone)
   }
 
-  /** The committed batches of the tail, for retention. */
-  *committedTail(): Iterable<{ endOffset: number; sizeBytes: number; maxTimestampMs: number }> {
+  /** The segments, then the committed batches of the tail, for retention. */
+  *committedRuns(): Iterable<{ endOffset: number; sizeBytes: number; maxTimestampMs: number }> {
+    yield* this.segments
     for (let index = 0; index < this.tail.count; index++) {
       const batch = this.tail.at(index)
       const endOffset = batchEndOffset(batch)

@@ -1,8 +1,7 @@
 /**
  * Adds runs of batches to a segment's files, and makes them count only once they are synced.
  */
-import { batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
-import { type DiskService, writeFully } from "../../Disk.js"
+import { type DiskFile, type DiskService, writeFully, writevFully } from "../../Disk.js"
 import type { FileHandles } from "./FileHandles.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, ChunkBuilder } from "./SegmentIndex.js"
@@ -10,6 +9,8 @@ import type { SegmentTables } from "./SegmentTables.js"
 
 /** Batches of this size are written from where they are, smaller ones together. */
 const pieceBytesMin = 256 * 1024
+/** So much goes into the system's cache sooner than another thread could be asked to write it. */
+const atOnceBytesMax = 512 * 1024
 
 /** What was written behind the end of a segment and does not count yet. */
 export class SegmentGrowth {
@@ -29,8 +30,8 @@ export class SegmentGrowth {
 
 export class SegmentWriter {
   readonly #builder = new ChunkBuilder()
-  #slab = Buffer.alloc(0)
-  #busy = false
+  /** As many as there were writes at once. */
+  readonly #freeSlabs: Array<Buffer> = []
   /** True when files were made since the directory was synced. */
   madeFiles = false
 
@@ -41,52 +42,45 @@ export class SegmentWriter {
     readonly tables: SegmentTables
   ) {}
 
-  /** Writes one chunk. One call at a time. */
+  /** Writes one chunk. One call at a time for each segment. */
   async write(growth: SegmentGrowth, batches: ReadonlyArray<Uint8Array>): Promise<void> {
-    if (this.#busy) throw new Error("a segment writer writes one chunk at a time")
-    this.#busy = true
-    try {
-      let bytes = 0
-      let maxTimestampMs = growth.maxTimestampMs
-      this.#builder.begin(growth.sizeBytes)
-      for (const batch of batches) {
-        this.#builder.add(batch, 0, batch.length)
-        maxTimestampMs = Math.max(maxTimestampMs, batchMaxTimestampMs(batch))
-        bytes += batch.length
-      }
-      const pieces = bytes >= batches.length * pieceBytesMin ? batches : [this.#together(batches, bytes)]
-      const block = this.#builder.encode()
-      if (growth.sizeBytes === 0) this.madeFiles = true
-      const segment = growth.segment
-      await this.handles.use(segment.logPath(this.directory), "write", async (file) => {
-        let at = growth.sizeBytes
-        for (const piece of pieces) {
-          await writeFully(this.disk, file, piece, at)
-          at += piece.length
-        }
-      })
-      await this.handles.use(segment.indexPath(this.directory), "write", (file) =>
-        writeFully(this.disk, file, block, growth.indexBytes)
-      )
-      growth.chunks.push(this.#builder.chunk(growth.indexBytes, block))
-      growth.sizeBytes += bytes
-      growth.indexBytes += block.length
-      growth.endOffset = batchEndOffset(batches[batches.length - 1])
-      growth.maxTimestampMs = maxTimestampMs
-    } finally {
-      this.#busy = false
-    }
+    this.#builder.begin(growth.sizeBytes)
+    for (const batch of batches) this.#builder.add(batch, 0, batch.length)
+    const block = this.#builder.encode()
+    const chunk = this.#builder.chunk(growth.indexBytes, block)
+    const { segment } = growth
+    await this.#put(segment.logPath(this.directory), batches, chunk.end - chunk.start, growth.sizeBytes)
+    await this.#put(segment.indexPath(this.directory), [block], block.length, growth.indexBytes)
+    if (growth.sizeBytes === 0) this.madeFiles = true
+    growth.chunks.push(chunk)
+    growth.sizeBytes = chunk.end
+    growth.indexBytes += block.length
+    growth.endOffset = chunk.endOffset
+    growth.maxTimestampMs = Math.max(growth.maxTimestampMs, chunk.maxTimestampMs)
   }
 
-  /** One piece of all, good until the next call. */
-  #together(batches: ReadonlyArray<Uint8Array>, bytes: number): Uint8Array {
-    if (this.#slab.length < bytes) this.#slab = Buffer.allocUnsafeSlow(Math.max(bytes, this.#slab.length * 2))
+  #put(path: string, pieces: ReadonlyArray<Uint8Array>, bytes: number, position: number): Promise<void> {
+    return this.handles.use(path, "write", async (file) => {
+      if (bytes <= atOnceBytesMax) return writevFully(this.disk, file, pieces, position)
+      if (bytes < pieces.length * pieceBytesMin) return this.#putTogether(file, pieces, bytes, position)
+      let at = position
+      for (const piece of pieces) {
+        await writeFully(this.disk, file, piece, at)
+        at += piece.length
+      }
+    })
+  }
+
+  async #putTogether(file: DiskFile, pieces: ReadonlyArray<Uint8Array>, bytes: number, position: number): Promise<void> {
+    const free = this.#freeSlabs.pop()
+    const slab = free !== undefined && free.length >= bytes ? free : Buffer.allocUnsafeSlow(2 ** Math.ceil(Math.log2(bytes)))
     let at = 0
-    for (const batch of batches) {
-      this.#slab.set(batch, at)
-      at += batch.length
+    for (const piece of pieces) {
+      slab.set(piece, at)
+      at += piece.length
     }
-    return this.#slab.subarray(0, bytes)
+    await writeFully(this.disk, file, slab.subarray(0, bytes), position)
+    this.#freeSlabs.push(slab)
   }
 
   /** Makes what was written durable; `both` also the index. */

@@ -10,12 +10,17 @@ import { compacts } from "../../Shard.js"
 import type { FileShard } from "./FileShard.js"
 import { Segment } from "./Segment.js"
 import { SegmentGrowth, type SegmentWriter } from "./SegmentWriter.js"
+import { isNoSpace } from "./StorageFailure.js"
 
 /** Most bytes of one write and one chunk of the index, beyond one batch. */
 const chunkBytes = 4 * 1024 * 1024
 
 /** Most bytes of one sync, beyond one chunk. */
 const syncBytesMax = 32 * 1024 * 1024
+
+/** A short tail costs little but the wait for its sync, and there may be thousands: several wait together. */
+const shortTailBytesMax = 1024 * 1024
+const shortTailsAtOnce = 8
 
 export interface WriteBehindOptions {
   /** May change: it is looked at when a segment takes more. */
@@ -38,10 +43,24 @@ export class WriteBehind {
 
   /** Writes and syncs every tail as far as it is committed now. */
   async flushAll(): Promise<void> {
-    for (const shard of [...this.dirty]) {
-      if (!this.goOn()) return
-      await this.flush(shard)
+    const [short, long]: [Array<FileShard>, Array<FileShard>] = [[], []]
+    for (const shard of this.dirty) (shard.tail.sizeBytes <= shortTailBytesMax ? short : long).push(shard)
+    await this.#flushEach(short, shortTailsAtOnce)
+    await this.#flushEach(long, 1)
+  }
+
+  /** Ends only when no flush runs any more, also where one fails. */
+  async #flushEach(shards: ReadonlyArray<FileShard>, atOnce: number): Promise<void> {
+    const failures: Array<unknown> = []
+    let next = 0
+    const work = async () => {
+      while (next < shards.length && failures.length === 0 && this.goOn()) {
+        await this.flush(shards[next++]).catch((error) => failures.push(error))
+      }
     }
+    await Promise.all(Array.from({ length: atOnce }, work))
+    // Want of space passes: it must not hide a failed sync.
+    if (failures.length > 0) throw failures.find((error) => !isNoSpace(error)) ?? failures[0]
   }
 
   /**
