@@ -231,7 +231,7 @@ export class KafkaConnection implements ConnectionHandler {
   private broken(error: unknown): void {
     if (!(error instanceof BytesError)) throw error
     const { remoteAddress } = this.connection
-    this.context.log("debug", "a Kafka client broke the protocol", { address: remoteAddress, problem: error.message })
+    this.context.log("info", "a Kafka client broke the protocol", { address: remoteAddress, problem: error.message })
     this.connection.close("protocol-error")
   }
 }

@@ -8,6 +8,7 @@ import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { ListenError } from "@effectmq/network/ListenError"
 import type { BoundListener } from "@effectmq/network/Listener"
 import { type IfUnavailable, listenWhereFree } from "@effectmq/network/ListenWhereFree"
@@ -100,6 +101,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
       meters.observableCounter("effectmq_kafka_requests_total", help, () => served.requests, { api: table.name })
     }
 
+    const clientLines = new ClientLines(() => performance.now())
     const context: ServerContext = {
       options,
       apisByKey,
@@ -119,8 +121,10 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
         return () => fiber.unsafeInterruptAsFork(FiberId.none)
       },
       log: (level, message, fields) => {
-        const line = level === "debug" ? Effect.logDebug(message) : Effect.logWarning(message)
-        runFork(Effect.annotateLogs(line, fields))
+        const count = level === "info" ? clientLines.take(message, String(fields["address"])) : 1
+        if (count === 0) return
+        const line = { debug: Effect.logDebug, info: Effect.logInfo, warn: Effect.logWarning }[level](message)
+        runFork(Effect.annotateLogs(line, count === 1 ? fields : { ...fields, count }))
       }
     }
     const listeners: Array<BoundListener> = []

@@ -21,6 +21,9 @@ const facts = new Map(
     })
 )
 
+/** Dropped by Kafka 4, and so not in the facts: Sarama and kafka-python speak them. */
+const keptForClients: Readonly<Record<string, number>> = { OffsetCommit: 1, DescribeConfigs: 0, DescribeLogDirs: 0 }
+
 describe("tables", () => {
   for (const { table } of apis) {
     it(`${table.name} is as Kafka describes it`, () => {
@@ -29,7 +32,7 @@ describe("tables", () => {
         expect(fact, `Kafka has no API ${table.key}`).toBeDefined()
         if (fact === undefined) continue
         expect(describeTable(table, kind, fact.valid)).toBe(fact.line)
-        expect(table.versions[0]).toBeGreaterThanOrEqual(fact.valid[0])
+        expect(table.versions[0]).toBe(keptForClients[table.name] ?? fact.valid[0])
         expect(table.versions[1]).toBeLessThanOrEqual(fact.valid[1])
       }
     })

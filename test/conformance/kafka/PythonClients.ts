@@ -59,11 +59,13 @@ export const confluentClient = client(
   ["range", "cooperative-sticky"]
 )
 
-/** Debian's package has no other codec. */
+/** Its other codecs are modules of their own. */
+const moduleByCodec = { snappy: "snappy", lz4: "lz4", zstd: "zstandard" } as const
+
 export const kafkaPythonClient = client(
   "kafka-python",
   "kafka_python_client.py",
   kafkaPythonSettings,
-  ["none", "gzip"],
+  ["none", "gzip", ...(["snappy", "lz4", "zstd"] as const).filter((codec) => hasModule(moduleByCodec[codec]))],
   ["range"]
 )

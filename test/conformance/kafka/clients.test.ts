@@ -6,6 +6,7 @@ import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { type Certificates, makeCertificates } from "../../support/Certificates.js"
+import { isFull } from "../../support/Full.js"
 import { needs } from "../../support/Tool.js"
 import { until } from "../../support/Until.js"
 import type { KafkaClient } from "./KafkaClient.js"
@@ -13,6 +14,7 @@ import { kafkajsClient } from "./Kafkajs.js"
 import { kcatClient } from "./Kcat.js"
 import { platformaticClient } from "./Platformatic.js"
 import { confluentClient, hasModule, kafkaPythonClient } from "./PythonClients.js"
+import { hasSarama, saramaClient } from "./Sarama.js"
 
 const withModule = (client: KafkaClient, module: string): ReadonlyArray<KafkaClient> => {
   if (hasModule(module)) return [client]
@@ -25,7 +27,8 @@ const clients = [
   platformaticClient,
   ...(needs("kcat", "kcat") ? [kcatClient] : []),
   ...withModule(confluentClient, "confluent_kafka"),
-  ...withModule(kafkaPythonClient, "kafka")
+  ...withModule(kafkaPythonClient, "kafka"),
+  ...(isFull && hasSarama() ? [saramaClient] : [])
 ]
 
 const mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] as const
@@ -91,6 +94,20 @@ describe("Kafka clients", () => {
     expect(heard).toEqual(["sensors/door: open", "sensors/k: from Kafka"])
     await mqtt.endAsync()
     expect(await kafkajsClient.seek(access, "sensors", 0)).toEqual([0, 2, "open"])
+  })
+
+  it("effectmq group resets, shows with lag and deletes", async () => {
+    const group = async (...args: ReadonlyArray<string>) => {
+      const { code, stderr, stdout } = await broker.command("group", ...args)
+      expect(code, stderr).toBe(0)
+      return stdout
+    }
+    await kafkajsClient.produce(access, "bills", [["none", ["a", "b", "c"]]])
+    await group("reset", "billing", "--topic", "bills", "--to", "1")
+    expect(await group("show", "billing")).toMatch(/bills +0 +1 +3 +2/)
+    expect(await kafkajsClient.consume(access, "bills", "billing", 2)).toEqual(["b", "c"])
+    await group("delete", "billing")
+    expect(await group("list")).not.toContain("billing")
   })
 
   describe.each(clients.map((client) => [client.name, client] as const))("%s", (name, client) => {

@@ -6,14 +6,15 @@ import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
-import { array, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { resource, type ShownConfig, showBrokerConfigs, showTopicConfigs } from "../topics/describeConfigs.js"
+import { array, between, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
+import { resource, type ShownConfig, showBrokerConfigs, showTopicConfigs, source } from "../topics/describeConfigs.js"
 import { maySee } from "../topics/rights.js"
 
 const table = new ApiTable({
   key: 32,
   name: "DescribeConfigs",
-  versions: [1, 4],
+  // Kafka 4 has dropped 0, with which older versions of Sarama list topics.
+  versions: [0, 4],
   flexibleSince: 4,
   request: {
     resources: array({
@@ -21,7 +22,7 @@ const table = new ApiTable({
       resourceName: string,
       configurationKeys: nullable(array(string))
     }),
-    includeSynonyms: bool,
+    includeSynonyms: since(1, bool),
     includeDocumentation: since(3, bool)
   },
   response: {
@@ -35,13 +36,17 @@ const table = new ApiTable({
         name: string,
         value: nullable(string),
         readOnly: bool,
-        configSource: int8,
+        isDefault: between(0, 0, bool),
+        configSource: since(1, int8),
         isSensitive: bool,
-        synonyms: array({
-          name: string,
-          value: nullable(string),
-          source: int8
-        }),
+        synonyms: since(
+          1,
+          array({
+            name: string,
+            value: nullable(string),
+            source: int8
+          })
+        ),
         configType: since(3, int8),
         documentation: since(3, nullable(string))
       })
@@ -73,13 +78,18 @@ export const describeConfigs = api(
         const { configurationKeys, resourceName, resourceType } = wanted
         const found = configsOf(wanted, call)
         if (typeof found === "number") return { errorCode: found, resourceType, resourceName, configs: [] }
-        const shown = configurationKeys === null ? found : found.filter(({ name }) => configurationKeys.includes(name))
+        // An empty list asks for all, as in Kafka.
+        const shown =
+          configurationKeys === null || configurationKeys.length === 0
+            ? found
+            : found.filter(({ name }) => configurationKeys.includes(name))
         return {
           errorCode: ErrorCode.none,
           resourceType,
           resourceName,
           configs: shown.map(({ documentation, ...config }) => ({
             ...config,
+            isDefault: config.configSource === source.default,
             synonyms: includeSynonyms ? [{ name: config.name, value: config.value, source: config.configSource }] : [],
             documentation: includeDocumentation ? documentation : null
           }))

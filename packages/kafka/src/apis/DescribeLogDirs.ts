@@ -13,7 +13,8 @@ import { storageErrorCode } from "../topics/storageErrorCode.js"
 const table = new ApiTable({
   key: 35,
   name: "DescribeLogDirs",
-  versions: [1, 5],
+  // Kafka 4 has dropped 0, which has the fields of 1 and is all that kafka-python speaks.
+  versions: [0, 5],
   flexibleSince: 2,
   request: {
     topics: nullable(

@@ -131,7 +131,8 @@ const follow = (set: FetchSet, { forgottenTopicsData, topics }: Request): void =
 interface Collected {
   readonly readByEntry: Map<FetchEntry, EntryRead>
   readonly sizeBytes: number
-  readonly hasError: boolean
+  /** An error, or a consumer that is behind: there is no reason to wait for `minBytes`. */
+  readonly isDue: boolean
 }
 
 /** Reads what is ready, up to a size. */
@@ -139,18 +140,18 @@ const collect = (set: FetchSet, call: Call, bytesMax: number): Effect.Effect<Col
   Effect.gen(function* () {
     const readByEntry = new Map<FetchEntry, EntryRead>()
     let sizeBytes = 0
-    let hasError = false
+    let isDue = false
     for (const entry of [...set.ready]) {
       if (sizeBytes >= bytesMax) break
       const read = yield* readEntry(entry, call.client, Math.min(entry.bytesMax, bytesMax - sizeBytes))
       readByEntry.set(entry, read)
       sizeBytes += read.sizeBytes
-      if (read.errorCode !== ErrorCode.none) hasError = true
+      if (read.errorCode !== ErrorCode.none || read.hasMore === true) isDue = true
       // Who had something goes to the end of the line.
       set.ready.delete(entry)
       if (read.sizeBytes > 0 || read.errorCode !== ErrorCode.none) set.ready.add(entry)
     }
-    return { readByEntry, sizeBytes, hasError }
+    return { readByEntry, sizeBytes, isDue }
   })
 
 /** Until something new is there, or the time is over. */
@@ -227,7 +228,7 @@ const poll = (
     for (;;) {
       const collected = yield* collect(set, call, Math.min(Math.max(request.maxBytes, 0), bytesMax))
       const leftMs = deadlineMs - performance.now()
-      if (collected.hasError || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
+      if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
         sent.value += recordsIn(collected)
         return answer(set, collected, isFull)
       }

@@ -45,6 +45,7 @@ const table = new ApiTable({
 type Coordinator = NonNullable<ResponseOf<typeof table>["coordinators"]>[number]
 
 const groupKey = 0
+const transactionKey = 1
 
 export const findCoordinator = api(
   table,
@@ -54,6 +55,10 @@ export const findCoordinator = api(
         return { key, nodeId: -1, host: "", port: -1, errorCode, errorMessage }
       }
       const find = (key: string): Coordinator => {
+        if (keyType === transactionKey) {
+          // librdkafka gives up at once only for want of rights: after other errors it asks again until its time is over.
+          return refused(key, ErrorCode.transactionalIdAuthorizationFailed, "this broker has no transactions")
+        }
         if (keyType !== groupKey) {
           return refused(key, ErrorCode.unsupportedVersion, "this broker has no coordinator for anything but groups")
         }

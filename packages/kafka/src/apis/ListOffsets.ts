@@ -53,6 +53,8 @@ const greatestTimestamp = -3
 const earliestLocal = -4
 /** The last one that is in the tier. */
 const latestTiered = -5
+/** The first one that is not in the tier yet. */
+const earliestPendingUpload = -6
 
 interface Found {
   readonly offset: number
@@ -67,6 +69,10 @@ const find = (shard: Shard, timestamp: number): Effect.Effect<Found, StorageErro
     if (timestamp === earliest) return { offset: shard.startOffset() }
     if (timestamp === earliestLocal) return { offset: shard.localStartOffset?.() ?? shard.startOffset() }
     if (timestamp === latestTiered) return { offset: (shard.tieredEndOffset?.() ?? 0) - 1 }
+    if (timestamp === earliestPendingUpload) {
+      const tieredEnd = shard.tieredEndOffset?.() ?? 0
+      return tieredEnd === 0 ? nothing : { offset: Math.max(tieredEnd, shard.startOffset()) }
+    }
     const wanted = timestamp === greatestTimestamp ? yield* lastTimestamp(shard) : timestamp
     if (wanted === undefined || wanted < 0) return nothing
     const offset = yield* shard.offsetForTimestamp(wanted)

@@ -21,7 +21,7 @@ import {
   uuid,
   zeroUuid
 } from "../codec/Field.js"
-import { authorizedOperations, notAsked } from "../topics/authorizedOperations.js"
+import { authorizedOperations, clusterOperations, notAsked } from "../topics/authorizedOperations.js"
 import { mayCreate, maySee, quietly } from "../topics/rights.js"
 import { errorCodeOf, TopicMaker, topicNameProblem } from "../topics/TopicMaker.js"
 
@@ -138,7 +138,11 @@ export const metadata = api(
         clusterId: broker.clusterId(),
         // Every node takes what a controller is asked for.
         controllerId: broker.nodeId,
-        topics
+        clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? clusterOperations(client) : notAsked,
+        // With a topic that is missing nothing may be done; kafka-python fails on "not asked" where it has asked.
+        topics: request.includeTopicAuthorizedOperations
+          ? topics.map((one) => ({ topicAuthorizedOperations: 0, ...one }))
+          : topics
       })
       const { topics } = request
       if (topics === null || (version === 0 && topics.length === 0)) {

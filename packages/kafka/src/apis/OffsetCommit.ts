@@ -14,7 +14,8 @@ import { mayRead } from "../topics/rights.js"
 const table = new ApiTable({
   key: 8,
   name: "OffsetCommit",
-  versions: [2, 10],
+  // Kafka 4 has dropped 1, with which older versions of Sarama commit whatever a broker advertises.
+  versions: [1, 10],
   flexibleSince: 8,
   request: {
     groupId: string,
@@ -29,6 +30,7 @@ const table = new ApiTable({
         partitionIndex: int32,
         committedOffset: int64,
         committedLeaderEpoch: since(6, optional(int32, -1)),
+        commitTimestamp: between(1, 1, optional(int64, -1)),
         committedMetadata: nullable(string)
       })
     })

@@ -7,6 +7,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import type { Client } from "../Session.js"
 import { mayRead } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
+import { emptyBatch } from "./emptyBatch.js"
 import type { FetchEntry } from "./FetchSet.js"
 
 export interface EntryRead {
@@ -16,6 +17,8 @@ export interface EntryRead {
   readonly endOffset: number
   readonly batches: ReadonlyArray<Uint8Array>
   readonly sizeBytes: number
+  /** There are records behind these, which waiting would not add to them. */
+  readonly hasMore?: boolean
 }
 
 const none: ReadonlyArray<Uint8Array> = []
@@ -52,10 +55,11 @@ const read = (entry: FetchEntry, client: Client, bytesMax: number): Effect.Effec
   if (offset === endOffset)
     return Effect.succeed({ errorCode: ErrorCode.none, startOffset, endOffset, batches: none, sizeBytes: 0 })
   return Effect.match(shard.read(offset, { bytesMax }), {
-    onSuccess: ({ batches }): EntryRead => {
+    onSuccess: ({ batches: found, nextOffset }): EntryRead => {
+      const batches = found.length === 0 && nextOffset > offset ? [emptyBatch(nextOffset - 1)] : found
       let sizeBytes = 0
       for (const batch of batches) sizeBytes += batch.length
-      return { errorCode: ErrorCode.none, startOffset, endOffset, batches, sizeBytes }
+      return { errorCode: ErrorCode.none, startOffset, endOffset, batches, sizeBytes, hasMore: nextOffset < endOffset }
     },
     onFailure: (error) =>
       failed(error._tag === "OffsetOutOfRange" ? ErrorCode.offsetOutOfRange : storageErrorCode(error), startOffset, endOffset)

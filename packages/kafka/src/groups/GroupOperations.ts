@@ -5,6 +5,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import { timestampAt } from "../topics/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import type { Group, GroupCoordinator, OffsetCommit } from "./GroupCoordinator.js"
 
@@ -127,8 +128,10 @@ export class GroupOperations {
           return shard.committedOffset()
         case "offset":
           return Math.min(Math.max(target.offset, shard.startOffset()), shard.committedOffset())
-        case "time":
-          return yield* shard.offsetForTimestamp(target.timeMs)
+        case "time": {
+          const offset = yield* shard.offsetForTimestamp(target.timeMs)
+          return offset >= shard.committedOffset() ? offset : (yield* timestampAt(shard, offset, target.timeMs)).offset
+        }
       }
     }).pipe(Effect.mapError(unavailable))
   }

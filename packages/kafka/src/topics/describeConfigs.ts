@@ -10,7 +10,7 @@ import { configDefinitions } from "./topicConfigs.js"
 export const resource = { topic: 2, broker: 4 } as const
 
 /** Where a value comes from, by the protocol's numbers. */
-const source = { topic: 1, broker: 4, default: 5 } as const
+export const source = { topic: 1, broker: 4, default: 5 } as const
 
 export interface ShownConfig {
   readonly name: string

@@ -4,6 +4,7 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { batchBaseOffset, batchBaseTimestampMs, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -43,14 +44,14 @@ export const timestampAt = (shard: Shard, offset: number, timestampMs: number): 
 const firstSince = (batch: Uint8Array | undefined, offset: number, timestampMs: number): Stamped | undefined => {
   if (batch === undefined) return undefined
   try {
-    const cursor = new RecordCursor(batch)
+    const cursor = new RecordCursor(decompressBatch(batch))
     while (cursor.next()) {
       if (cursor.offset >= offset && cursor.timestampMs >= timestampMs)
         return { offset: cursor.offset, timestamp: cursor.timestampMs }
     }
   } catch (error) {
     if (!(error instanceof BytesError)) throw error
-    // Compressed: a client finds the record within the batch.
+    // Its records cannot be read: the client gets all of them.
     if (batchEndOffset(batch) > offset)
       return { offset: Math.max(offset, batchBaseOffset(batch)), timestamp: batchBaseTimestampMs(batch) }
   }

@@ -26,10 +26,11 @@ const describeField = (name: string, field: Field<unknown, unknown>, valid: Rang
 
 const describeFields = (fields: Fields, valid: Range, isRequest: boolean): string =>
   Object.entries(fields)
+    .filter(([, { until }]) => until >= valid[0])
     .map(([name, field]) => describeField(name, field, valid, isRequest))
     .join(" ")
 
-/** `valid`: the versions that Kafka has, of which the table may answer fewer. */
+/** `valid`: the versions that Kafka has, of which the table may answer fewer. Fields of older ones are left out. */
 export const describeTable = (table: ApiTable, kind: "request" | "response", valid: Range): string => {
   const flexible = Number.isFinite(table.flexibleSince) ? table.flexibleSince : "none"
   const text = describeFields(table[kind].fields, valid, kind === "request")

@@ -74,7 +74,7 @@ export const until = async <A>(look: () => A | undefined | false): Promise<A> =>
   throw new Error("it never came to that")
 }
 
-const tableNamed = (name: string): ApiTable => {
+export const tableNamed = (name: string): ApiTable => {
   const found = apis.find(({ table }) => table.name === name)
   if (found === undefined) throw new Error(`there is no API ${name}`)
   return found.table
@@ -159,7 +159,10 @@ export const produceOf = (name: string, batch: Uint8Array, { acks = -1, partitio
 
 export class KafkaWorld {
   private constructor(
-    private readonly runtime: ManagedRuntime.ManagedRuntime<MemoryNetwork.MemoryNetwork | Controller | Metadata, unknown>,
+    private readonly runtime: ManagedRuntime.ManagedRuntime<
+      MemoryNetwork.MemoryNetwork | Controller | Metadata | ShardEngines.ShardEngines,
+      unknown
+    >,
     readonly network: MemoryNetwork.MemoryNetworkService
   ) {}
 
@@ -189,6 +192,13 @@ export class KafkaWorld {
       )
     )
     await this.runtime.runPromise(register)
+  }
+
+  /** Retention and compaction, now. */
+  async clean(): Promise<void> {
+    await this.runtime.runPromise(
+      Effect.flatMap(ShardEngines.ShardEngines, ({ all }) => Effect.forEach(all, ({ clean }) => clean))
+    )
   }
 
   async close(): Promise<void> {
