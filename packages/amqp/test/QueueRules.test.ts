@@ -128,6 +128,20 @@ describe("consumers", () => {
     expect(next.ids).toEqual([3])
   })
 
+  it("lose a message after too long also where the queue's timer served something else meanwhile", () => {
+    const world = new QueueWorld()
+    const queue = world.queue({ consumerTimeoutMs: 500, messageTtlMs: 100 })
+    const consumer = new TestConsumer()
+    queue.consume(consumer, { ...plainConsume, prefetch: 1 })
+    for (const id of [1, 2]) queue.publish(messageOf(id), undefined, 0)
+    world.time.endTick()
+    for (const delayMs of [100, 400]) {
+      world.time.advance(delayMs)
+      world.time.endTick()
+    }
+    expect(consumer.ended).toEqual(["timeout"])
+  })
+
   it("of a quorum queue hear how often a message came back, and wait for it longer each time it failed", () => {
     const world = new QueueWorld()
     const retryDelay = { after: "failed", minMs: 100, maxMs: 150 } as const

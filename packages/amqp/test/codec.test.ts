@@ -237,6 +237,7 @@ describe("the fast paths", () => {
       immediate: fc.boolean()
     })
     const reader = new PublishReader()
+    const deliver = new DeliverWriter(258, "tag")
     fc.assert(
       fc.property(publish, fc.nat(Number.MAX_SAFE_INTEGER), fc.boolean(), (fields, deliveryTag, redelivered) => {
         const { exchange, immediate, mandatory, routingKey } = fields
@@ -244,7 +245,6 @@ describe("the fast paths", () => {
         for (let time = 0; time < 2; time++) {
           expect(reader.read(bytes, 0, bytes.length)).toEqual({ exchange, routingKey, mandatory, immediate })
         }
-        const deliver = new DeliverWriter(258, "tag")
         const output = { buffer: Buffer.alloc(1000), length: 5, reserve: () => {} }
         for (let time = 0; time < 2; time++) deliver.write(output, exchange, routingKey, deliveryTag, redelivered)
         const frame = written((writer) => {

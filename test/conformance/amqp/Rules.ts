@@ -14,7 +14,7 @@ export interface World {
   name(what?: string): string
 }
 
-type Rule = (world: World) => Promise<void>
+export type Rule = (world: World) => Promise<void>
 
 let made = 0
 
@@ -34,7 +34,7 @@ export const obey = async (url: string, rule: Rule): Promise<void> => {
 }
 
 /** What the server said as it closed a new channel. */
-const refusal = async ({ connection }: World, act: (channel: Channel) => Promise<unknown> | unknown): Promise<string> => {
+export const refusal = async ({ connection }: World, act: (channel: Channel) => Promise<unknown> | unknown): Promise<string> => {
   const channel = await connection.createChannel()
   const told = new Promise<string>((resolve) => channel.on("error", (error: Error) => resolve(error.message)))
   Promise.resolve(act(channel)).catch(() => {})
@@ -42,7 +42,12 @@ const refusal = async ({ connection }: World, act: (channel: Channel) => Promise
 }
 
 /** The first messages of a queue, acknowledged or not. */
-const take = (channel: Channel, queue: string, count: number, options: Options.Consume = {}): Promise<Array<ConsumeMessage>> =>
+export const take = (
+  channel: Channel,
+  queue: string,
+  count: number,
+  options: Options.Consume = {}
+): Promise<Array<ConsumeMessage>> =>
   new Promise((resolve, reject) => {
     const messages: Array<ConsumeMessage> = []
     const consumed = channel.consume(
@@ -58,9 +63,9 @@ const take = (channel: Channel, queue: string, count: number, options: Options.C
     consumed.catch(reject)
   })
 
-const texts = (messages: ReadonlyArray<ConsumeMessage>) => messages.map(({ content }) => content.toString())
+export const texts = (messages: ReadonlyArray<ConsumeMessage>) => messages.map(({ content }) => content.toString())
 
-const send = async (confirms: ConfirmChannel, queue: string, ...bodies: ReadonlyArray<string>) => {
+export const send = async (confirms: ConfirmChannel, queue: string, ...bodies: ReadonlyArray<string>) => {
   for (const body of bodies) confirms.sendToQueue(queue, Buffer.from(body), { persistent: true })
   await confirms.waitForConfirms()
 }

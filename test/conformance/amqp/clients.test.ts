@@ -13,7 +13,11 @@ import { needs, Tool } from "../../support/Tool.js"
 import { until } from "../../support/Until.js"
 import { kafkajsClient } from "../kafka/Kafkajs.js"
 import { obey, rules } from "./Rules.js"
+import { queueRules } from "./QueueRules.js"
+import { wireRules } from "./WireRules.js"
 import { Rabbit } from "./Rabbit.js"
+
+const allRules = Object.entries({ ...rules, ...queueRules, ...wireRules })
 
 const python = "/usr/bin/python3"
 const script = (name: string) => fileURLToPath(new URL(name, import.meta.url))
@@ -40,7 +44,7 @@ describe("AMQP", () => {
   afterAll(() => broker?.remove())
 
   describe("amqplib: a rule each", () => {
-    it.each(Object.entries(rules))("%s", (_, rule) => obey(url, rule))
+    it.each(allRules)("%s", (_, rule) => obey(url, rule))
   })
 
   it("rabbitmq-client: publisher, consumer and RPC", async () => {
@@ -178,5 +182,5 @@ describe.runIf(process.env.EFFECTMQ_TEST_FULL !== undefined && Rabbit.isInstalle
   })
   afterAll(() => rabbit?.remove())
 
-  it.each(Object.entries(rules))("%s", (_, rule) => obey(rabbit.url, rule))
+  it.each(allRules)("%s", (_, rule) => obey(rabbit.url, rule))
 })

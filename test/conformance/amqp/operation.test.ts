@@ -194,6 +194,24 @@ describe("AMQP in operation", () => {
     expect((await broker.command("policy", "list", "--operator")).stdout).toContain("cap")
   })
 
+  it("the command line makes, lists, purges and deletes what clients use", async () => {
+    const effectmq = async (line: string) => {
+      const { code, stderr, stdout } = await broker.command(...line.split(" "))
+      expect(code, stderr).toBe(0)
+      return stdout
+    }
+    const made = ["exchange declare mail", "queue declare inbox", 'policy set short ^inbox$ {"max-length":2}']
+    await Promise.all(made.map(effectmq))
+    await effectmq("binding add mail inbox --key k")
+    const channel = await (await open()).createConfirmChannel()
+    for (const body of ["a", "b", "c"]) channel.publish("mail", "k", Buffer.from(body))
+    await channel.waitForConfirms()
+    expect(await effectmq("queue purge inbox")).toContain("2 messages")
+    expect(await effectmq("binding list")).toMatch(/mail +k +queue +inbox/)
+    await Promise.all(["exchange delete mail", "queue delete inbox"].map(effectmq))
+    expect(await effectmq("queue list")).not.toContain("inbox")
+  })
+
   it.runIf(hasCelery)("Celery: a task whose worker is killed is done by another", async () => {
     const worker = (name: string) => {
       const options = ["--pool=solo", "--without-gossip", "--without-mingle", "-l", "info", "-n", name]

@@ -31,17 +31,30 @@ export const writeContent = (output: ContentOutput, message: AmqpMessage, channe
   target[at + 2] = target[body + 2] = channel
 }
 
+const putUint32 = (target: Buffer, at: number, value: number): void => {
+  target[at] = value >>> 24
+  target[at + 1] = value >>> 16
+  target[at + 2] = value >>> 8
+  target[at + 3] = value
+}
+
+const putFrameHead = (target: Buffer, at: number, type: number, channel: number, size: number): void => {
+  target[at] = type
+  target[at + 1] = channel >>> 8
+  target[at + 2] = channel
+  putUint32(target, at + 3, size)
+}
+
+/** The way of all that was read from storage. */
 const writeApart = (output: ContentOutput, message: AmqpMessage, channel: number, frameMax: number): void => {
   const { bytes, propertiesStart, propertiesEnd, bodyStart, bodyEnd } = message
   const size = propertiesEnd - propertiesStart
   output.reserve(beforeProperties)
   const { buffer, length } = output
-  buffer[length] = FrameType.header
-  buffer.writeUInt16BE(channel, length + 1)
-  buffer.writeUInt32BE(12 + size, length + 3)
-  buffer.writeUInt32BE(60 << 16, length + 7)
-  buffer.writeUInt32BE(Math.floor((bodyEnd - bodyStart) / 0x100000000), length + 11)
-  buffer.writeUInt32BE((bodyEnd - bodyStart) >>> 0, length + 15)
+  putFrameHead(buffer, length, FrameType.header, channel, 12 + size)
+  putUint32(buffer, length + 7, 60 << 16)
+  putUint32(buffer, length + 11, Math.floor((bodyEnd - bodyStart) / 0x100000000))
+  putUint32(buffer, length + 15, bodyEnd - bodyStart)
   output.length = length + beforeProperties
   output.writeRange(bytes, propertiesStart, propertiesEnd)
   writeByte(output, frameEnd)
@@ -49,9 +62,7 @@ const writeApart = (output: ContentOutput, message: AmqpMessage, channel: number
   for (let from = bodyStart; from < bodyEnd; from += partMax) {
     const until = Math.min(bodyEnd, from + partMax)
     output.reserve(frameHeadBytes)
-    output.buffer[output.length] = FrameType.body
-    output.buffer.writeUInt16BE(channel, output.length + 1)
-    output.buffer.writeUInt32BE(until - from, output.length + 3)
+    putFrameHead(output.buffer, output.length, FrameType.body, channel, until - from)
     output.length += frameHeadBytes
     if (until - from >= sharedBytesMin) output.writeShared(bytes.subarray(from, until))
     else output.writeRange(bytes, from, until)

@@ -4,6 +4,7 @@
  *
  *     frame head 7 | class 60 u16 | method 60 u16 | consumer tag | delivery tag u64 | redelivered u8 | exchange | routing key | 0xCE
  */
+import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import { utf8SizeBytes, writeUtf8 } from "@effectmq/bytes/Utf8"
 import { frameEnd } from "../AmqpMessage.js"
 import { frameHeadBytes, FrameType } from "./Frames.js"
@@ -19,6 +20,7 @@ const idBytes = 4
 
 export class DeliverWriter {
   private frame: Buffer = Buffer.alloc(0)
+  private length = 0
   private exchange: string | undefined = undefined
   private routingKey = ""
   private readonly tagAt: number
@@ -32,13 +34,12 @@ export class DeliverWriter {
 
   write(output: Output, exchange: string, routingKey: string, deliveryTag: number, redelivered: boolean): void {
     if (routingKey !== this.routingKey || exchange !== this.exchange) this.prepare(exchange, routingKey)
-    const { frame } = this
-    const { length } = frame
+    const { frame, length } = this
     output.reserve(length)
     const target = output.buffer
     const at = output.length
     if (length <= 48) for (let index = 0; index < length; index++) target[at + index] = frame[index] as number
-    else target.set(frame, at)
+    else copyBytes(target, at, frame, 0, length)
     const tagAt = at + this.tagAt
     const high = Math.floor(deliveryTag / 0x100000000)
     if (high > 0) target.writeUInt32BE(high, tagAt)
@@ -55,7 +56,8 @@ export class DeliverWriter {
     const keySize = utf8SizeBytes(routingKey)
     const exchangeAt = this.tagAt + 9
     const length = exchangeAt + 1 + exchangeSize + 1 + keySize + 1
-    const frame = Buffer.alloc(length)
+    // Behind a topic exchange each message may have another key: the memory is used again.
+    const frame = length <= this.frame.length ? this.frame : Buffer.alloc(length)
     frame[0] = FrameType.method
     frame.writeUInt16BE(this.channel, 1)
     frame.writeUInt32BE(length - frameHeadBytes - 1, 3)
@@ -69,6 +71,7 @@ export class DeliverWriter {
     frame[keyAt] = keySize
     frame[writeUtf8(frame, keyAt + 1, routingKey, keySize)] = frameEnd
     this.frame = frame
+    this.length = length
     this.exchange = exchange
     this.routingKey = routingKey
   }

@@ -19,7 +19,7 @@ const forgivenBytes = 8
 
 export const heartbeatFrame = Buffer.from([8, 0, 0, 0, 0, 0, 0, frameEnd])
 
-export class FrameTooLarge extends BytesError {}
+export class BrokenFrame extends BytesError {}
 
 export interface FrameSink {
   /**
@@ -85,7 +85,7 @@ export class FrameSplitter {
       const start = at + frameHeadBytes
       const end = start + size
       if (end >= length) break
-      if (chunk[end] !== frameEnd) throw new BytesError("a frame that does not end where it says")
+      if (chunk[end] !== frameEnd) throw new BrokenFrame("a frame that does not end where it says")
       const next = sink.frame(
         chunk[at] as number,
         ((chunk[at + 1] as number) << 8) | (chunk[at + 2] as number),
@@ -121,7 +121,7 @@ export class FrameSplitter {
     }
     this.partial = undefined
     const end = partial.length - 1
-    if (partial[end] !== frameEnd) throw new BytesError("a frame that does not end where it says")
+    if (partial[end] !== frameEnd) throw new BrokenFrame("a frame that does not end where it says")
     if (this.sink.frame(partial[0] as number, partial.readUInt16BE(1), partial, frameHeadBytes, end) < 0) this.held = true
     return next
   }
@@ -131,7 +131,7 @@ export class FrameSplitter {
       (bytes[at + 3] as number) * 0x1000000 +
       (((bytes[at + 4] as number) << 16) | ((bytes[at + 5] as number) << 8) | (bytes[at + 6] as number))
     if (size + frameExtraBytes > this.frameMax + forgivenBytes) {
-      throw new FrameTooLarge(`a frame with ${size} bytes of payload, where ${this.frameMax - frameExtraBytes} are allowed`)
+      throw new BrokenFrame(`a frame with ${size} bytes of payload, where ${this.frameMax - frameExtraBytes} are allowed`)
     }
     return size
   }

@@ -12,7 +12,7 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import { writeContent } from "../codec/ContentWriter.js"
 import type { DeliverWriter } from "../codec/DeliverWriter.js"
 import { type FieldTable, emptyTable } from "../codec/FieldTable.js"
-import { beginFrame, endFrame, type FrameSink, FrameSplitter, FrameTooLarge, FrameType, heartbeatFrame } from "../codec/Frames.js"
+import { beginFrame, endFrame, type FrameSink, FrameSplitter, BrokenFrame, FrameType, heartbeatFrame } from "../codec/Frames.js"
 import { readMethod, UnknownMethod, writeMethod } from "../codec/MethodCodec.js"
 import type { FieldsOf, Method, MethodName } from "../codec/Methods.js"
 import { isPublish } from "../codec/PublishReader.js"
@@ -100,7 +100,8 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.taking(() => this.splitter.feed(chunk))
     this.limitRate(counters.published - publishedBefore, chunk.length)
     const { pressure } = this.context
-    if (!pressure.isHigh) return
+    // Consumers go on: their acknowledgements make room.
+    if (!this.publishes || !pressure.isHigh) return
     this.output.pause(pausedByPressure)
     pressure.wait(() => this.output.resume(pausedByPressure))
   }
@@ -444,7 +445,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   private failed(channel: Channel | undefined, error: unknown, culprit: MethodName | undefined): void {
     if (error instanceof AmqpError) this.fail(channel, error, error.culprit ?? culprit)
     else if (error instanceof UnknownMethod) this.fail(undefined, new AmqpError("commandInvalid", error.message), undefined)
-    else if (error instanceof FrameTooLarge) this.fail(undefined, new AmqpError("frameError", error.message), undefined)
+    else if (error instanceof BrokenFrame) this.fail(undefined, new AmqpError("frameError", error.message), undefined)
     else if (error instanceof BytesError) this.fail(undefined, new AmqpError("syntaxError", error.message), culprit)
     else throw error
   }

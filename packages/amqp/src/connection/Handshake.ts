@@ -105,7 +105,7 @@ export class Handshake {
       case "connection.update-secret":
         return this.at("running", method.name, () => {
           this.connection.reviewRights()
-          this.connection.send(0, "connection.update-secret-ok", {})
+          if (this.connection.opened !== undefined) this.connection.send(0, "connection.update-secret-ok", {})
         })
       default:
         throw new AmqpError("commandInvalid", `${method.name} is not for a client to say on channel 0`, method.name)

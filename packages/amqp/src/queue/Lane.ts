@@ -16,7 +16,7 @@ import { MessageSlab } from "./MessageSlab.js"
 import type { Publisher } from "./Queue.js"
 
 /** Bytes of one read. */
-const readBytesMax = 512 * 1024
+const readBytesMax = 192 * 1024
 /** Messages that the window has when the next read begins. */
 const windowLow = 1024
 

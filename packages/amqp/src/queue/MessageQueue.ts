@@ -291,6 +291,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     const { dueMs: restedMs } = this.resting
     if (restedMs !== Number.POSITIVE_INFINITY) this.timer.at(restedMs, nowMs)
     if (this.consumerDueMs <= nowMs) this.endSlowConsumers(nowMs)
+    // The timer knows only the earliest time, which may have been another.
+    else this.timer.at(this.consumerDueMs, nowMs)
     const { expiresMs } = this.settings
     const isIdle = this.consumers.count === 0
     if (isIdle && this.declaration.autoDelete && this.hadConsumer) this.host.ended(this)
@@ -361,6 +363,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     const isRedelivered = entry.deliveryCount > 0
     if (noAck) this.settle(entry)
     else this.hold(entry, undefined, this.turns.now())
+    // The next message is at the head now, and may expire.
+    this.wake()
     callback(message, isRedelivered, noAck ? undefined : entry, this.readyCount)
     entry.deliveryCount++
   }

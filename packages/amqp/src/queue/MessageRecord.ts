@@ -14,7 +14,7 @@ import { BytesError } from "@effectmq/bytes/BytesError"
 import { utf8SizeBytes } from "@effectmq/bytes/Utf8"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { type EncodedHeaders, encodeHeaders, noHeaders, type RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import { type EncodedHeaders, noHeaders, type RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { AmqpMessage } from "../AmqpMessage.js"
 
 const version = 1
@@ -43,9 +43,23 @@ export class MessageWriter {
   }
 }
 
-export const amqpHeader = (message: AmqpMessage): RecordHeader => ({ name: headerName, value: encode(message) })
+export const amqpHeader = (message: AmqpMessage): RecordHeader => ({ name: headerName, value: encode(message).copy() })
 
-const plainHeaders = (message: AmqpMessage): EncodedHeaders => encodeHeaders([amqpHeader(message)])
+/** Shared, since many publishers give each message an id of its own: then this runs for each. */
+const valueWriter = new ByteWriter({ sizeBytes: 1024 })
+const headersWriter = new ByteWriter({ sizeBytes: 1024 })
+const writerBytesMax = 64 * 1024
+
+const plainHeaders = (message: AmqpMessage): EncodedHeaders => {
+  const { buffer, position } = encode(message)
+  headersWriter.reset(writerBytesMax)
+  headersWriter.varint(1)
+  headersWriter.varint(headerName.length)
+  headersWriter.utf8(headerName)
+  headersWriter.varint(position)
+  headersWriter.bytes(buffer, 0, position)
+  return headersWriter.copy()
+}
 
 const flagsReader = new ByteReader()
 
@@ -84,8 +98,10 @@ const isAlike = (left: AmqpMessage, right: AmqpMessage): boolean => {
   return left.persistent === right.persistent && left.priority === right.priority && left.expirationMs === right.expirationMs
 }
 
-const encode = (message: AmqpMessage): Uint8Array => {
-  const writer = new ByteWriter()
+/** Good until the next call. */
+const encode = (message: AmqpMessage): ByteWriter => {
+  const writer = valueWriter
+  writer.reset(writerBytesMax)
   writer.uint8(version)
   writer.uint8((message.persistent ? persistentFlag : 0) | (message.hasDied ? diedFlag : 0))
   writer.varint(message.priority)
@@ -93,7 +109,7 @@ const encode = (message: AmqpMessage): Uint8Array => {
   writer.varint(utf8SizeBytes(message.exchange))
   writer.utf8(message.exchange)
   writer.bytes(message.bytes, message.propertiesStart, message.propertiesEnd)
-  return writer.copy()
+  return writer
 }
 
 /** Remembers the text of the bytes that it last read. */

@@ -1,6 +1,7 @@
 /**
  * Copies small messages together, so that one that waits does not keep the whole chunk alive in which it came.
  */
+import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import { AmqpMessage, beforeProperties } from "../AmqpMessage.js"
 
 const slabBytes = 8192
@@ -12,17 +13,18 @@ export class MessageSlab {
 
   /** The message as it should be kept. */
   keep(message: AmqpMessage): AmqpMessage {
-    const start = message.propertiesStart - beforeProperties
-    const size = message.bodyEnd + 1 - start
     if (message.bytes.buffer.byteLength <= slabBytes) return message
-    if (!message.isFramed || size > messageBytesMax) return message.compact()
+    // In a record the properties stand behind the body.
+    const { isFramed } = message
+    const start = isFramed ? message.propertiesStart - beforeProperties : Math.min(message.bodyStart, message.propertiesStart)
+    const size = (isFramed ? message.bodyEnd + 1 : Math.max(message.bodyEnd, message.propertiesEnd)) - start
+    if (size > messageBytesMax) return message.compact()
     if (this.slab === undefined || this.position + size > slabBytes) {
       this.slab = Buffer.allocUnsafeSlow(slabBytes)
       this.position = 0
     }
     const moved = this.position - start
-    message.bytes.copy(this.slab, this.position, start, start + size)
-    this.position += size
+    this.position = copyBytes(this.slab, this.position, message.bytes, start, start + size)
     const kept = new AmqpMessage(
       message.exchange,
       message.routingKey,
@@ -31,7 +33,7 @@ export class MessageSlab {
       message.propertiesEnd + moved,
       message.bodyStart + moved,
       message.bodyEnd + moved,
-      true,
+      isFramed,
       message.persistent,
       message.priority,
       message.expirationMs,

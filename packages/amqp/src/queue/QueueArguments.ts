@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
 import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { QueueDeclaration } from "./Queue.js"
-import { type Overflow, plainSettings, type QueueKind, type QueueSettings } from "./QueueSettings.js"
+import type { Overflow, QueueKind, QueueSettings } from "./QueueSettings.js"
 
 /** Ten years: the longest time that RabbitMQ takes. */
 const durationMsMax = 315_360_000_000
@@ -138,7 +138,6 @@ const settingsOf = (kind: QueueKind, values: Values, policy: Values): QueueSetti
   const retryAfter = word("delayed-retry-type") as "disabled" | "all" | "failed" | "returned" | undefined
   const retryMinMs = number("delayed-retry-min")
   return {
-    ...plainSettings,
     messageTtlMs: number("message-ttl"),
     expiresMs: number("expires"),
     lengthMax: number("max-length"),

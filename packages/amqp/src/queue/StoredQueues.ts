@@ -58,10 +58,14 @@ const optionsOf = (durability: () => Durability, cleanup: Cleanup): ShardOptions
   cleanup
 })
 
+const quorumOptions: ShardOptions = { durability: "fsync", cleanup: "delete" }
+const passingOptions: ShardOptions = { durability: "os", cleanup: "delete" }
+
 export class StoredQueues {
   /** Shards found at the start, by tenant and the hash of the queue's name. */
   private readonly foundByQueue = new Map<string, Array<FoundShard>>()
   private made = 0
+  private readonly classicOptions = optionsOf(() => this.options.durability.current, "delete")
   private readonly ports: ShardLanePorts
 
   private constructor(
@@ -124,9 +128,9 @@ export class StoredQueues {
       this.foundByQueue.delete(`${tenant}/${hash}`)
       const generation = `${this.options.turns.time.nowMs().toString(36)}-${(this.made++).toString(36)}`
       const topic = found[0]?.id.topic ?? `${durable ? keptPrefix : passingPrefix}${hash}.${generation}`
-      const { durability, engine: usual, engines = [] } = this.options
+      const { engine: usual, engines = [] } = this.options
       const engine = found[0]?.engine ?? engines.find((one) => one.name === settings.engine) ?? usual
-      const shardOptions = optionsOf(() => (kind === "quorum" ? "fsync" : durable ? durability.current : "os"), "delete")
+      const shardOptions = kind === "quorum" ? quorumOptions : durable ? this.classicOptions : passingOptions
       const lanesByPriority = new Map<number, StoredLane>()
       const keepsAll = kind === "quorum"
       for (const one of found) lanesByPriority.set(one.id.partition, yield* this.restore(one, shardOptions, keepsAll))
