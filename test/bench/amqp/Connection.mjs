@@ -26,16 +26,14 @@ export class Connection {
     this.socket.on("error", () => {})
     this.socket.on("close", () => {
       this.closed = true
+      for (const { reject } of this.#answers.splice(0)) reject(new Error("the broker has closed the connection"))
     })
   }
 
   /** Writes, and resolves with the next frame. */
   ask(bytes) {
     this.socket.write(bytes)
-    return new Promise((resolve, reject) => {
-      this.#answers.push(resolve)
-      this.socket.once("close", () => reject(new Error("the broker has closed the connection")))
-    })
+    return new Promise((resolve, reject) => this.#answers.push({ resolve, reject }))
   }
 
   #take(chunk) {
@@ -49,7 +47,7 @@ export class Connection {
       const isClose = type === 1 && bytes[start + 3] === 40 && bytes[start + 1] === 20
       if (isClose) process.stderr.write(`${bytes.toString("latin1", start + 7, end)}\n`)
       const answer = this.#answers.shift()
-      if (answer !== undefined) answer(bytes.subarray(start, end))
+      if (answer !== undefined) answer.resolve(bytes.subarray(start, end))
       else this.onFrame?.(type, bytes, start, end)
       at = end + 1
     }

@@ -21,6 +21,7 @@ const throughput = (title, factor, more = {}) => ({
 
 const transientAmong = ["effectmq", "rabbitmq", "bare"]
 const durable = { acks: true, confirms: true, persistent: true }
+const backlog = { ...durable, window: 2000 }
 
 export const cases = {
   transient: throughput("10 publishers, queues and consumers; transient, no confirms, no acks", 15, {
@@ -29,6 +30,7 @@ export const cases = {
   }),
   persistent: throughput("the same, persistent, confirms (window 200), acks (prefetch 200), durability os", 20, durable),
   fsync: throughput("the same with fsync; RabbitMQ without it", 12, { ...durable, durability: "fsync" }),
+  ids: throughput("as `persistent`, each message with an id of its own", 20, { ...durable, hasIds: true }),
   one: throughput("one queue, one publisher, one consumer, transient", 10, { pairs: 1, among: transientAmong }),
   "fan-out": throughput("fan-out to 50 queues, transient", 10, { pairs: 1, copies: 50, underWayMax: 1000 }),
   large: throughput("10 pairs, bodies of 4 KiB, transient", 10, {
@@ -37,7 +39,8 @@ export const cases = {
     among: transientAmong
   }),
   drain: {
-    ...throughput("drain a million waiting messages while publishing goes on", 10, { persistent: true, acks: true }),
+    ...throughput("drain a million waiting messages while publishing goes on; confirms and prefetch of 2,000", 10, backlog),
+    must: { factor: 10, publishingKept: 2 / 3 },
     kind: "backlog",
     drain: true,
     count: 1_000_000,
@@ -48,10 +51,11 @@ export const cases = {
     kind: "latency",
     unit: "ms",
     higherIsBetter: false,
+    warmUpMs: 4000,
     rate: 5000
   },
   waiting: {
-    ...throughput("more memory with ten million waiting messages", 0, { persistent: true }),
+    ...throughput("more memory with ten million waiting messages", 0, backlog),
     kind: "backlog",
     unit: "MiB",
     higherIsBetter: false,
@@ -71,7 +75,7 @@ export const cases = {
     must: { bound: 50 }
   },
   recovery: {
-    ...throughput("ready again after kill -9 with both", 0, { persistent: true }),
+    ...throughput("ready again after kill -9 with both, until the first delivery", 0, backlog),
     kind: "recovery",
     unit: "s",
     higherIsBetter: false,

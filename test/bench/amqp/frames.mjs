@@ -42,14 +42,15 @@ export const bind = (queue, exchange) =>
 export const consume = (queue, noAck) =>
   method(1, 60, 20, uint(0, 2), shortText(queue), shortText("c"), Buffer.of(noAck ? 2 : 0), noTable)
 
-export const publish = (exchange, key, body, persistent) => {
+export const publish = (exchange, key, body, persistent, messageId) => {
   const header = Buffer.concat([
     uint(60, 2),
     uint(0, 2),
     uint(0, 4),
     uint(body.length, 4),
-    uint(0x1000, 2),
-    Buffer.of(persistent ? 2 : 1)
+    uint(messageId === undefined ? 0x1000 : 0x1080, 2),
+    Buffer.of(persistent ? 2 : 1),
+    ...(messageId === undefined ? [] : [shortText(messageId)])
   ])
   const basicPublish = method(1, 60, 40, uint(0, 2), shortText(exchange), shortText(key), Buffer.of(0))
   return Buffer.concat([basicPublish, frame(2, 1, header), frame(3, 1, body)])

@@ -3,6 +3,7 @@
  *
  * What is under way between publishers and consumers is bounded (`underWayMax`), so that no broker is measured while its queues grow.
  */
+import { randomUUID } from "node:crypto"
 import { Connection } from "./Connection.mjs"
 import * as frames from "./frames.mjs"
 
@@ -17,7 +18,7 @@ class Consumer {
 
   static async open(queue, onDelivery = () => {}) {
     const connection = await Connection.open(port)
-    if (acks) await connection.ask(frames.qos(200))
+    if (acks) await connection.ask(frames.qos(window))
     const consumer = new Consumer()
     connection.onFrame = (type, bytes, start, end) => {
       if (type !== 2) {
@@ -69,7 +70,11 @@ class Publisher {
     publisher.receivedOf = receivedOf
     publisher.one = frames.publish(exchange, key, body, persistent)
     publisher.chunkCount = Math.max(1, Math.min(confirms ? 50 : 200, Math.floor(65_536 / publisher.one.length)))
-    publisher.chunk = Buffer.concat(Array(publisher.chunkCount).fill(publisher.one))
+    publisher.chunk = Buffer.concat(
+      Array.from({ length: publisher.chunkCount }, () =>
+        options.hasIds ? frames.publish(exchange, key, body, persistent, randomUUID()) : publisher.one
+      )
+    )
     connection.socket.on("drain", () => publisher.pump())
     return publisher
   }
@@ -195,10 +200,24 @@ const backlog = async () => {
 
 /** Many queues that nobody uses. */
 const idle = async () => {
-  const connection = await Connection.open(port)
-  for (let index = 0; index < options.count; index++) await connection.ask(frames.queueDeclare(`idle-${index}`, true))
+  let next = 0
+  const declareSome = async () => {
+    const connection = await Connection.open(port)
+    while (next < options.count) await connection.ask(frames.queueDeclare(`idle-${next++}`, true))
+  }
+  await Promise.all(Array.from({ length: 10 }, declareSome))
   return { value: options.count }
 }
 
-const result = await { throughput, latency, backlog, idle }[options.kind]()
+/** Fails unless the backlog is there and its first message comes. */
+const recovered = async () => {
+  const connection = await Connection.open(port)
+  const declared = await connection.ask(frames.queueDeclare("bench-backlog", true))
+  const count = declared.readUInt32BE(declared.length - 8)
+  if (count < options.count) throw new Error(`the queue has ${count} of ${options.count} messages`)
+  await new Promise((resolve) => Consumer.open("bench-backlog", resolve))
+  return { value: count }
+}
+
+const result = await { throughput, latency, backlog, idle, recovered }[options.kind]()
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0))

@@ -7,19 +7,26 @@ import { cases } from "./cases.mjs"
 import { measure } from "./measure.mjs"
 import { peers } from "./peers.mjs"
 
+const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
+
+/** The part of its rate that a publisher keeps while its queue is drained; NaN in other cases. */
+const keptOf = (runs) => median(runs.map(({ fillRate, publishRate }) => publishRate / fillRate))
+
 const cellOf = (runs) => {
   if (runs === undefined) return ""
   if (runs.length === 0) return "did not work"
   const values = runs.map(({ value }) => value)
   const spread = values.length > 1 ? ` (${number(Math.min(...values))} to ${number(Math.max(...values))})` : ""
-  return `${number(median(values))}${spread}`
+  const atOnce = runs[0].atOnce === undefined ? "" : ` after 30 s, ${number(runs[0].atOnce)} at once`
+  const kept = Number.isNaN(keptOf(runs)) ? "" : `, publishing at ${Math.round(100 * keptOf(runs))} %`
+  return `${number(median(values))}${spread}${kept}${atOnce}`
 }
 
 const rowOf = (name, one, results) => {
   const { bare = [], effectmq: ours = [], rabbitmq: theirs = [] } = results
   const valueOf = (runs) => (runs.length === 0 ? undefined : median(runs.map(({ value }) => value)))
   const ratio = valueOf(ours) / valueOf(theirs)
-  const { bound, factor, ofBare = 0 } = one.must
+  const { bound, factor, ofBare = 0, publishingKept = 0 } = one.must
   const goal =
     bound === undefined
       ? `${factor} times RabbitMQ${one.higherIsBetter ? "" : " or less"}${ofBare > 0 ? `, ${100 * ofBare} % of the bare program` : ""}`
@@ -27,7 +34,7 @@ const rowOf = (name, one, results) => {
   const bareShare = valueOf(ours) / valueOf(bare)
   const isMet =
     bound === undefined
-      ? (one.higherIsBetter ? ratio >= factor : ratio <= factor) && !(bareShare < ofBare)
+      ? (one.higherIsBetter ? ratio >= factor : ratio <= factor) && !(bareShare < ofBare) && !(keptOf(ours) < publishingKept)
       : valueOf(ours) <= bound
   const isKnown = bound === undefined ? !Number.isNaN(ratio) : ours.length > 0
   return {
@@ -38,7 +45,7 @@ const rowOf = (name, one, results) => {
     RabbitMQ: cellOf(results.rabbitmq),
     ratio: Number.isNaN(ratio) ? "" : `${ratio.toFixed(2)}x`,
     "bare program": cellOf(results.bare),
-    goal,
+    goal: publishingKept > 0 ? `${goal}, publishing at ${Math.round(100 * publishingKept)} %` : goal,
     met: isKnown ? (isMet ? "yes" : "no") : ""
   }
 }
@@ -64,11 +71,12 @@ export const benchAmqp = async ({
     const one = cases[name]
     const among = present.filter((peer) => one.among.includes(peer))
     const results = Object.fromEntries(among.map((peer) => [peer, []]))
-    for (let run = 0; run < Math.min(runs, one.runsMax ?? runs); run++) {
+    const count = Math.min(runs, one.runsMax ?? runs)
+    for (let run = 0; run < count; run++) {
       for (const peer of among) {
         try {
-          const { value, ...more } = await measure(peer, { ...one, warmUpMs: 1500, durationMs: seconds * 1000 })
-          results[peer].push({ value })
+          const { value, ...more } = await measure(peer, { warmUpMs: 1500, durationMs: seconds * 1000, ...one })
+          results[peer].push({ value, ...more })
           const details = Object.entries(more).map(([key, detail]) => `${key} ${number(detail)}`)
           say(`${name} run ${run + 1} ${peer}: ${number(value)} ${one.unit} (${details.join(", ")})`)
         } catch (error) {
@@ -78,10 +86,10 @@ export const benchAmqp = async ({
       }
     }
     rows.push(rowOf(name, one, results))
+    const about = `${new Date().toISOString().slice(0, 10)}, ${count} ${count === 1 ? "run" : "runs"}${one.count === undefined ? ` of ${seconds} s` : ""}`
+    const versions = among.map((peer) => `${peers[peer].name} ${peers[peer].version()}`).join(", ")
+    if (write) writePage(page, rows.slice(-1), `${about}; ${versions}; ${machine}`, "amqp results")
   }
   say(`\n${table(rows)}`)
-  const versions = present.map((peer) => `${peers[peer].name} ${peers[peer].version()}`).join(", ")
-  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${versions}; ${machine}`
-  if (write) writePage(fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url)), rows, about, "amqp results")
   return failures === 0 ? 0 : 1
 }

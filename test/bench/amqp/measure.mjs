@@ -32,8 +32,11 @@ const memory = async (broker, options) => {
   await sleep(1000)
   const before = residentBytes(broker.pid)
   const result = await generate(broker, options)
-  await sleep(3000)
-  return { ...result, value: (residentBytes(broker.pid) - before) / 1024 / 1024 }
+  const grown = () => (residentBytes(broker.pid) - before) / 1024 / 1024
+  const atOnce = grown()
+  // The garbage collector gives memory back once the process is quiet.
+  await sleep(30_000)
+  return { ...result, atOnce, value: grown() }
 }
 
 const recovery = async (options) => {
@@ -45,6 +48,7 @@ const recovery = async (options) => {
     await before.stop("SIGKILL")
     const from = performance.now()
     const after = await peers.effectmq.start({ ...options, dataDir })
+    await generate(after, { ...options, kind: "recovered" })
     const seconds = (performance.now() - from) / 1000
     await after.stop()
     return { value: seconds }

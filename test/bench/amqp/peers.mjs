@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process"
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { remove, startEffectmq, temporaryFolder } from "../peers.mjs"
+import { peers as mqttPeers, remove, startEffectmq, temporaryFolder } from "../peers.mjs"
 import { freePort, start, stop, untilReady } from "../processes.mjs"
 import { Connection } from "./Connection.mjs"
 
@@ -61,7 +61,8 @@ const rabbitmq = {
     const child = start(brokerCore, program, args, { env })
     await untilReady(child, () => isOpen(port))
     const end = async () => {
-      await stop(child)
+      // Its data is thrown away: no need to wait for it.
+      await stop(child, "SIGKILL")
       await stop(names)
       remove(folder)
     }
@@ -71,7 +72,7 @@ const rabbitmq = {
 
 const effectmq = {
   name: "EffectMQ",
-  version: () => "0.4.0",
+  version: mqttPeers.effectmq.version,
   start: async ({ durability, dataDir }) => {
     const port = await freePort()
     const settings = { "amqp.tcp.port": port, "amqp.queues.durability": durability, "kafka.tcp.enabled": false }

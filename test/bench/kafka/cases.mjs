@@ -1,9 +1,12 @@
 /**
  * The cases of `npm run bench -- kafka`. `must`: the least part of the limit program's figure, or a bound of its own.
+ * `beside`: another case of the broker takes the place of the limit program.
  */
 const large = { kind: "produce", connections: 1, inFlight: 5, records: 1000, recordBytes: 1000 }
 const reading = { kind: "fetch", bytesMax: 4 * 1024 * 1024, recordsPerBatch: 1000, recordBytes: 1000 }
 const small = { kind: "produce", connections: 100, inFlight: 1, records: 1, recordBytes: 100 }
+const spread = { kind: "produce", connections: 1, inFlight: 5, records: 16, recordBytes: 1000, partitionsPerRequest: 10 }
+const tenThousand = { topics: 10, partitions: 1000 }
 
 export const cases = {
   "produce-os": {
@@ -51,27 +54,38 @@ export const cases = {
     unit: "ms",
     sync: "os",
     mustStayBelow: 5,
-    load: { kind: "latency", perSecond: 5000, recordBytes: 100 }
+    load: { kind: "latency", perSecond: 5000, recordBytes: 100, warmUpMs: 4000 }
   },
   "latency-fsync": {
     title: "the same, durability `fsync`",
     unit: "ms",
     sync: "fsync",
     mustStayBelow: 10,
-    load: { kind: "latency", perSecond: 5000, recordBytes: 100 }
+    load: { kind: "latency", perSecond: 5000, recordBytes: 100, warmUpMs: 4000 }
   },
-  "partitions-10": {
-    title: "produce to 10 partitions in each request, 10 KB each",
+  partitions: {
+    title: "10,000 partitions, 1,000 of them busy, durability `os`; the limit is this broker with 10 partitions",
     unit: "records/s",
     sync: "os",
-    partitions: 10,
-    load: { kind: "produce", connections: 1, inFlight: 2, records: 100, recordBytes: 100, partitionCount: 10 }
+    must: 0.7,
+    mebibytesMax: 1024,
+    ...tenThousand,
+    load: { ...spread, busyPartitions: 1000 },
+    beside: { sync: "os", partitions: 10, load: { ...spread, busyPartitions: 10 } }
   },
-  "partitions-1000": {
-    title: "produce to 1,000 partitions in each request, 10 KB each",
-    unit: "records/s",
-    sync: "os",
-    partitions: 1000,
-    load: { kind: "produce", connections: 1, inFlight: 2, records: 100, recordBytes: 100, partitionCount: 1000 }
+  checkpoints: {
+    title: "longest wait for an acknowledgement while 20 MB/s go to all of 10,000 partitions for 15 s, durability `fsync`",
+    unit: "ms",
+    sync: "fsync",
+    ...tenThousand,
+    load: { kind: "steady", perSecond: 200, records: 10, recordBytes: 1000, partitionsPerRequest: 10, durationMs: 15_000 }
+  },
+  group: {
+    title: "group of 100 members, from the first join to stable, without a rebalance delay",
+    unit: "ms",
+    sync: "fsync",
+    mustStayBelow: 2000,
+    partitions: 100,
+    load: { kind: "group", members: 100 }
   }
 }

@@ -124,6 +124,56 @@ export const fetchOf = (topic, partition, offset, bytesMax, waitMs = 500) =>
     text("")
   )
 
+const sessionMs = 30_000
+
+/** JoinGroup 3 of a consumer of the topic; the group has the topic's name. */
+export const joinOf = (topic, memberId) =>
+  frame(
+    header(11, 3),
+    text(topic),
+    int32(sessionMs),
+    int32(sessionMs),
+    text(memberId),
+    text("consumer"),
+    int32(1),
+    text("range"),
+    frame(int16(0), int32(1), text(topic), int32(-1))
+  )
+
+/** An answer to it, behind its length. Only the leader is told the members. */
+export const readJoined = (bytes) => {
+  let at = 14
+  const sized = (lengthBytes) => {
+    const start = at + lengthBytes
+    at = start + bytes.readIntBE(at, lengthBytes)
+    return bytes.toString("utf8", start, at)
+  }
+  const [, , memberId] = [sized(2), sized(2), sized(2)]
+  const length = bytes.readInt32BE(at)
+  at += 4
+  return { generation: bytes.readInt32BE(10), memberId, members: Array.from({ length }, () => [sized(2), sized(4)][0]) }
+}
+
+/** SyncGroup 2: a partition for each member. */
+export const syncOf = (topic, { generation, memberId, members }) =>
+  frame(
+    header(14, 2),
+    text(topic),
+    int32(generation),
+    text(memberId),
+    int32(members.length),
+    ...members.flatMap((id, partition) => [
+      text(id),
+      frame(int16(0), int32(1), text(topic), int32(1), int32(partition), int32(-1))
+    ])
+  )
+
+export const heartbeatOf = (topic, { generation, memberId }) =>
+  frame(header(12, 2), text(topic), int32(generation), text(memberId))
+
+/** Where the error stands in the answers to these three. */
+export const groupErrorAt = 8
+
 /** Where in a request of `fetchOf` its offset stands. */
 export const offsetAt = (topic) => 4 + 8 + 2 + 5 + 4 + 4 + 4 + 4 + 1 + 4 + 4 + 4 + 2 + topic.length + 4 + 4 + 4
 

@@ -54,7 +54,8 @@ const append = () => {
 
 const fetched = (socket, correlationId, offset, bytesMax) => {
   const bytes = source === "file" ? Buffer.allocUnsafe(bytesMax) : memory.subarray(0, bytesMax)
-  const at = offset % Math.max(fileBytes - bytesMax, 1)
+  // A record stands for a thousand bytes: the reads go through the file, as the broker's do.
+  const at = (offset * 1000) % Math.max(fileBytes - bytesMax, 1)
   if (source === "file") readSync(file, bytes, 0, bytesMax, at)
   const head = fetchAnswerHead(topic, bytes.length)
   head.writeInt32BE(correlationId, 4)

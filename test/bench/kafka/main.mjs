@@ -28,20 +28,21 @@ const load = async (options, pid) => {
   return { ...JSON.parse(child.output), cores }
 }
 
-const partitionsOf = (count = 1) => Array.from({ length: count }, (_, index) => index)
-
 const measureBroker = async (one, timing) => {
   const port = await freePort()
-  const settings = { "kafka.tcp.port": port, "mqtt.tcp.enabled": false }
+  const settings = {
+    "kafka.tcp.port": port,
+    "kafka.groups.initialDelayMs": 0,
+    "mqtt.tcp.enabled": false,
+    "amqp.tcp.enabled": false
+  }
   const broker = await startEffectmq({ settings })
   try {
-    const { recordsPerBatch = 1, recordBytes, partitionCount = 1 } = one.load
-    const configs = { "effectmq.durability": one.sync }
-    const batches = one.batches ?? 0
-    const { batchBytes } = await load({ port, kind: "fill", batches, configs, partitionCount, recordBytes, recordsPerBatch })
-    const until = (one.readBatches ?? batches) * recordsPerBatch
-    const partitions = partitionsOf(one.load.partitionCount)
-    const result = await load({ port, ...one.load, ...timing, partitions, from: 0, until, batchBytes }, broker.pid)
+    const { batches = 0, partitions, readBatches = batches, topics } = one
+    const options = { port, partitions, topics, ...timing, ...one.load }
+    const { batchBytes } = await load({ ...options, kind: "fill", batches, configs: { "effectmq.durability": one.sync } })
+    const until = readBatches * (one.load.recordsPerBatch ?? 1)
+    const result = await load({ ...options, from: 0, until, batchBytes }, broker.pid)
     return { ...result, memory: residentBytes(broker.pid) / 1024 / 1024 }
   } finally {
     await broker.stop()
@@ -64,8 +65,7 @@ const measureLimit = async (one, timing) => {
   ])
   try {
     await untilAccepts(child, port)
-    const partitions = partitionsOf(one.load.partitionCount)
-    const options = { port, ...one.load, ...timing, partitions, from: 0, until: 100_000, batchBytes: 1_010_000 }
+    const options = { port, ...one.load, ...timing, from: 0, until: 200_000, batchBytes: 1_010_000 }
     return await load(options, child.pid)
   } finally {
     await stop(child)
@@ -75,12 +75,13 @@ const measureLimit = async (one, timing) => {
 
 const percent = (ratio) => `${Math.round(ratio * 100)}%`
 
-const goalOf = ({ must, mustReach, mustStayBelow, unit }, ours, ratio) => {
+const goalOf = ({ mebibytesMax, must, mustReach, mustStayBelow, unit }, ours, ratio, memory) => {
+  if (mebibytesMax !== undefined) {
+    return { goal: `${percent(must)} of the limit, ${number(mebibytesMax)} MiB`, met: ratio >= must && memory <= mebibytesMax }
+  }
   if (must !== undefined) return { goal: `${must * 100}% of the limit`, met: ratio >= must }
   if (mustReach !== undefined) return { goal: `${number(mustReach)} ${unit}`, met: ours >= mustReach }
-  return mustStayBelow === undefined
-    ? { goal: "", met: true }
-    : { goal: `below ${mustStayBelow} ${unit}`, met: ours < mustStayBelow }
+  return mustStayBelow === undefined ? { goal: "" } : { goal: `below ${mustStayBelow} ${unit}`, met: ours < mustStayBelow }
 }
 
 export const benchKafka = async ({ chosen = Object.keys(cases), runs, seconds, write, say, machine }) => {
@@ -97,9 +98,9 @@ export const benchKafka = async ({ chosen = Object.keys(cases), runs, seconds, w
     const [ours, limits, ratiosByWork] = [[], [], []]
     for (let run = 0; run < runs; run++) {
       const result = await measureBroker(one, timing)
-      ours.push(result.value)
+      ours.push(result)
       if (hasLimit) {
-        const { cores, value } = await measureLimit(one, timing)
+        const { cores, value } = await (one.beside === undefined ? measureLimit(one, timing) : measureBroker(one.beside, timing))
         limits.push(value)
         ratiosByWork.push(result.value / result.cores / (value / cores))
       }
@@ -109,19 +110,23 @@ export const benchKafka = async ({ chosen = Object.keys(cases), runs, seconds, w
         `${name} run ${run + 1}: ${number(result.value)} ${one.unit}, ${result.cores.toFixed(2)} cores${more}${beside}, ${number(result.memory)} MiB of memory`
       )
     }
-    const value = median(ours)
+    const [value, memory, p50, p99] = ["value", "memory", "p50", "p99"].map((key) => median(ours.map((result) => result[key])))
+    const figures = [`${number(value)} ${one.unit}`]
+    if (p99 > 0) figures.push(`p99 ${number(p99)}`)
+    if (p50 > 0) figures.push(`p50 ${number(p50)}`)
+    if (one.mebibytesMax !== undefined) figures.push(`${number(memory)} MiB`)
     const limit = hasLimit ? median(limits) : undefined
     const ratio = limit === undefined ? undefined : value / limit
-    const { goal, met } = goalOf(one, value, ratio)
+    const { goal, met } = goalOf(one, value, ratio, memory)
     rows.push({
       case: name,
       what: one.title,
-      EffectMQ: `${number(value)} ${one.unit}`,
+      EffectMQ: figures.join(", "),
       limit: limit === undefined ? "" : number(limit),
       ratio: ratio === undefined ? "" : percent(ratio),
       "by processor time": ratio === undefined ? "" : percent(median(ratiosByWork)),
       goal,
-      met: met ? "yes" : "no"
+      met: met === undefined ? "" : met ? "yes" : "no"
     })
   }
   say(`\n${table(rows)}`)
