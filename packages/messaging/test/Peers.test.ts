@@ -1,6 +1,7 @@
 /**
  * What is published on one node reaches the subscribers of others.
  */
+import type { TenantPeers } from "@effectmq/messaging/cluster/TenantPeers"
 import { afterEach, describe, expect, it } from "vitest"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
@@ -62,6 +63,23 @@ describe("subscribers on other nodes", () => {
     const after: Array<TestSubscriber> = []
     await cluster.start(2, () => void after.push(cluster.subscriber(2, "session", true).subscribe("s/#").follow()))
     await eventually(() => expect(after[0]?.received).toEqual(["away", "restarted"]))
+  })
+
+  it("get it also where the other node has called before their sessions were restored", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    const session = () => cluster.subscriber(2, "session", true).subscribe("s/#").follow()
+    let subscriber = session()
+    await cluster.routed(2)
+    cluster.say(2, 1)
+    await cluster.stop(2)
+    const token = cluster.publish(1, "s/1", "away")
+    await eventually(() => expect(cluster.node(1).acknowledged).toContain(token))
+    cluster.say(2, undefined)
+    await cluster.start(2, async () => {
+      await eventually(() => expect((cluster.space(2).peers as TenantPeers)["peers"].node(1)?.host).toBeDefined())
+      subscriber = session()
+    })
+    await eventually(() => expect(subscriber.received).toEqual(["away"]))
   })
 
   it("hold up a publisher on a node that lost its cluster", async () => {

@@ -265,6 +265,8 @@ export class Peers implements TenantNodes {
 
   /** All sessions are there. `done` when this node knows what the others' subscribers want, or they do not say in time. */
   restored(done: () => void): void {
+    // The whole table has only what was flushed. Without the restored sessions in it, the others would drop what waits for them.
+    this.flush()
     this.isRestored = true
     this.missingUntilMs = this.uptimeMs() + joinMsMax
     for (const { host } of this.nodesById.values()) host?.welcome()

@@ -82,7 +82,7 @@ export class PeerCluster {
   }
 
   /** `restore` puts back the sessions of before. */
-  async start(nodeId: number, restore: () => void = () => {}): Promise<void> {
+  async start(nodeId: number, restore: () => void | Promise<void> = () => {}): Promise<void> {
     let node = this.nodes.get(nodeId)
     if (node === undefined) {
       const engines = ShardEngines.layer({}).pipe(Layer.provide(PrometheusMeters.layer()))
@@ -108,7 +108,7 @@ export class PeerCluster {
     )
     const messaging = Context.get(await Effect.runPromise(Layer.buildWithScope(layer, node.scope)), Messaging.Messaging)
     node.space = await Effect.runPromise(messaging.space("default"))
-    restore()
+    await restore()
     node.space.restored(new Set(), () => true)
     if (messaging.join !== undefined) await Effect.runPromise(messaging.join)
   }
