@@ -2,7 +2,7 @@
  * The admin HTTP server. It is the first thing that runs and the last that stops: health and metrics answer while the node
  * recovers and while it drains. `/api` answers once the parts behind it are there and `mount` was called.
  */
-import { createServer, type Server, type ServerOptions } from "node:http"
+import { createServer, type RequestListener, type Server, type ServerOptions } from "node:http"
 import { createServer as createTlsServer, type Server as TlsServer } from "node:https"
 import type { AddressInfo } from "node:net"
 import type { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
@@ -150,7 +150,7 @@ const bound = ({ host, port, setting, timeouts }: Bound, make: (options: ServerO
 }
 
 /** The same with TLS, by certificates that may change. */
-const boundWithTls = ({ certificates, host, port }: AdminTls, timeouts: AdminTimeouts) =>
+const boundWithTls = ({ certificates, host, port }: AdminTls, timeouts: AdminTimeouts, handler: RequestListener) =>
   Effect.gen(function* () {
     let server: TlsServer | undefined
     const { first, reload } = yield* Effect.mapError(
@@ -159,7 +159,7 @@ const boundWithTls = ({ certificates, host, port }: AdminTls, timeouts: AdminTim
     )
     ;(yield* NodeState).certificates?.push(reload)
     return yield* bound({ host, port, setting: "admin.tls", timeouts }, (options) => {
-      server = createTlsServer({ ...options, ...first })
+      server = createTlsServer({ ...options, ...first }, handler)
       return server
     })
   })
@@ -169,8 +169,6 @@ const defaultSignIn: SignInOptions = { plainHttp: false, sessionMinutes: 480 }
 const make = (options: AdminServerOptions) =>
   Effect.gen(function* () {
     const { host, port, timeouts = defaultAdminTimeouts, tls } = options
-    const server = yield* bound({ host, port, setting: "admin.http", timeouts }, createServer)
-    const tlsServer = tls && (yield* boundWithTls(tls, timeouts))
     const gate: Gate = {
       token: options.token,
       signIn: liveOf<SignInOptions>(options.signIn ?? defaultSignIn),
@@ -188,8 +186,9 @@ const make = (options: AdminServerOptions) =>
     )
     const limited = HttpIncomingMessage.withMaxBodySize(withErrors(app), Option.some(FileSystem.Size(bodyBytesMax)))
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(limited))
-    server.on("request", handler)
-    tlsServer?.on("request", handler)
+    // Only now: a request that arrives before there is a handler is never answered.
+    const server = yield* bound({ host, port, setting: "admin.http", timeouts }, (options) => createServer(options, handler))
+    const tlsServer = tls && (yield* boundWithTls(tls, timeouts, handler))
     const address = server.address() as AddressInfo
     const tlsAddress = tlsServer?.address() as AddressInfo | undefined
     const service: AdminServerService = {
