@@ -303,7 +303,7 @@ const tellOfRefusals = ({ retained, tenant }: TenantSpace): Effect.Effect<void> 
 
 const logTopic = "__mqtt"
 /** Of a node among others. */
-const peersTopic = "__peers"
+export const peersTopic = "__peers"
 
 /** What the log has of other nodes' since that was written down. */
 const heardSince = (log: MessageLog, store: PeerStore) =>

@@ -2,7 +2,7 @@
  * A new cluster from a file that `effectmq cluster snapshot` made (core/SnapshotFormat). Every first member of it is given the same
  * file and the same list of members, so that they begin alike.
  *
- * What the file says of the old cluster's nodes is left out: the new ones register anew. The cluster keeps its id.
+ * What the file says of the old cluster's nodes is left out by default: the new ones register anew. The cluster keeps its id.
  */
 import { votersMax } from "@effectmq/raft/core/MembershipChange"
 import { RaftStore, type RaftStoreError } from "@effectmq/raft/RaftStore"
@@ -52,9 +52,22 @@ const read = (chunks: ReadonlyArray<Uint8Array>) =>
       : Effect.fail(new RestoreRefused({ reason: "damaged", message: `the snapshot cannot be used: ${content.left}` }))
   )
 
+/** Nobody listens there. An old address must not be called: the old cluster may still run, under the same id. */
+const noAddress = "127.0.0.1:0"
+
+const keptNodes = ({ nodesById }: Image, isKept: (nodeId: number) => boolean): Image["nodesById"] => {
+  let kept: Image["nodesById"] = Table.empty()
+  for (const [key, { storeId: _, ...node }] of nodesById) {
+    if (isKept(node.nodeId)) kept = kept.set(key, { ...node, addresses: [], rpcAddress: noAddress })
+  }
+  return kept
+}
+
+/** `returnsWithData`: these old nodes stay registered, so that their partitions and messages wait for them until they start. */
 export const restore = (
   chunks: ReadonlyArray<Uint8Array>,
-  members: ReadonlyArray<Member>
+  members: ReadonlyArray<Member>,
+  returnsWithData: (nodeId: number) => boolean = () => false
 ): Effect.Effect<Restored, RestoreRefused | RaftStoreError, RaftStore> =>
   Effect.gen(function* () {
     const store = yield* RaftStore
@@ -67,6 +80,6 @@ export const restore = (
       return yield* Effect.fail(new RestoreRefused({ reason: "not-empty", message }))
     }
     const { image, point } = yield* read(chunks)
-    yield* seed(store, { ...image, nodesById: Table.empty() }, point.hash, members)
+    yield* seed(store, { ...image, nodesById: keptNodes(image, returnsWithData) }, point.hash, members)
     return restoredOf(image)
   })

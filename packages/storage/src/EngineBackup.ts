@@ -1,7 +1,7 @@
 /**
  * A copy of a storage engine as of one moment: files that, in an empty directory, are an engine with the same shards.
  */
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import type { StorageError } from "./StorageError.js"
 
 export interface BackupFile {
@@ -11,3 +11,9 @@ export interface BackupFile {
   /** Bytes from a position on: as many as are asked for, fewer only at the end. */
   read(position: number, bytesMax: number): Effect.Effect<Uint8Array, StorageError>
 }
+
+export const fileOfBytes = (path: string, bytes: Uint8Array): BackupFile => ({
+  path,
+  sizeBytes: bytes.length,
+  read: (position, bytesMax) => Effect.succeed(bytes.subarray(position, position + bytesMax))
+})

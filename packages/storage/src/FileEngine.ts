@@ -9,6 +9,8 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import type { BackupFile } from "./EngineBackup.js"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import { join } from "node:path"
@@ -59,15 +61,18 @@ const service = (log: FileLog, cleanSoon: Effect.Effect<void>): ShardEngineServi
       (copy) => Effect.sync(() => copy.release())
     ),
     ({ files }) =>
-      files.map((file) => ({
-        path: file.path,
-        sizeBytes: file.sizeBytes,
-        read: (position, bytesMax) =>
-          Effect.tryPromise({
-            try: () => file.read(position, bytesMax),
-            catch: (cause) => toStorageError(`copying ${file.path}`, cause)
-          })
-      }))
+      Stream.map(
+        Stream.fromIterable(files),
+        (file): BackupFile => ({
+          path: file.path,
+          sizeBytes: file.sizeBytes,
+          read: (position, bytesMax) =>
+            Effect.tryPromise({
+              try: () => file.read(position, bytesMax),
+              catch: (cause) => toStorageError(`copying ${file.path}`, cause)
+            })
+        })
+      )
   )
 })
 

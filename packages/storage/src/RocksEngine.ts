@@ -13,6 +13,7 @@ import * as Schedule from "effect/Schedule"
 import { onDemand } from "./internal/onDemand.js"
 import { compact, wantsCompaction } from "./internal/rocks/RocksCompaction.js"
 import { missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
+import { dump, hasDump, loadDump } from "./internal/rocks/RocksDump.js"
 import { loadShards } from "./internal/rocks/RocksLoad.js"
 import { RocksLog, type RocksLogOptions } from "./internal/rocks/RocksLog.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
@@ -60,12 +61,6 @@ const failed =
       ? cause
       : new StorageError({ reason: "io", message: `${action}: ${(cause as Error).message}`, cause })
 
-const noBackup = new StorageError({
-  reason: "unsupported",
-  message:
-    "what lies in engine rocksdb cannot be copied while the node runs: move those topics to engine file, or stop the node and copy its data directory"
-})
-
 /** The engine of a directory; released with the scope. `syncIntervalMs` may change; the rest stays as it was first. */
 export const make = (given: Options<RocksEngineOptions>) =>
   Effect.gen(function* () {
@@ -81,6 +76,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
             cacheBytes: options.cacheBytes ?? 64 * mebibyte
           })
           const log = new RocksLog(database, writer, logOptions(options), now)
+          await loadDump(options.directory, writer)
           await loadShards(log)
           return log
         },
@@ -116,7 +112,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: failed("removing a shard") }),
       clean: cleaned("all"),
       fenced: () => log.error,
-      backup: Effect.suspend(() => (log.shardsByName.size === 0 ? Effect.succeed([]) : Effect.fail(noBackup)))
+      backup: dump(log.database)
     }
     return service
   })
@@ -129,6 +125,6 @@ export const layerOnDemand = (options: Options<RocksEngineOptions>): Layer.Layer
   onDemand({
     name: "rocksdb",
     engine: layer(options),
-    isUsed: () => existsSync(join(liveOf(options).current.directory, "CURRENT")),
+    isUsed: () => existsSync(join(liveOf(options).current.directory, "CURRENT")) || hasDump(liveOf(options).current.directory),
     missing: missingRocks
   })

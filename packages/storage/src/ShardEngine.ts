@@ -4,6 +4,7 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
+import type { Stream } from "effect/Stream"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { BackupFile } from "./EngineBackup.js"
@@ -41,10 +42,10 @@ export interface ShardEngineService {
   /** undefined while the engine takes writes, else why it does not. */
   fenced(): StorageError | undefined
   /**
-   * A copy of all shards as of now, while the engine goes on; it can be read until the scope ends. One at a time: another is refused with
+   * A copy of all shards as of now, while the engine goes on; it can be read once, until the scope ends. A second one at the same time may be refused with
    * `locked`. Absent where the engine has none.
    */
-  readonly backup?: Effect.Effect<ReadonlyArray<BackupFile>, StorageError, Scope>
+  readonly backup?: Effect.Effect<Stream<BackupFile, StorageError>, StorageError, Scope>
   /** Where the definitions of topics are kept beside their data. Absent where the data do not outlive the node. */
   readonly definitions?: TopicDefinitions
 }

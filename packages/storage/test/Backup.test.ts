@@ -7,6 +7,7 @@ import { dirname, join } from "node:path"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
 import { append, fileLayer, plainOptions, type Running, readAll, run, start } from "./Support.js"
 
@@ -32,9 +33,9 @@ const copyTo = (engine: Running, name: string, between: () => Promise<unknown>) 
   run(
     Effect.scoped(
       Effect.gen(function* () {
-        const files = yield* engine.engine.backup ?? Effect.succeed([])
+        const files = yield* Stream.runCollect(yield* engine.engine.backup ?? Effect.succeed(Stream.empty))
         expect(files.length).toBeGreaterThan(2)
-        const twice = yield* Effect.flip(engine.engine.backup ?? Effect.succeed([]))
+        const twice = yield* Effect.flip(engine.engine.backup ?? Effect.succeed(Stream.empty))
         expect(twice).toMatchObject({ reason: "locked" })
         for (const file of files) {
           const path = join(folder, name, file.path)

@@ -1,8 +1,9 @@
-import { mkdtempSync, rmSync } from "node:fs"
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { join } from "node:path"
+import { dirname, join } from "node:path"
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import { afterAll, afterEach, expect, it } from "vitest"
 import { suite } from "./EngineSuite.js"
 import { append, plainOptions, readAll, type Running, start } from "./Support.js"
@@ -43,4 +44,31 @@ it("has after a start what it had: where shards begin, how large they are, and n
   expect((await readAll(again)).map(({ offset }) => offset)).toEqual(Array.from({ length: 15 }, (_, index) => 25 + index))
   expect(await append(empty, [{ key: "k", value: "v" }])).toBe(40)
   expect([anew.endOffset(), anew.sizeBytes()]).toEqual([0, 0])
+})
+
+it("makes a backup of one moment while it is written to, which is loaded once", async () => {
+  running = await start(RocksEngine.layer({ directory: temporary() }))
+  const { backup = Effect.succeed(Stream.empty) } = running.engine
+  const shard = await running.open("kept")
+  const values = Array.from({ length: 20 }, (_, index) => `${index}`.padEnd(500_000))
+  for (const value of values) await append(shard, [{ key: "k", value }])
+  const directory = temporary()
+  await Effect.gen(function* () {
+    const files = yield* backup
+    yield* shard.trim(20)
+    yield* Effect.promise(() => append(shard, [{ key: "k", value: "later" }]))
+    for (const { path, read, sizeBytes } of yield* Stream.runCollect(files)) {
+      mkdirSync(dirname(join(directory, path)), { recursive: true })
+      writeFileSync(join(directory, path), yield* read(0, sizeBytes))
+    }
+  }).pipe(Effect.scoped, Effect.runPromise)
+  for (const added of ["first start", "second start"]) {
+    await running.close()
+    running = await start(RocksEngine.layerOnDemand({ directory }))
+    expect(await Effect.runPromise(running.engine.list)).toEqual([shard.id])
+    const restored = await running.open("kept")
+    expect((await readAll(restored)).map(({ value }) => value)).toEqual(values)
+    await append(restored, [{ key: "k", value: added }])
+    values.push(added)
+  }
 })

@@ -4,6 +4,8 @@
  * | file | what it is |
  * | --- | --- |
  * | `shards/...` | the directory of the storage engine `file` |
+ * | `rocksdb/...` | the same of `rocksdb`, and so of every other engine that makes backups |
+ * | `process-K/...` | with `--processes`: the engines of another process, and a `backup.json` that lists their files |
  * | `metadata.snapshot` | as `GET /api/v1/cluster/export` gives it |
  * | `settings.yaml` | what was set in file, environment and flags; no secrets |
  * | `backup.json` | `BackupContents`, the last file: where it is missing, so is more |
@@ -25,7 +27,9 @@ export const BackupContents = Schema.Struct({
   version: Schema.String,
   nodeId: Schema.Int,
   madeAtMs: Schema.Number,
-  /** All others, with the CRC-32C of what is in them. */
+  /** Processes of the node; absent: one. */
+  processes: Schema.optional(Schema.Int),
+  /** All others of this process, with the CRC-32C of what is in them. */
   files: Schema.Array(Schema.Struct({ path: Schema.String, bytes: Schema.Int, crc32c: Schema.Int }))
 })
 export type BackupContents = typeof BackupContents.Type

@@ -26,14 +26,19 @@ export interface ProcessPart {
 
 const folderPattern = /^process-(\d+)$/
 
+export const processFolder = (index: number): string => `process-${index}`
+
+/** How many processes have data, by the names in the data directory. */
+export const processesIn = (inDataDir: ReadonlyArray<string>): number =>
+  Math.max(1, ...inDataDir.map((name) => Number(folderPattern.exec(name)?.[1] ?? 1)))
+
 /** Why these settings cannot be run by so many processes; undefined: they can. `inDataDir`: names of what is there. */
 export const misfit = (settings: Settings, processes: number, inDataDir: ReadonlyArray<string>): string | undefined => {
   const dataDir = resolve(settings["data.dir"])
-  const indexes = inDataDir.flatMap((name) => folderPattern.exec(name)?.slice(1) ?? [])
-  const most = Math.max(1, ...indexes.map(Number))
+  const most = processesIn(inDataDir)
   if (most > processes) {
     return (
-      `${join(dataDir, `process-${most}`)} holds sessions and queues of a start with ${most} processes, which ${processes} would not ` +
+      `${join(dataDir, processFolder(most))} holds sessions and queues of a start with ${most} processes, which ${processes} would not ` +
       `serve: start with --processes ${most}, or remove the folder with all that is in it`
     )
   }
@@ -63,12 +68,14 @@ export const settingsOfPart = ({ settings, sources }: Resolved, { index, rpcPort
       ...own,
       "node.id": nodeId + (index - 1) * processStep,
       "node.name": `${own["node.name"]}-${index}`,
-      "data.dir": join(own["data.dir"], `process-${index}`),
+      "data.dir": join(own["data.dir"], processFolder(index)),
       "cluster.observer": true,
       "cluster.rpc.port": rpcPort,
       "cluster.rpc.advertised": `${host}:${rpcPort}`,
       "kafka.tcp.enabled": false,
       "kafka.tls.enabled": false,
+      "admin.tls.certFile": undefined,
+      "admin.tls.keyFile": undefined,
       "admin.http.host": "127.0.0.1",
       "admin.http.port": 0
     }

@@ -5,14 +5,18 @@
  */
 import { dirname, join, resolve } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
+import { forgetLogNames } from "@effectmq/messaging/forgetLogNames"
 import { BackupContents, backupFormat, backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
+import * as FileEngine from "@effectmq/storage/FileEngine"
+import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { PlatformError } from "@effect/platform/Error"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import { processFolder } from "./ProcessPart.js"
 import { type RestoredMetadata, restoreInto } from "./RestoreMetadata.js"
 import { StartError, startErrorOf } from "./StartError.js"
 
@@ -20,7 +24,7 @@ const chunkBytes = 1024 * 1024
 const marker = "restoring"
 
 /** What a node keeps in its data directory, beside the lock. */
-const kept = ["shards", "raft.sqlite", "raft.sqlite-wal", "raft.sqlite-shm", "metadata.sqlite"]
+const kept = /^(shards|rocksdb|process-\d+|raft\.sqlite.*|metadata\.sqlite)$/
 
 const failed = (message: string, cause?: unknown) => new StartError({ message, cause })
 const told = (what: string) => (cause: PlatformError) => failed(`${what}: ${cause.message}`, cause)
@@ -53,7 +57,7 @@ const contentsOf = (directory: string) =>
 const copyChecked = (from: string, to: string, { bytes, crc32c: wanted }: BackupContents["files"][number]) =>
   Effect.gen(function* () {
     const files = yield* FileSystem.FileSystem
-    yield* files.makeDirectory(dirname(to), { recursive: true })
+    yield* files.makeDirectory(dirname(to), { recursive: true, mode: 0o700 })
     const source = yield* files.open(from, { flag: "r" })
     const target = yield* files.open(to, { flag: "w", mode: 0o600 })
     let sum = 0
@@ -75,9 +79,22 @@ const copyChecked = (from: string, to: string, { bytes, crc32c: wanted }: Backup
     })
   )
 
+/** The engines of one process. */
+const restoreEngines = (from: string, to: string) =>
+  Effect.gen(function* () {
+    for (const file of (yield* contentsOf(from)).files) {
+      if (file.path.includes("/") && !file.path.includes(".."))
+        yield* copyChecked(join(from, file.path), join(to, file.path), file)
+    }
+    yield* Effect.flatMap(ShardEngine, forgetLogNames).pipe(
+      Effect.provide(FileEngine.layer({ directory: join(to, backupNames.shards) })),
+      Effect.mapError(startErrorOf)
+    )
+  })
+
 export interface RestoredBackup extends RestoredMetadata {
   readonly madeAtMs: number
-  readonly files: number
+  readonly processes: number
 }
 
 export const restoreBackup = (
@@ -87,21 +104,28 @@ export const restoreBackup = (
   Effect.gen(function* () {
     const files = yield* FileSystem.FileSystem
     const contents = yield* contentsOf(directory)
+    // The metadata name the owners of partitions and virtual hosts by their ids.
+    if (contents.nodeId !== resolved.settings["node.id"]) {
+      yield* Effect.fail(
+        failed(`${directory} is a backup of node ${contents.nodeId}: restore and start it with --set node.id=${contents.nodeId}`)
+      )
+    }
     const dataDir = resolve(resolved.settings["data.dir"])
     yield* Effect.mapError(DirectoryLock.holdHere(dataDir), startErrorOf)
     const begun = join(dataDir, marker)
-    const present = yield* Effect.filter(kept, (name) => Effect.orElseSucceed(files.exists(join(dataDir, name)), () => false))
+    const present = (yield* Effect.mapError(files.readDirectory(dataDir), told(dataDir))).filter((name) => kept.test(name))
     const isBegun = yield* Effect.orElseSucceed(files.exists(begun), () => false)
     if (present.length > 0 && !isBegun) {
       yield* Effect.fail(failed(`there is data in ${dataDir} already (${present.join(", ")}): give an empty --data-dir`))
     }
     yield* Effect.mapError(files.writeFileString(begun, `${resolve(directory)}\n`), told(begun))
     for (const name of present) yield* Effect.mapError(files.remove(join(dataDir, name), { recursive: true }), told(name))
-    for (const file of contents.files) {
-      if (!file.path.startsWith(backupNames.shards) || file.path.includes("..")) continue
-      yield* copyChecked(join(directory, file.path), join(dataDir, file.path), file)
+    const { processes = 1 } = contents
+    yield* restoreEngines(directory, dataDir)
+    for (let index = 2; index <= processes; index++) {
+      yield* restoreEngines(join(directory, processFolder(index)), join(dataDir, processFolder(index)))
     }
-    const restored = yield* restoreInto(resolved, join(directory, backupNames.metadata))
+    const restored = yield* restoreInto(resolved, join(directory, backupNames.metadata), { withMessages: true })
     yield* Effect.mapError(files.remove(begun), told(begun))
-    return { ...restored, madeAtMs: contents.madeAtMs, files: contents.files.length }
+    return { ...restored, madeAtMs: contents.madeAtMs, processes }
   }).pipe(Effect.scoped)

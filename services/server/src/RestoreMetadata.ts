@@ -10,6 +10,7 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { raftStore } from "./Cluster.js"
+import { processStep } from "./ProcessPart.js"
 import { StartError, startErrorOf } from "./StartError.js"
 
 export interface RestoredMetadata extends SnapshotRestore.Restored {
@@ -21,7 +22,8 @@ export interface RestoredMetadata extends SnapshotRestore.Restored {
 /** The caller holds the data directory. */
 export const restoreInto = (
   { settings }: Resolved,
-  file: string
+  file: string,
+  { withMessages = false } = {}
 ): Effect.Effect<RestoredMetadata, StartError, FileSystem.FileSystem> =>
   Effect.gen(function* () {
     if (settings["cluster.join"] || settings["cluster.observer"]) {
@@ -35,7 +37,9 @@ export const restoreInto = (
     )
     const listed = membersOf(settings["cluster.nodes"])
     const members = listed.length === 0 ? [{ nodeId: settings["node.id"], address: "" }] : listed
-    const restored = yield* Effect.mapError(SnapshotRestore.restore([bytes], members), startErrorOf)
+    const returnsWithData = (id: number) =>
+      withMessages && members.some(({ nodeId }) => nodeId === id || nodeId === id % processStep)
+    const restored = yield* Effect.mapError(SnapshotRestore.restore([bytes], members, returnsWithData), startErrorOf)
     return { ...restored, dataDir: resolve(settings["data.dir"]), memberIds: members.map(({ nodeId }) => nodeId) }
   }).pipe(Effect.provide(Layer.mapError(raftStore(settings), startErrorOf)))
 

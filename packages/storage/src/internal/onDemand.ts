@@ -6,6 +6,7 @@ import type { EngineName } from "@effectmq/schemas/Ids"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import { ShardEngine, type ShardEngineService } from "../ShardEngine.js"
 import type { StorageError } from "../StorageError.js"
 
@@ -40,7 +41,7 @@ export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): La
         remove: (id) => Effect.suspend(() => opened?.remove(id) ?? Effect.void),
         clean: Effect.suspend(() => opened?.clean ?? Effect.void),
         fenced: () => opened?.fenced(),
-        backup: Effect.suspend(() => opened?.backup ?? Effect.succeed([])),
+        backup: Effect.suspend(() => opened?.backup ?? Effect.succeed(Stream.empty)),
         unsupported: (options) => (opened === undefined ? missing() : opened.unsupported?.(options))
       }
       return service

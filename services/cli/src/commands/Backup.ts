@@ -2,6 +2,7 @@
  * `effectmq backup` and `effectmq restore`: a copy of a running node with all that it keeps, and a data directory made of one.
  */
 import { dirname, join, resolve } from "node:path"
+import process from "node:process"
 import { backupNames } from "@effectmq/schemas/admin/Backup"
 import { TarReader } from "@effectmq/bytes/Tar"
 import * as Args from "@effect/cli/Args"
@@ -116,14 +117,16 @@ export const restore = Command.make(
   (options) =>
     Effect.gen(function* () {
       const settings = yield* loadSettings(options)
+      // Messages and password hashes are for this user only, as after a start.
+      process.umask(0o077)
       const { restoreBackup } = yield* Effect.promise(() => import("@effectmq/server/RestoreBackup"))
       const restored = yield* Effect.mapError(restoreBackup(settings, options.directory), (error) => failed(error.message))
-      const { dataDir, madeAtMs, memberIds, topics, users } = restored
+      const { dataDir, madeAtMs, memberIds, processes, topics, users } = restored
       yield* done(
         false,
         `${dataDir} is as the node was at ${date(madeAtMs)}, topics: ${topics}, users: ${users}. ` +
           (memberIds.length === 1
-            ? `Start it with effectmq start --data-dir ${dataDir} and your own settings; those of then are in ${join(options.directory, backupNames.settings)}.`
+            ? `Start it with effectmq start --data-dir ${dataDir}${processes > 1 ? ` --processes ${processes}` : ""} and your own settings; the old ones are in ${join(options.directory, backupNames.settings)}.`
             : `It begins a new cluster of the nodes ${memberIds.join(", ")}: each of them needs the metadata of this backup before its first start.`)
       )
     })

@@ -8,9 +8,10 @@ import { tarEnd, tarHeader, tarPadding } from "@effectmq/bytes/Tar"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { type BackupContents, backupFormat, backupNames } from "@effectmq/schemas/admin/Backup"
 import { keyNamed, keyNames, type Resolved } from "@effectmq/schemas/config/Settings"
-import type { BackupFile } from "@effectmq/storage/EngineBackup"
+import { shardIdToString } from "@effectmq/schemas/ShardId"
+import { type BackupFile, fileOfBytes } from "@effectmq/storage/EngineBackup"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError } from "@effectmq/storage/StorageError"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Clock from "effect/Clock"
@@ -19,10 +20,11 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { stringify } from "yaml"
-import { NodeState } from "../NodeState.js"
+import { processFolder } from "../ProcessPart.js"
 import { configuredNow, ServerSettings } from "../ServerSettings.js"
 import { version } from "../Version.js"
 import { AdminError, audited, ofMetadata, query } from "./AdminRequest.js"
+import { processBackups } from "./ProcessBackups.js"
 import { BackupQuery } from "./Queries.js"
 
 const readBytes = 256 * 1024
@@ -42,16 +44,11 @@ export const settingsText = ({ settings, sources }: Resolved): string => {
   return `${secrets.join("")}${stringify(values)}`
 }
 
-const fileOf = (path: string, bytes: Uint8Array): BackupFile => ({
-  path,
-  sizeBytes: bytes.length,
-  read: (position, bytesMax) => Effect.succeed(bytes.subarray(position, position + bytesMax))
-})
-
 /** The files one after the other, and what was in them at the end. */
 const archive = (
-  files: ReadonlyArray<BackupFile>,
-  about: Omit<BackupContents, "files">
+  files: Stream.Stream<BackupFile, StorageError>,
+  about: Omit<BackupContents, "files">,
+  folder = ""
 ): Stream.Stream<Uint8Array, StorageError> => {
   const listed: Array<BackupContents["files"][number]> = []
   const contentOf = (file: BackupFile) => {
@@ -68,14 +65,14 @@ const archive = (
     })
   }
   const entry = (file: BackupFile) =>
-    Stream.make(tarHeader(file, about.madeAtMs)).pipe(
+    Stream.make(tarHeader({ ...file, path: folder + file.path }, about.madeAtMs)).pipe(
       Stream.concat(contentOf(file)),
       Stream.concat(Stream.make(tarPadding(file.sizeBytes)))
     )
   const contents = Stream.suspend(() =>
-    entry(fileOf(backupNames.contents, Buffer.from(JSON.stringify({ ...about, files: listed }, undefined, 2))))
+    entry(fileOfBytes(backupNames.contents, Buffer.from(JSON.stringify({ ...about, files: listed }, undefined, 2))))
   )
-  return Stream.fromIterable(files).pipe(Stream.flatMap(entry), Stream.concat(contents), Stream.concat(Stream.make(tarEnd)))
+  return files.pipe(Stream.flatMap(entry), Stream.concat(contents))
 }
 
 /** No faster than so many bytes a second. */
@@ -100,37 +97,66 @@ const closesWhenIdle = (scope: Scope.CloseableScope) => {
   })
 }
 
-const backup = Effect.gen(function* () {
-  const { bytesPerSecond } = yield* query(BackupQuery)
-  const others = (yield* NodeState).ofProcesses?.("/api/v1/status") ?? Effect.succeed([])
-  if ((yield* others).length > 0) {
-    const message = "this node runs in several processes, each with data of its own: stop it and copy its data directory"
-    return yield* Effect.fail(new AdminError({ status: 409, error: "NoBackup", message }))
-  }
-  const resolved = configuredNow(yield* ServerSettings)
-  const engines = yield* ShardEngines
-  const cluster = yield* ClusterControl
-  const scope = yield* Scope.make()
-  const shards = engines.all.flatMap(({ backup }) => (backup === undefined ? [] : [backup]))
-  const gathered = Effect.gen(function* () {
-    const copied = yield* Effect.mapError(Scope.extend(Effect.all(shards), scope), refused)
-    const pieces = yield* Effect.mapError(Stream.runCollect(cluster.exportSnapshot), ofMetadata)
-    return [
-      ...copied.flat().map((file) => ({ ...file, path: `${backupNames.shards}${file.path}` })),
-      fileOf(backupNames.metadata, Buffer.concat([...pieces])),
-      fileOf(backupNames.settings, Buffer.from(settingsText(resolved)))
-    ]
-  })
-  const files = yield* Effect.onExit(gathered, (exit) => (Exit.isSuccess(exit) ? Effect.void : Scope.close(scope, exit)))
-  yield* audited("", "backup", `node ${resolved.settings["node.id"]}`)
-  const about = { format: backupFormat, version, nodeId: resolved.settings["node.id"], madeAtMs: yield* Clock.currentTimeMillis }
-  const taken = yield* closesWhenIdle(scope)
-  const content = archive(files, about).pipe(
-    Stream.tap(() => Effect.sync(taken)),
-    Stream.mapEffect(paced(bytesPerSecond)),
-    Stream.ensuring(Scope.close(scope, Exit.void))
+/** The files of all engines of this process, as of now. */
+const engineFiles = Effect.gen(function* () {
+  const engines = (yield* ShardEngines).all.flatMap(({ backup, list, name }) =>
+    backup === undefined ? [] : [{ backup, list, name }]
   )
-  return HttpServerResponse.stream(content, { contentType: "application/x-tar" })
+  const shardNames = Effect.forEach(engines, ({ list }) => Effect.map(list, (ids) => new Set(ids.map(shardIdToString))))
+  const before = yield* shardNames
+  const copies = yield* Effect.forEach(engines, ({ backup, name }) => {
+    const folder = name === "file" ? backupNames.shards : `${name}/`
+    return Effect.map(
+      backup,
+      Stream.map((file) => ({ ...file, path: folder + file.path }))
+    )
+  })
+  // Engines are copied one after the other: a shard that has changed its engine in between may be in neither copy.
+  const after = yield* shardNames
+  const left = before.flatMap((names, at) => [...names].filter((name) => after[at]?.has(name) !== true))
+  const moved = left.find((name) => after.some((names) => names.has(name)))
+  if (moved !== undefined) {
+    return yield* Effect.fail(
+      new StorageError({ reason: "locked", message: `${moved} has just moved to another engine: try again` })
+    )
+  }
+  return Stream.flatten(Stream.fromIterable(copies))
+}).pipe(Effect.mapError(refused))
+
+const aboutNow = Effect.gen(function* () {
+  const nodeId = (yield* ServerSettings).live.current["node.id"]
+  return { format: backupFormat, version, nodeId, madeAtMs: yield* Clock.currentTimeMillis }
+})
+
+/** The first process sets the pace, and hangs up if its own reader is idle. */
+const ofProcess = (index: number) =>
+  Effect.zipWith(engineFiles, aboutNow, (files, about) => archive(files, about, `${processFolder(index)}/`))
+
+const ofNode = (scope: Scope.CloseableScope, bytesPerSecond: number) =>
+  Effect.gen(function* () {
+    const [shards, others] = yield* Effect.all([engineFiles, processBackups])
+    const pieces = yield* Effect.mapError(Stream.runCollect((yield* ClusterControl).exportSnapshot), ofMetadata)
+    const rest = Stream.make(
+      fileOfBytes(backupNames.metadata, Buffer.concat([...pieces])),
+      fileOfBytes(backupNames.settings, Buffer.from(settingsText(configuredNow(yield* ServerSettings))))
+    )
+    const about = { ...(yield* aboutNow), processes: others.length + 1 }
+    yield* audited("", "backup", `node ${about.nodeId}`)
+    const taken = yield* closesWhenIdle(scope)
+    return Stream.flatten(Stream.fromIterable(others)).pipe(
+      Stream.concat(archive(Stream.concat(shards, rest), about)),
+      Stream.concat(Stream.make(tarEnd)),
+      Stream.tap(() => Effect.sync(taken)),
+      Stream.mapEffect(paced(bytesPerSecond))
+    )
+  })
+
+const backup = Effect.gen(function* () {
+  const { bytesPerSecond, process } = yield* query(BackupQuery)
+  const scope = yield* Scope.make()
+  const begin: ReturnType<typeof ofNode> = process === undefined ? ofNode(scope, bytesPerSecond) : ofProcess(process)
+  const content = yield* Effect.onError(Scope.extend(begin, scope), () => Scope.close(scope, Exit.void))
+  return HttpServerResponse.stream(Stream.ensuring(content, Scope.close(scope, Exit.void)), { contentType: "application/x-tar" })
 })
 
 export const router = HttpRouter.empty.pipe(HttpRouter.get("/backup", backup))

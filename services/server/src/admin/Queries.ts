@@ -91,6 +91,8 @@ export const RecordsQuery = Schema.Struct({
 const backupBytesPerSecondDefault = 50_000_000
 
 export const BackupQuery = Schema.Struct({
+  /** How the first process of a node asks another one for its part of the archive. */
+  process: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.greaterThan(1))),
   bytesPerSecond: Schema.optionalWith(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, 1e12)), {
     default: () => backupBytesPerSecondDefault
   })

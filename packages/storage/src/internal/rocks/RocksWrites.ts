@@ -3,6 +3,7 @@
  *
  * Each operation: kind uint8, bytes of the key uint16, bytes of the value uint32, key, value. Of a range that is cleared the key is its
  * first and the value the key after its last. Ranges are cleared after the rest was written.
+ * Backups are stored in this format too (`RocksDump`), so it must stay readable.
  */
 export const operationKind = { put: 1, delete: 2, clear: 3 } as const
 

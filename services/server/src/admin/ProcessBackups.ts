@@ -1,0 +1,68 @@
+/**
+ * With `--processes` each process has data of its own. The first one fetches the others' parts of a backup from their admin ports, on
+ * loopback, and passes the bytes on.
+ */
+import { TarReader } from "@effectmq/bytes/Tar"
+import { backupNames } from "@effectmq/schemas/admin/Backup"
+import type { Status } from "@effectmq/schemas/admin/Status"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import * as FileSystem from "@effect/platform/FileSystem"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { NodeState } from "../NodeState.js"
+import { processesIn, processFolder, processStep } from "../ProcessPart.js"
+import { ServerSettings } from "../ServerSettings.js"
+import { AdminError } from "./AdminRequest.js"
+
+const silent = (index: number) =>
+  new AdminError({ status: 503, error: "NoBackup", message: `process ${index} of this node does not answer: try again later` })
+
+/** Fails unless the part ends with its list of files. */
+const completePart = (index: number, body: ReadableStream<Uint8Array>): Stream.Stream<Uint8Array, AdminError> => {
+  const reader = new TarReader()
+  let last = ""
+  const note = (chunk: Uint8Array) => {
+    for (const part of reader.push(chunk)) if (part.kind === "file") last = part.entry.path
+    return chunk
+  }
+  const end = Stream.suspend(() =>
+    last === `${processFolder(index)}/${backupNames.contents}` ? Stream.empty : Stream.fail(silent(index))
+  )
+  // The scope ends the request: a body that has failed cannot be cancelled.
+  const chunks = Stream.fromReadableStream({ evaluate: () => body, onError: () => silent(index), releaseLockOnEnd: true })
+  return Stream.concat(Stream.map(chunks, note), end)
+}
+
+const fetchPart = (index: number, port: number, token: string | undefined) =>
+  Effect.gen(function* () {
+    const { signal } = yield* Effect.acquireRelease(
+      Effect.sync(() => new AbortController()),
+      (controller) => Effect.sync(() => controller.abort())
+    )
+    const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
+    const answered = <A>(call: () => Promise<A>) => Effect.tryPromise({ try: call, catch: () => silent(index) })
+    const response = yield* answered(() => fetch(`http://127.0.0.1:${port}/api/v1/backup?process=${index}`, { headers, signal }))
+    // The stream holds on to the response: the body of a collected one is cancelled.
+    if (response.ok) return Stream.suspend(() => completePart(index, response.body as ReadableStream<Uint8Array>))
+    const { message } = (yield* answered(() => response.json())) as { readonly message: string }
+    return yield* Effect.fail(new AdminError({ status: response.status, error: "NoBackup", message }))
+  })
+
+/** The parts of all other processes, as of now. They can be read until the scope ends. */
+export const processBackups = Effect.gen(function* () {
+  const settings = (yield* ServerSettings).live.current
+  const files = yield* FileSystem.FileSystem
+  // By their folders: a process that is down must not be left out.
+  const count = processesIn(yield* Effect.orElseSucceed(files.readDirectory(settings["data.dir"]), () => []))
+  const answers = yield* (yield* NodeState).ofProcesses?.("/api/v1/status") ?? Effect.succeed([])
+  const statuses = answers.map((text) => JSON.parse(text) as Status)
+  return yield* Effect.forEach(
+    Array.from({ length: count - 1 }, (_, at) => at + 2),
+    (index) => {
+      const status = statuses.find(({ nodeId }) => Math.floor(nodeId / processStep) + 1 === index)
+      const port = status?.listeners.find(({ name }) => name === "admin.http")?.port
+      return port === undefined ? Effect.fail(silent(index)) : fetchPart(index, port, settings["admin.token"])
+    },
+    { concurrency: "unbounded" }
+  )
+}).pipe(Effect.provide(NodeFileSystem.layer))
