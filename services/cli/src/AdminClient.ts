@@ -40,7 +40,9 @@ export const adminUrl = (target: Pick<AdminTarget, "admin">): string =>
   Option.getOrElse(
     target.admin,
     () => process.env["EFFECTMQ_ADMIN_URL"] ?? `http://127.0.0.1:${process.env["EFFECTMQ_ADMIN_HTTP_PORT"] ?? "9644"}`
-  ).replace(/\/+$/, "")
+  )
+    .replace(/\/+$/, "")
+    .replace(/^(?![a-z]+:\/\/)/i, "http://")
 
 export interface AdminCall {
   readonly method?: "GET" | "PUT" | "POST" | "PATCH" | "DELETE"

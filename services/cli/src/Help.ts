@@ -50,10 +50,6 @@ export const find = (root: Described, commands: ReadonlyArray<Described>, words:
   return { path, help: CommandDescriptor.getHelp(command, config), children, bare: words.length === path.length - 1 }
 }
 
-/** `-h HOST` as `--host HOST`, as users of mosquitto_pub type it; a bare `-h` still asks for help. */
-export const withHostSpelledOut = (words: ReadonlyArray<string>): ReadonlyArray<string> =>
-  words.map((word, at) => (word === "-h" && /^[^-]/.test(words[at + 1] ?? "") ? "--host" : word))
-
 const spanToString = (span: Span): string =>
   span._tag === "Sequence"
     ? spanToString(span.left) + spanToString(span.right)

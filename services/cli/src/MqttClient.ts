@@ -5,6 +5,7 @@ import process from "node:process"
 import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import type { Scope } from "effect/Scope"
@@ -78,12 +79,16 @@ const failureOf = (url: string, error: Error & { readonly code?: unknown }): Cli
 }
 
 /** The address that the options name: a URL, or a host with or without a port. */
-export const addressOf = ({ broker, host, port }: Pick<MqttTarget, "broker" | "host" | "port">): string | undefined => {
+export const addressOf = (
+  { broker, host, port }: Pick<MqttTarget, "broker" | "host" | "port">,
+  isSecure = false
+): string | undefined => {
   const wanted = Option.getOrUndefined(Option.orElse(broker, () => host))
-  const url = wanted ?? (Option.isSome(port) ? "127.0.0.1" : (process.env["EFFECTMQ_MQTT_URL"] ?? "mqtt://127.0.0.1:1883"))
+  const url =
+    wanted ?? (Option.isSome(port) ? "127.0.0.1" : (process.env["EFFECTMQ_MQTT_URL"] ?? `127.0.0.1:${isSecure ? 8883 : 1883}`))
   // An IPv6 address without brackets has no port.
   const bare = /^[0-9a-f]*:[0-9a-f:.]*$/i.test(url) && url.split(":").length > 2 ? `[${url}]` : url
-  const whole = /^[a-z]+:\/\//i.test(bare) ? bare : `mqtt://${bare}`
+  const whole = /^[a-z]+:\/\//i.test(bare) ? bare : `${isSecure ? "mqtts" : "mqtt"}://${bare}`
   if (!/^(mqtts?|wss?|tcp|ssl):\/\/[^/]/i.test(whole) || !URL.canParse(whole)) return undefined
   if (Option.isNone(port)) return whole
   const parsed = new URL(whole)
@@ -103,7 +108,8 @@ export const connect = (
     if (Option.isSome(target.port) && !(target.port.value >= 1 && target.port.value <= 65535)) {
       return yield* Effect.fail(usage(`--port ${target.port.value}: expected 1 to 65535`))
     }
-    const url = addressOf(target)
+    const isSecure = Option.isSome(target.caFile) || Option.isSome(target.certFile)
+    const url = addressOf(target, isSecure)
     if (url === undefined) {
       const said = Option.getOrElse(
         Option.orElse(target.broker, () => target.host),
@@ -137,7 +143,11 @@ export const connect = (
         prepare(made)
         return made
       }),
-      (made) => Effect.promise(() => made.endAsync().catch(() => undefined))
+      // A polite end waits for acknowledgements, which do not come after a failure.
+      (made, exit) =>
+        Effect.promise(() =>
+          made.endAsync((Exit.isFailure(exit) && Object.keys(made.outgoing).length > 0) || !made.connected).catch(() => undefined)
+        )
     )
     yield* Effect.async<void, CliFailure>((resume) => {
       client.once("connect", () => resume(Effect.void))

@@ -16,6 +16,7 @@ import * as Completion from "./Completion.js"
 import { CliFailure, exitCodes, usage } from "./CliFailure.js"
 import { commands, effectmq } from "./Effectmq.js"
 import * as Help from "./Help.js"
+import { fromMosquittoOptions, takesText } from "./MosquittoOptions.js"
 import { line } from "./Output.js"
 
 const exitCodeOf = (exit: Exit.Exit<unknown, unknown>): number => {
@@ -36,11 +37,13 @@ const exitCodeOf = (exit: Exit.Exit<unknown, unknown>): number => {
 const given = process.argv.slice(2)
 const found = Help.find(effectmq, commands, given)
 // The parser itself would take `-h HOST` for a question.
-const words = found.path[1] === "pub" || found.path[1] === "sub" ? Help.withHostSpelledOut(given) : given
+const words = found.path[1] === "pub" || found.path[1] === "sub" ? fromMosquittoOptions(given) : given
 const beforeOperands = words.includes("--") ? words.slice(0, words.indexOf("--")) : words
 
 /** A group of commands alone is a question too. */
-const helpWanted = beforeOperands.some((word) => word === "--help" || word === "-h") || (found.bare && found.children.length > 0)
+const helpWanted =
+  beforeOperands.some((word, at) => (word === "--help" || word === "-h") && !takesText(words[at - 1])) ||
+  (found.bare && found.children.length > 0)
 
 /** The parser takes an option that lacks its value for one that it does not know. */
 const lacksValue = (plain: string): string | undefined => {

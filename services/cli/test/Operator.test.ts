@@ -7,7 +7,7 @@ import { connect } from "node:tls"
 import { fileURLToPath } from "node:url"
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest"
 import type { Broker } from "./cliProcess.js"
-import { said, startBroker, temporaryDirectory } from "./cliProcess.js"
+import { launch, outcomeOf, said, startBroker, temporaryDirectory } from "./cliProcess.js"
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 })
 
@@ -32,7 +32,7 @@ beforeAll(async () => {
     [`${protocol}.tls.keyFile`]: join(directory.path, "key.pem")
   })
   await writeFile(settingsFile, JSON.stringify({ ...tls("mqtt"), ...tls("kafka"), ...tls("amqp") }))
-  const free = ["kafka.tcp.port=0", "amqp.tcp.port=0"].flatMap((each) => ["--set", each])
+  const free = ["kafka.tcp.port=0", "amqp.tcp.port=0", "mqtt.wss.port=0"].flatMap((each) => ["--set", each])
   broker = await startBroker(join(directory.path, "data"), ["--config", settingsFile, ...free])
 })
 
@@ -52,6 +52,26 @@ const nameShown = (port: number): Promise<string> =>
     })
     socket.on("error", reject)
   })
+
+describe("pub and sub", () => {
+  it("use TLS when they are given an authority, and pass bytes on unchanged", async () => {
+    const port = /mqtts:\/\/\S*:(\d+)/.exec(broker.banner)?.[1] ?? ""
+    const there = ["-h", "localhost", "-p", port, "--cafile", fixture("authority.pem"), "-V", "mqttv311", "-t", "bytes"]
+    const file = join(directory.path, "bytes")
+    await writeFile(file, Buffer.of(0xff, 0, 0xfe))
+    expect(await broker.run(["pub", ...there, "-r", "-q", "1", "-f", file])).toMatchObject({ code: 0, stderr: "" })
+    const chunks = await launch(["sub", ...there, "-C", "1"]).stdout?.toArray()
+    expect(Buffer.concat(chunks ?? [])).toEqual(Buffer.of(0xff, 0, 0xfe, 10))
+  })
+
+  it("do not report success without having published", async () => {
+    expect((await broker.run(["pub", "-t", "a", "-m", "x", "-h"])).code).toBe(2)
+    const outcome = outcomeOf(launch(["pub", "-p", String(broker.mqttPort), "-i", "piped", "-t", "a", "-l"]))
+    const kick = () => fetch(`${broker.adminUrl}/api/v1/sessions/piped/kick`, { method: "POST" })
+    await vi.waitFor(async () => expect((await kick()).ok).toBe(true), 60_000)
+    expect(await outcome).toMatchObject({ code: 1, stderr: expect.stringContaining("the connection ended") })
+  })
+})
 
 describe("SIGHUP", () => {
   it("has the broker read its configuration and the certificates of all protocols again", async () => {
@@ -99,6 +119,8 @@ describe("users", () => {
     const file = join(directory.path, "passwd")
     const alice =
       "alice:$7$101$4zDcL5qbZNKU9Hue$WSjQgEOrq++LUz4MwanKjF3O6vUy1mkMyo6dLD1Z4vf4ax3SkInB0lbAgxTnI2vU6gbjz11STR7zEMxUAHK2yQ=="
+    await writeFile(file, alice.replace("alice", "zoë"), "latin1")
+    expect((await broker.run(["user", "import", file])).stderr).toContain("save it as UTF-8")
     await writeFile(file, `${alice}\nbob:plain\n`)
     const first = await broker.run(["user", "import", file])
     expect(first.stdout).toMatch(/^Users taken over with their passwords: 1\..*\nNot taken over: bob: .*\nIt is the first one/)

@@ -38,7 +38,7 @@ const addressOf = (listener: ListenerAddress, wsPath: string): string => {
 }
 
 const authenticationLine: Readonly<Record<AuthenticationMode, string>> = {
-  open: "clients on this machine, until there is a user: effectmq user add NAME, then restart the broker",
+  open: "only clients on this machine, until there is a user: effectmq user add NAME, then restart the broker",
   anonymous: "everybody, also without a user name (auth.allowAnonymous)",
   users: "clients with a user name and password"
 }
@@ -50,6 +50,8 @@ export const bannerLines = (settings: Settings, state: NodeStateService): Readon
   ])
   const authentication = state.authentication()
   const certificates = authentication === "users" && settings["auth.certificateUsers"] ? ", or a certificate" : ""
+  const admin = state.listeners.find(({ name }) => name === "admin.http")
+  if (admin !== undefined) rows.push(["Dashboard", `http://${reachable(admin.host)}:${admin.port}`])
   rows.push(["Data", resolve(settings["data.dir"])], ["Who may connect", `${authenticationLine[authentication]}${certificates}`])
   const width = Math.max(...rows.map(([name]) => name.length))
   const lines = [

@@ -22,6 +22,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { done, json, line, list } from "../Output.js"
+import { textOf } from "../TextFile.js"
 
 const name = (what: string) => Args.text({ name: "name" }).pipe(Args.withDescription(`name of the ${what}`))
 
@@ -240,14 +241,17 @@ export const policy = Command.make("policy").pipe(
 )
 
 const parsed = (path: string, content: string) =>
-  Effect.try({ try: (): unknown => JSON.parse(content), catch: () => failed(`${path} is no JSON`) })
+  Effect.try({
+    try: (): unknown => JSON.parse(content),
+    catch: (error) => failed(`${path} is no JSON: ${(error as Error).message}`)
+  })
 
 const importDefinitions = Command.make(
   "import",
-  { file: Args.fileText({ name: "file" }).pipe(Args.withDescription("as RabbitMQ exports it")), ...adminOptions },
+  { file: Args.fileContent({ name: "file" }).pipe(Args.withDescription("as RabbitMQ exports it")), ...adminOptions },
   (options) =>
     Effect.gen(function* () {
-      const body = yield* parsed(...options.file)
+      const body = yield* parsed(options.file[0], yield* textOf(...options.file))
       const report = yield* call(
         options,
         { method: "POST", path: ["amqp", "definitions"], body, answerMsMax: 600_000 },

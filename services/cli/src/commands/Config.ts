@@ -96,8 +96,8 @@ const unset = Command.make("unset", { key, ...nodeOptions }, (options) =>
 
 const validate = Command.make("validate", { ...settingsOptions, json }, (options) =>
   Effect.gen(function* () {
-    const { unreadableFiles } = yield* Effect.promise(() => import("@effectmq/server/ConfigFile"))
-    const problems = yield* unreadableFiles(yield* loadSettings(options))
+    const { startProblems } = yield* Effect.promise(() => import("@effectmq/server/StartProblems"))
+    const problems = yield* startProblems(yield* loadSettings(options))
     if (problems.length > 0) return yield* Effect.fail(usage(problems.join("\n")))
     yield* done(options.json, "The configuration is right.", { valid: true })
   })

@@ -9,7 +9,8 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { IClientPublishOptions, MqttClient } from "mqtt"
-import { failed, usage } from "../CliFailure.js"
+import { type CliFailure, failed, usage } from "../CliFailure.js"
+import { disconnectReason } from "../DisconnectReason.js"
 import { connect, mqttOptions, readBytes, rejected } from "../MqttClient.js"
 
 type Properties = NonNullable<IClientPublishOptions["properties"]>
@@ -43,6 +44,16 @@ export const propertiesOf = (given: ReadonlyArray<string>) =>
 
 const publish = (client: MqttClient, topic: string, payload: string | Buffer, options: IClientPublishOptions) =>
   Effect.tryPromise({ try: () => client.publishAsync(topic, payload, options), catch: rejected })
+
+/** The library would keep the messages for a reconnection that never comes. */
+const connectionLost = (client: MqttClient) =>
+  Effect.async<never, CliFailure>((resume) => {
+    const fail = (code: number) =>
+      resume(Effect.fail(failed(`the connection ended before everything was published: ${disconnectReason(code).words}`)))
+    client.once("disconnect", ({ reasonCode }) => fail(reasonCode ?? 0))
+    client.once("close", () => fail(0))
+    if (!client.connected) fail(0)
+  })
 
 const standardInput: AsyncIterable<string> = {
   [Symbol.asyncIterator]: () => createInterface({ input: process.stdin })[Symbol.asyncIterator]()
@@ -103,8 +114,17 @@ export const pub = Command.make(
           ? yield* wholeInput
           : Option.getOrElse(options.message, () => "")
       const how: IClientPublishOptions = { qos, retain: options.retain, ...(properties === undefined ? {} : { properties }) }
-      const client = yield* connect(options)
-      if (options.lines) yield* Stream.runForEach(lines, (each) => publish(client, options.topic, each, how))
-      else yield* publish(client, options.topic, payload, how)
+      let bytesMax = Number.POSITIVE_INFINITY
+      const client = yield* connect(options, {}, (unconnected) =>
+        unconnected.once("connect", ({ properties }) => {
+          bytesMax = properties?.maximumPacketSize ?? bytesMax
+        })
+      )
+      // At QoS 0 nobody would wait for the broker's refusal.
+      const send = (message: string | Buffer) =>
+        Buffer.byteLength(message) + Buffer.byteLength(options.topic) >= bytesMax
+          ? Effect.fail(failed(`the message is too large: the broker takes packets of ${bytesMax} bytes at most`))
+          : publish(client, options.topic, message, how)
+      yield* Effect.raceFirst(connectionLost(client), options.lines ? Stream.runForEach(lines, send) : send(payload))
     }).pipe(Effect.scoped)
 ).pipe(Command.withDescription("publish a message over MQTT"))

@@ -18,12 +18,12 @@ const printed = (
   payload: Buffer,
   packet: IPublishPacket,
   form: { readonly json: boolean; readonly verbose: boolean }
-): string => {
-  if (!form.json) return form.verbose ? `${topic} ${payload.toString("utf8")}` : payload.toString("utf8")
+): Buffer | string => {
+  if (!form.json) return Buffer.concat([Buffer.from(form.verbose ? `${topic} ` : ""), payload, Buffer.from("\n")])
   const asText = payload.toString("utf8")
   const isText = Buffer.from(asText, "utf8").equals(payload)
   const { correlationData, ...properties } = packet.properties ?? {}
-  return JSON.stringify({
+  const json = JSON.stringify({
     topic,
     payload: isText ? asText : payload.toString("base64"),
     encoding: isText ? "utf8" : "base64",
@@ -35,6 +35,7 @@ const printed = (
       ...(correlationData === undefined ? {} : { correlationData: correlationData.toString("base64") })
     }
   })
+  return `${json}\n`
 }
 
 /** As [MQTT-4.7.1-1] to [MQTT-4.7.1-3] have it. */
@@ -97,7 +98,7 @@ export const sub = Command.make(
       const client = yield* connect(options, { ...session, reconnectPeriod: reconnectMs }, (unconnected) => {
         unconnected.on("message", (topic, payload, packet) => {
           if (count >= wanted) return
-          process.stdout.write(`${printed(topic, payload, packet, options)}\n`)
+          process.stdout.write(printed(topic, payload, packet, options))
           count++
           if (count >= wanted) end(Effect.void)
         })

@@ -17,6 +17,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list } from "../Output.js"
+import { textOf } from "../TextFile.js"
 
 const isUserName = Schema.is(UserName)
 
@@ -131,14 +132,14 @@ const add = Command.make(
 const importFile = Command.make(
   "import",
   {
-    file: Args.fileText({ name: "file" }).pipe(
+    file: Args.fileContent({ name: "file" }).pipe(
       Args.withDescription("a password file of Mosquitto, as mosquitto_passwd writes it")
     ),
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
-      const [, mosquitto] = options.file
+      const mosquitto = yield* textOf(...options.file)
       const before = yield* call(options, { path: ["status"] }, Status)
       const wish = { method: "POST", path: ["users", "import"], body: { mosquitto }, answerMsMax: 600_000 } as const
       const report = yield* call(options, wish, UserImportReport)
@@ -147,6 +148,7 @@ const importFile = Command.make(
       yield* line(`Users taken over with their passwords: ${added}. Already here, and left as they are: ${known}.`)
       for (const each of skipped) yield* line(`Not taken over: ${each}`)
       if (added > 0) yield* tellOfFirst(before)
+      if (added + known === 0) yield* Effect.fail(failed(`no user of ${options.file[0]} could be imported`))
     })
 ).pipe(Command.withDescription("take over users with their passwords from Mosquitto"))
 
