@@ -3,6 +3,7 @@
  */
 import { existsSync } from "node:fs"
 import { readFile } from "node:fs/promises"
+import type { History } from "@effectmq/schemas/admin/History"
 import amqp from "amqplib"
 import { Kafka, logLevel } from "kafkajs"
 import mqtt from "mqtt"
@@ -31,7 +32,7 @@ const stumblingBlocks = `(() => {
   const nameOf = (control) => control.getAttribute("aria-label") ?? control.labels?.[0]?.textContent ?? control.textContent
   const ids = Array.from(document.querySelectorAll("[id]"), ({ id }) => id)
   return {
-    tooWide: Math.max(0, document.documentElement.scrollWidth - innerWidth),
+    tooWide: Math.max(0, document.documentElement.scrollWidth - innerWidth, ...Array.from(document.querySelectorAll(".scroll"), (table) => table.scrollWidth - table.clientWidth)),
     unnamed: Array.from(document.querySelectorAll("input, select, button, a, summary"))
       .filter((control) => !nameOf(control))
       .map(({ outerHTML }) => outerHTML),
@@ -59,7 +60,9 @@ describe.runIf(canRun)("the dashboard", () => {
   beforeAll(async () => {
     kafkaPort = await freePort()
     amqpPort = await freePort()
-    broker = await BrokerProcess.start({ settings: { "kafka.tcp.port": kafkaPort, "amqp.tcp.port": amqpPort } })
+    broker = await BrokerProcess.start({
+      settings: { "kafka.tcp.port": kafkaPort, "amqp.tcp.port": amqpPort, "mqtt.clientIdLengthMax": 65_535 }
+    })
     browser = await chromium.launch(executablePath === undefined ? {} : { executablePath })
     page = await newPage()
   })
@@ -86,17 +89,35 @@ describe.runIf(canRun)("the dashboard", () => {
     expect(lengths.reduce((sum, length) => sum + length, 0)).toBeLessThan(100_000)
   })
 
+  it("counts none of the broker's own messages as traffic", async () => {
+    const samples = async () => ((await (await fetch(`${broker.adminUrl}/api/v1/history`)).json()) as History).samples
+    await expect.poll(samples, { timeout: 20_000 }).not.toEqual([])
+    expect((await samples()).at(-1)?.messagesIn).toBe(0)
+  })
+
   it("shows a client by any part of its name, and ends its connection after a question", async () => {
     const clientId = '<img src=x onerror="document.title=1">'
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${broker.port}`, { clientId, reconnectPeriod: 0 })
     const closed = new Promise<void>((resolve) => client.once("close", () => resolve()))
     await open("clients")
-    await page.getByLabel("Client id has in it").fill("SRC=x")
+    await page.getByLabel("Client id contains").fill("SRC=x")
     await page.getByRole("link", { name: clientId }).click()
     await page.getByRole("button", { name: "End connection" }).click()
     await page.getByRole("dialog").getByRole("button", { name: "End connection" }).click()
     await closed
     expect(await page.title()).toBe("MQTT clients · EffectMQ")
+    await page.getByText("connected from").waitFor({ state: "detached" })
+  })
+
+  it("finds and disconnects a client with the longest id that MQTT allows", async () => {
+    const clientId = "€".repeat(21_845)
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${broker.port}`, { clientId, reconnectPeriod: 0 })
+    const closed = new Promise<void>((resolve) => client.once("close", () => resolve()))
+    await open("clients")
+    await page.getByRole("link", { name: "€€€" }).click()
+    await page.getByRole("button", { name: "End connection" }).click()
+    await page.getByRole("dialog").getByRole("button", { name: "End connection" }).click()
+    await closed
   })
 
   it("answers on the first page who is connected, what piles up and what changed, of all protocols", async () => {
@@ -188,6 +209,18 @@ describe.runIf(canRun)("the dashboard", () => {
     await page.getByLabel("Message").fill("ciao")
     await page.getByRole("button", { name: "Publish" }).click()
     await page.getByRole("cell", { name: "ciao" }).waitFor()
+  })
+
+  it("asks before a shorter retention deletes records", async () => {
+    await open("topics/orders")
+    await page.getByText("Change how long it is kept").click()
+    await page.getByLabel("Kept for days").fill("1")
+    await page.getByRole("button", { name: "Change" }).click()
+    await page
+      .getByRole("dialog", { name: /records are deleted/ })
+      .getByRole("button", { name: "Change" })
+      .click()
+    await page.getByText("1 d 0 h").waitFor()
   })
 
   it("changes a setting", async () => {

@@ -18,7 +18,7 @@ export const ConnectedClients = ({ protocol, sought }: { readonly protocol: Conn
   return (
     <>
       <div class="row">
-        <Field label="Client id has in it">
+        <Field label="Client id contains">
           <input type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
         </Field>
       </div>

@@ -47,6 +47,9 @@ export const refusalOf = (status: number, body: unknown): string => {
   return message ?? (status === 431 ? "the name is too long to ask for" : `the broker answered ${status}`)
 }
 
+/** A browser resolves these in an address, however they are escaped: the request would go to another path. */
+export const isDotSegment = (name: string): boolean => name === "." || name === ".."
+
 interface Wish {
   readonly method?: string
   readonly body?: unknown
@@ -55,6 +58,7 @@ interface Wish {
 }
 
 export const call = async <A>(path: ReadonlyArray<string>, { method = "GET", body, query, mustBeNew }: Wish = {}): Promise<A> => {
+  if (path.some(isDotSegment)) throw new Refused(400, "the names . and .. cannot be part of a web address")
   const response = await fetch(`/api/v1${addressOf(path, query)}`, {
     method,
     headers: {

@@ -4,11 +4,25 @@
  */
 import type { WatchEvent } from "@effectmq/schemas/admin/Events"
 import { signal } from "@preact/signals"
-import { useEffect, useState } from "preact/hooks"
-import { addressOf, authorization, call, type Query, Refused, refusalOf, signInWanted, tenant, token } from "./api.js"
+import { useEffect, useLayoutEffect, useState } from "preact/hooks"
+import {
+  addressOf,
+  authorization,
+  call,
+  isDotSegment,
+  type Query,
+  Refused,
+  refusalOf,
+  signInWanted,
+  tenant,
+  token
+} from "./api.js"
 
 /** Why nothing new comes; undefined while it does. */
 export const silence = signal<string | undefined>(undefined)
+
+/** How many parts of the page wait for their first answer. */
+export const unanswered = signal(0)
 
 interface Answer {
   readonly data?: unknown
@@ -28,9 +42,12 @@ const retryMsMax = 5000
 let stream: AbortController | undefined
 let isPlanned = false
 
+/** What was shown before stays beside the error, unless it no longer exists. */
+const refusal = (status: number, error: string): Answer => (status === 404 ? { data: undefined, error } : { error })
+
 const tell = ({ body, status, watch }: WatchEvent): void => {
   if (status === 401) signInWanted.value = true
-  const answer = status < 300 ? { data: body } : { error: refusalOf(status, body) }
+  const answer = status < 300 ? { data: body } : refusal(status, refusalOf(status, body))
   for (const listener of listenersByPath.get(watch) ?? []) listener(answer)
 }
 
@@ -127,15 +144,15 @@ export const useLive = <A>(path: ReadonlyArray<string> | undefined, query: Query
       setAnswer({ of: address, data: await call<A>(path, { query }) })
     } catch (problem) {
       setAnswer((before) => ({
-        ...before,
+        data: before.of === address ? before.data : undefined,
         of: address,
-        error: problem instanceof Refused ? problem.message : "the broker does not answer"
+        ...(problem instanceof Refused ? refusal(problem.status, problem.message) : { error: "the broker does not answer" })
       }))
     }
   }
   useEffect(() => {
     if (address === undefined) return
-    if (address.length <= pathLengthMax) {
+    if (address.length <= pathLengthMax && !path?.some(isDotSegment)) {
       return watch(address, (answer) =>
         setAnswer((before) => ({ data: before.of === address ? before.data : undefined, ...answer, of: address }))
       )
@@ -146,6 +163,12 @@ export const useLive = <A>(path: ReadonlyArray<string> | undefined, query: Query
   }, [address, token.value, tenant.value])
   // What was asked before is not the answer to this.
   const isOwn = answer.of === address
+  const isWaiting = address !== undefined && !isOwn
+  useLayoutEffect(() => {
+    if (!isWaiting) return
+    unanswered.value++
+    return () => void unanswered.value--
+  }, [isWaiting])
   return {
     data: isOwn ? (answer.data as A | undefined) : undefined,
     error: isOwn ? answer.error : undefined,

@@ -10,6 +10,7 @@ import { Asked } from "./ask.js"
 import { finding, places } from "./places.js"
 import { Needs } from "./rights.js"
 import { SignedInAs, SignIn, useCaller } from "./signIn.js"
+import { WhenLoaded } from "./WhenLoaded.js"
 
 const icon = new URL("./icon.svg", import.meta.url).href
 
@@ -105,7 +106,7 @@ const App = () => {
         <button type="button" class="menu" aria-expanded={isOpen} aria-controls="places" onClick={() => setOpen(!isOpen)}>
           Menu
         </button>
-        <nav id="places" aria-label="Places" class={isOpen ? "open" : ""}>
+        <nav id="places" aria-label="Main" class={isOpen ? "open" : ""}>
           <FindField sought={path === finding.path ? item : ""} />
           {places.map(({ group, places: inGroup }) => (
             <ul key={group} aria-label={group}>
@@ -135,7 +136,9 @@ const App = () => {
           </p>
         )}
         <Needs by={changes}>
-          <Page item={item} key={`${path}/${item}/${tenant.value}`} />
+          <WhenLoaded key={`${path}/${item}/${tenant.value}`}>
+            <Page item={item} />
+          </WhenLoaded>
         </Needs>
       </main>
       <Asked />

@@ -20,7 +20,7 @@ import { Settings } from "./node/Settings.js"
 import { Tenants } from "./node/Tenants.js"
 import { Topics } from "./stored/Topics.js"
 
-export interface Place {
+export interface Route {
   /** Behind `#/`. */
   readonly path: string
   readonly title: string
@@ -33,9 +33,9 @@ export interface Place {
 }
 
 /** What the field above the menu leads to. */
-export const finding: Place = { path: "find", title: "Find", page: Find }
+export const finding: Route = { path: "find", title: "Find", page: Find }
 
-export const places: ReadonlyArray<{ readonly group: string; readonly places: ReadonlyArray<Place> }> = [
+export const places: ReadonlyArray<{ readonly group: string; readonly places: ReadonlyArray<Route> }> = [
   {
     group: "Broker",
     places: [

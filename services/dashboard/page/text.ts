@@ -69,23 +69,39 @@ export const rate = (perSecond: number): string =>
 
 const shownMax = 4096
 
+const indentMax = 20
+
+/** Only white space changes: parsing and printing would round long numbers and drop repeated keys. Throws if it is not JSON. */
+const indentedJson = (text: string): string => {
+  JSON.parse(text)
+  let depth = 0
+  const newLine = (level: number) => `\n${"  ".repeat(Math.min(level, indentMax))}`
+  return text.replace(/"(?:\\.|[^"\\])*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") return token + newLine(++depth)
+    if (token === "}" || token === "]") return newLine(--depth) + token
+    if (token === ",") return token + newLine(depth)
+    return token === ":" ? ": " : token.trim()
+  })
+}
+
 /** A payload: JSON set out in lines, text as it is, anything else as hexadecimal bytes. */
 export const payloadText = (given: string | Uint8Array | null): string => {
   if (given === null) return "(no value)"
   const whole = typeof given === "string" ? Uint8Array.from(atob(given), (character) => character.charCodeAt(0)) : given
-  const cut = whole.length > shownMax ? `\n… ${whole.length} bytes in all` : ""
+  const cutAt = (bytesMax: number) => (whole.length > bytesMax ? `\n… ${whole.length} bytes in all` : "")
+  const cut = cutAt(shownMax)
   try {
-    const text = new TextDecoder("utf-8", { fatal: true }).decode(whole)
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(whole.subarray(0, shownMax), { stream: cut !== "" })
     if (cut === "" && /^\s*[[{]/.test(text)) {
       try {
-        return visibleLines(JSON.stringify(JSON.parse(text), undefined, 2))
+        return visibleLines(indentedJson(text))
       } catch {
         // Text that only begins like JSON.
       }
     }
-    return visibleLines(text.slice(0, shownMax)) + cut
+    return visibleLines(text) + cut
   } catch {
-    return [...whole.subarray(0, shownMax / 4)].map((byte) => byte.toString(16).padStart(2, "0")).join(" ") + cut
+    return [...whole.subarray(0, shownMax / 4)].map((byte) => byte.toString(16).padStart(2, "0")).join(" ") + cutAt(shownMax / 4)
   }
 }
 

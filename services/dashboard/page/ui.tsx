@@ -53,8 +53,9 @@ export const NameLink = ({ place, name }: { readonly place: string; readonly nam
 export const Payload = ({ of }: { readonly of: string | Uint8Array | null }) => <pre>{payloadText(of)}</pre>
 
 /** Of one among many: a line of it, and the whole for who opens it. */
-export const PayloadLine = ({ of }: { readonly of: string | Uint8Array | null }) => {
-  const text = payloadText(of)
+export const PayloadLine = ({ of }: { readonly of: string | Uint8Array | null }) => <TextLine text={payloadText(of)} />
+
+export const TextLine = ({ text }: { readonly text: string }) => {
   const line = lineOf(text)
   return line === text ? (
     <code>{text}</code>
@@ -128,7 +129,7 @@ export const Problem = ({ of }: { readonly of: Pick<Live<unknown>, "error"> | st
   const text = typeof of === "string" ? of : of?.error
   return text === undefined ? null : (
     <p class="problem" role="alert">
-      {visible(text.slice(0))}
+      {visible(text.length > 1000 ? `${text.slice(0, 700)}…${text.slice(-200)}` : text)}
     </p>
   )
 }

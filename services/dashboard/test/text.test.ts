@@ -79,3 +79,16 @@ describe("figures", () => {
     expect([duration(59), duration(3700), duration(90_000)]).toEqual(["59 s", "1 h 1 min", "1 d 1 h"])
   })
 })
+
+describe("a payload", () => {
+  it("keeps the numbers and keys of JSON as they were sent", () => {
+    expect(payloadText(new TextEncoder().encode('{"id":9007199254740993, "id":[1.0,{}],"a, b":"\\" :"}'))).toBe(
+      '{\n  "id": 9007199254740993,\n  "id": [\n    1.0,\n    {}\n  ],\n  "a, b": "\\" :"\n}'
+    )
+  })
+
+  it("says its size wherever it is cut, also inside a character", () => {
+    expect(payloadText(new Uint8Array(2000).fill(255))).toMatch(/ff\n… 2000 bytes in all$/)
+    expect(payloadText(new TextEncoder().encode("€".repeat(5000)))).toMatch(/€\n… 15000 bytes in all$/)
+  })
+})

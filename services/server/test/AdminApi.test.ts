@@ -275,13 +275,13 @@ describe("sessions and subscriptions", () => {
   it.scoped("have names of any length in a path, up to what a request may be", () =>
     Effect.gen(function* () {
       const named = (name: string) => api(`/sessions/${encodeURIComponent(name)}`)
-      for (const name of ["x".repeat(101), "\u6c34".repeat(4096)]) {
+      for (const name of ["x".repeat(101), "\u6c34".repeat(21_845)]) {
         expect(yield* named(name)).toMatchObject({ status: 404, body: { message: expect.stringContaining(name) } })
       }
       const user = "u".repeat(256)
       expect((yield* api(`/users/${user}`, put({ password: "secret" }))).status).toBe(201)
       expect((yield* api(`/users/${user}`)).body).toMatchObject({ name: user })
-      expect((yield* api(`/sessions/${"x".repeat(64 * 1024)}`)).status).toBe(431)
+      expect((yield* api(`/sessions/${"x".repeat(256 * 1024)}`)).status).toBe(431)
     }).pipe(Effect.provide(layer()))
   )
 

@@ -25,13 +25,13 @@ export const Bans = () => {
           { head: "What", cell: (each) => each.kind },
           { head: "Value", cell: (each) => <Name text={each.value} /> },
           { head: "Reason", cell: (each) => <Name text={each.reason} /> },
-          { head: "Until", cell: (each) => (each.untilMs === undefined ? "for ever" : date(each.untilMs)) },
+          { head: "Until", cell: (each) => (each.untilMs === undefined ? "forever" : date(each.untilMs)) },
           {
             head: "Actions",
             unseen: true,
             cell: (each) => (
               <Act
-                label="Take away"
+                label="Delete"
                 question={`Let ${short(each.value)} connect again?`}
                 act={() => call(["bans", each.kind, each.value], { method: "DELETE" })}
                 done={bans.reload}
@@ -65,7 +65,7 @@ export const Bans = () => {
             <input name="reason" autocomplete="off" />
           </Field>
           <Field label="For hours">
-            <input name="hours" type="number" min="0" step="any" placeholder="for ever" />
+            <input name="hours" type="number" min="0" step="any" placeholder="forever" />
           </Field>
         </Form>
       </More>

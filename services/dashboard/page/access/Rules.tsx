@@ -81,10 +81,10 @@ const Try = () => {
       }}
     >
       <Field label="May the user">
-        <input name="user" placeholder="nobody in particular" autocomplete="off" />
+        <input name="user" placeholder="anonymous" autocomplete="off" />
       </Field>
       <Field label="as client">
-        <input name="clientId" placeholder="called like the user" autocomplete="off" />
+        <input name="clientId" placeholder="same as the user" autocomplete="off" />
       </Field>
       <Field label="do">
         <select name="action">

@@ -41,7 +41,7 @@ export const Users = () => {
     <section aria-labelledby="users">
       <h2 id="users">Users</h2>
       <div class="row">
-        <SearchField label="User name has in it" search={search} />
+        <SearchField label="User name contains" search={search} />
       </div>
       <Problem of={users} />
       <Table<UserSummary>
@@ -52,7 +52,7 @@ export const Users = () => {
         columns={[
           { head: "Name", cell: (each) => <Name text={each.name} /> },
           { head: "Rules", cell: (each) => (each.superuser ? "none apply" : "apply") },
-          { head: "In this page", cell: (each) => each.role ?? "no role" },
+          { head: "Role", cell: (each) => each.role ?? "no role" },
           { head: "Changed", cell: (each) => date(each.updatedAtMs) },
           {
             head: "Actions",

@@ -25,7 +25,7 @@ const List = () => {
   return (
     <>
       <div class="row">
-        <SearchField label="Name has in it" search={search} />
+        <SearchField label="Name contains" search={search} />
       </div>
       <Problem of={exchanges} />
       <Table<AmqpExchangeSummary>
@@ -58,7 +58,7 @@ const List = () => {
       <Pages search={search} items={exchanges.data} nameOf={nameOf} />
       <More label="New exchange">
         <Form
-          label="Make exchange"
+          label="Create exchange"
           send={async (field) => {
             const body = { type: field("type"), arguments: tableOf(field("arguments")) }
             await call(["amqp", "exchanges", field("name")], { method: "PUT", body })

@@ -24,10 +24,10 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
         none={none}
         columns={[
           { head: "Policy", cell: (each) => <Name text={each.name} /> },
-          { head: "Names like", cell: (each) => <Name text={each.pattern} /> },
+          { head: "Pattern", cell: (each) => <Name text={each.pattern} /> },
           { head: "Applies to", cell: (each) => each.appliesTo },
           { head: "Priority", cell: (each) => each.priority, right: true },
-          { head: "Says", cell: (each) => <Name text={JSON.stringify(each.definition)} /> },
+          { head: "Definition", cell: (each) => <Name text={JSON.stringify(each.definition)} /> },
           {
             head: "Actions",
             unseen: true,
@@ -59,7 +59,7 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
           <Field label="Name">
             <input name="name" required autocomplete="off" />
           </Field>
-          <Field label="Names like">
+          <Field label="Pattern">
             <input name="pattern" required placeholder="^orders\." autocomplete="off" />
           </Field>
           <Field label="Applies to">
@@ -72,7 +72,7 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
           <Field label="Priority">
             <input name="priority" type="number" defaultValue="0" required />
           </Field>
-          <Field label="Says, JSON">
+          <Field label="Definition, JSON">
             <input name="definition" required placeholder='{"message-ttl":60000}' autocomplete="off" />
           </Field>
         </Form>
@@ -84,10 +84,10 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
 export const Policies = () => (
   <>
     <List kind="policies" none="There are no policies." />
-    <h2>Caps</h2>
+    <h2>Operator policies</h2>
     <p class="quiet">What holds at most, whatever clients and the policies above say. Administrators set it.</p>
     <Needs by="administrator">
-      <List kind="operator-policies" none="There are no caps." />
+      <List kind="operator-policies" none="There are no operator policies." />
     </Needs>
   </>
 )

@@ -71,7 +71,7 @@ const List = () => {
   return (
     <>
       <div class="row">
-        <SearchField label="Name has in it" search={search} />
+        <SearchField label="Name contains" search={search} />
         <SaveCsv
           name="queues.csv"
           heads={["queue", "kind", "ready", "held", "consumers"]}
@@ -88,7 +88,7 @@ const List = () => {
           { head: "Queue", cell: (each) => <NameLink place="queues" name={each.name} /> },
           { head: "Kind", cell: (each) => each.kind },
           { head: "Ready", cell: (each) => number(each.ready), right: true },
-          { head: "Held", cell: (each) => number(each.unacknowledged), right: true },
+          { head: "Unacked", cell: (each) => number(each.unacknowledged), right: true },
           { head: "Consumers", cell: (each) => number(each.consumers), right: true },
           { head: "Actions", unseen: true, cell: (each) => <Acts queue={each} done={queues.reload} /> }
         ]}
@@ -96,7 +96,7 @@ const List = () => {
       <Pages search={search} items={queues.data} nameOf={nameOf} />
       <More label="New queue">
         <Form
-          label="Make queue"
+          label="Create queue"
           send={async (field) => {
             const kind = field("kind")
             const given = { ...tableOf(field("arguments")), ...(kind === "classic" ? {} : { "x-queue-type": kind }) }

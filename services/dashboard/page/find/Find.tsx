@@ -29,7 +29,9 @@ const Found = ({ finder, text }: { readonly finder: Finder; readonly text: strin
           ))}
         </ul>
       )}
-      {names !== undefined && names.length > shownMax ? <p class="panel-more quiet">There are more: name more of it.</p> : null}
+      {names !== undefined && names.length > shownMax ? (
+        <p class="panel-more quiet">There are more: type more of the name.</p>
+      ) : null}
     </section>
   )
 }

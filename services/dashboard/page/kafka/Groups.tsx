@@ -23,8 +23,8 @@ const One = ({ name }: { readonly name: string }) => {
         columns={[
           { head: "Topic", cell: (each) => <NameLink place="topics" name={each.topic} /> },
           { head: "Partition", cell: (each) => each.partition, right: true },
-          { head: "Reads next", cell: (each) => number(each.offset), right: true },
-          { head: "Behind", cell: (each) => number(each.lag), right: true },
+          { head: "Offset", cell: (each) => number(each.offset), right: true },
+          { head: "Lag", cell: (each) => number(each.lag), right: true },
           { head: "Committed", cell: (each) => <Ago ms={each.committedAtMs} /> }
         ]}
       />
@@ -42,7 +42,7 @@ const One = ({ name }: { readonly name: string }) => {
       />
       {group.data?.members === 0 ? (
         <>
-          <h2>Go on elsewhere</h2>
+          <h2>Reset offsets</h2>
           <Form
             label="Reset"
             send={async (field) => {
@@ -69,7 +69,7 @@ const List = () => {
   return (
     <>
       <div class="row">
-        <SearchField label="Name has in it" search={search} />
+        <SearchField label="Name contains" search={search} />
         <SaveCsv
           name="groups.csv"
           heads={["group", "state", "members", "behind"]}
@@ -86,7 +86,7 @@ const List = () => {
           { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
           { head: "State", cell: (each) => each.state },
           { head: "Members", cell: (each) => each.members, right: true },
-          { head: "Behind", cell: (each) => number(each.lag), right: true },
+          { head: "Lag", cell: (each) => number(each.lag), right: true },
           {
             head: "Actions",
             unseen: true,

@@ -10,7 +10,7 @@ import type {
   SubscriptionSummary
 } from "@effectmq/schemas/admin/Sessions"
 import { useState } from "preact/hooks"
-import { call } from "../api.js"
+import { call, isDotSegment } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { SaveCsv } from "../SaveCsv.js"
@@ -27,7 +27,7 @@ const Errors = ({ errors }: { readonly errors: ReadonlyArray<ClientError> }) => 
     label="What went wrong"
     items={errors}
     id={(each) => `${each.atMs} ${each.what} ${each.detail}`}
-    none="Nothing went wrong of late."
+    none="No recent errors."
     columns={[
       { head: "Last time", cell: (each) => <Ago ms={each.atMs} /> },
       { head: "What", cell: (each) => each.what },
@@ -80,7 +80,7 @@ const Session = ({ now, reload }: { readonly now: SessionView; readonly reload: 
         />
         <Act
           label="Ban"
-          question={`Ban the client id ${short(clientId)}? Its connection and its session end, with ${number(subscriptions)} subscriptions and ${number(queued + inflight)} messages, and it can't connect until the ban is taken away.`}
+          question={`Ban the client id ${short(clientId)}? Its connection and its session end, with ${number(subscriptions)} subscriptions and ${number(queued + inflight)} messages, and it can't connect until the ban is deleted.`}
           act={() => call(["bans", "clientId", clientId], { method: "PUT", body: { reason: "banned in the dashboard" } })}
           done={reload}
         />
@@ -104,7 +104,7 @@ const Session = ({ now, reload }: { readonly now: SessionView; readonly reload: 
         columns={[
           { head: "Filter", cell: (each) => <Name text={each.filter} /> },
           { head: "QoS", cell: (each) => each.qos, right: true },
-          { head: "Gets its own", cell: (each) => (each.noLocal ? "no" : "yes") }
+          { head: "Own messages", cell: (each) => (each.noLocal ? "no" : "yes") }
         ]}
       />
       <h2>In flight</h2>
@@ -137,7 +137,7 @@ const Client = ({ clientId }: { readonly clientId: string }) => {
   return (
     <>
       <ItemHead place="clients" all="All clients" name={clientId} />
-      {errors === undefined ? (
+      {errors === undefined || isDotSegment(clientId) ? (
         <Problem of={session} />
       ) : (
         <p class="quiet">It has no MQTT session: it was not let in, its session is over, or it speaks another protocol.</p>
@@ -164,7 +164,7 @@ const List = () => {
   return (
     <>
       <div class="row">
-        <SearchField label="Client id has in it" search={search} />
+        <SearchField label="Client id contains" search={search} />
         <label class="check">
           <input type="checkbox" checked={isConnected} onChange={(event) => setConnected(event.currentTarget.checked)} />
           connected only
@@ -201,7 +201,7 @@ const List = () => {
       <Pages search={search} items={sessions.data?.sessions} nameOf={nameOf} />
       {(erring.data?.clients.length ?? 0) === 0 ? null : (
         <>
-          <h2>Refused or in trouble of late</h2>
+          <h2>Recent errors and refusals</h2>
           <Table<Erring>
             label="Clients in trouble"
             items={erring.data?.clients}

@@ -24,7 +24,7 @@ const Opened = ({ path }: { readonly path: ReadonlyArray<string> }) => {
   const said = [
     { name: "published by", value: publisher },
     ...(contentType === undefined ? [] : [{ name: "content type", value: contentType }]),
-    ...(responseTopic === undefined ? [] : [{ name: "answers to", value: responseTopic }]),
+    ...(responseTopic === undefined ? [] : [{ name: "response topic", value: responseTopic }]),
     ...headers
   ]
   return (
@@ -79,8 +79,8 @@ export const Messages = () => {
             unseen: true,
             cell: (each) => (
               <Act
-                label="Forget"
-                question={`Forget the retained message of ${short(each.topic)}? New subscribers will not get it.`}
+                label="Delete"
+                question={`Delete the retained message of ${short(each.topic)}? New subscribers will not get it.`}
                 act={() => call(["retained", each.topic], { method: "DELETE" })}
                 done={retained.reload}
               />
@@ -89,7 +89,7 @@ export const Messages = () => {
         ]}
       />
       {retained.data?.more === true ? <p class="quiet">The first {limit} are shown: narrow the filter.</p> : null}
-      <h2>Published later</h2>
+      <h2>Delayed messages</h2>
       <Problem of={delayed} />
       <Table<DelayedSummary>
         label="Delayed messages"
@@ -105,7 +105,7 @@ export const Messages = () => {
             unseen: true,
             cell: (each) => (
               <Act
-                label="Cancel it"
+                label="Delete"
                 question={`Do not publish this message to ${short(each.topic)}? It is lost.`}
                 act={() => call(["delayed", each.id], { method: "DELETE" })}
                 done={delayed.reload}

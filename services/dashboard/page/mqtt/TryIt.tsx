@@ -5,19 +5,18 @@ import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { useEffect, useRef, useState } from "preact/hooks"
 import { useLive } from "../live.js"
-import { Field, Form, Name, PayloadLine, Table } from "../ui.js"
+import { payloadText } from "../text.js"
+import { Field, Form, Name, Table, TextLine } from "../ui.js"
 import { MqttClient } from "./MqttClient.js"
 
 interface Seen {
   readonly id: number
   readonly atMs: number
   readonly topic: string
-  readonly payload: Uint8Array
+  readonly text: string
 }
 
 const keptMax = 200
-/** As much of each as can be looked at. */
-const payloadMax = 8192
 
 export const TryIt = () => {
   const status = useLive<Status>(["status"])
@@ -51,8 +50,7 @@ export const TryIt = () => {
                 },
                 message: (topic, payload) => {
                   const id = ++count.current
-                  // What it came in is used again.
-                  const seen = { id, atMs: Date.now(), topic, payload: payload.slice(0, payloadMax) }
+                  const seen = { id, atMs: Date.now(), topic, text: payloadText(payload) }
                   setMessages((before) => [seen, ...before].slice(0, keptMax))
                 }
               }
@@ -98,7 +96,7 @@ export const TryIt = () => {
         columns={[
           { head: "Time", cell: (each) => new Date(each.atMs).toLocaleTimeString() },
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
-          { head: "Message", cell: (each) => <PayloadLine of={each.payload} /> }
+          { head: "Message", cell: (each) => <TextLine text={each.text} /> }
         ]}
       />
     </>

@@ -74,7 +74,7 @@ export const Changes = () => {
         none="Nothing has changed since the node started."
         columns={[
           { head: "When", cell: (each) => date(each.atMs) },
-          { head: "What", cell: (each) => each.what },
+          { head: "What", cell: (each) => <bdi>{each.what}</bdi> },
           { head: "By", cell: (each) => visible(each.by) }
         ]}
       />

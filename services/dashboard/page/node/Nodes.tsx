@@ -35,7 +35,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
       },
       { head: "Role", cell: (node) => (node.nodeId === of?.leaderId ? "leader" : node.part) },
       { head: "State", cell: stateOf },
-      { head: "Behind", cell: (node) => (node.lag === undefined ? "–" : number(node.lag)), right: true },
+      { head: "Lag", cell: (node) => (node.lag === undefined ? "–" : number(node.lag)), right: true },
       { head: "Version", cell: (node) => visible(node.version) },
       { head: "Address", cell: (node) => node.address || "–" },
       ...(acts === undefined || of === undefined || of.nodes.length < 2
@@ -48,14 +48,14 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
                 <div class="acts">
                   {node.part !== "voter" || node.nodeId === of.leaderId ? null : (
                     <Act
-                      label="Let it lead"
+                      label="Make leader"
                       question={`Let node ${node.nodeId} lead the cluster? Changes wait for a moment.`}
                       act={() => call(["cluster", "leader"], { method: "POST", body: { nodeId: node.nodeId } })}
                       done={acts}
                     />
                   )}
                   <Act
-                    label="Take out"
+                    label="Remove"
                     question={`Take node ${node.nodeId} out of the cluster? It serves nobody any more, and does not come back by itself.`}
                     act={() => call(["cluster", "nodes", String(node.nodeId)], { method: "DELETE" })}
                     done={acts}
@@ -78,12 +78,12 @@ export const Nodes = () => {
         <Problem of="Most nodes do not answer: this may be old, and nothing can be changed until they are back." />
       ) : null}
       <NodeTable of={now} acts={cluster.reload} />
-      <More label="Take a node in">
+      <More label="Add a node">
         <p class="quiet">
           Start it with the setting cluster.join first: see <code>effectmq cluster --help</code>.
         </p>
         <Form
-          label="Take in"
+          label="Add node"
           send={async (field) => {
             const body = { nodeId: Number(field("nodeId")), address: field("address"), voter: field("voter") === "on" }
             await call(["cluster", "nodes"], { method: "POST", body })

@@ -132,8 +132,8 @@ const AllSettings = ({ entries, reload }: { readonly entries: ReadonlyArray<Conf
     <>
       {set.length === 0 ? null : (
         <>
-          <h2>Not as by default</h2>
-          <SettingsTable label="Not as by default" entries={set} reload={reload} />
+          <h2>Changed from the default</h2>
+          <SettingsTable label="Changed from the default" entries={set} reload={reload} />
         </>
       )}
       <h2>All</h2>

@@ -16,7 +16,7 @@ const figure = (id: string, what: string, samples: History["samples"], of: (samp
   const last = values.at(-1)
   return last === undefined
     ? []
-    : [{ id, what, detail: `${milliseconds(Math.max(...values))} at most of late`, value: milliseconds(last) }]
+    : [{ id, what, detail: `recent peak ${milliseconds(Math.max(...values))}`, value: milliseconds(last) }]
 }
 
 export const Slow = () => {

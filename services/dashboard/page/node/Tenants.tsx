@@ -30,7 +30,7 @@ export const Tenants = () => {
         columns={[
           { head: "Name", cell: (each) => <Name text={each.name} /> },
           ...limits.map(([key, head]) => ({ head, cell: (each: TenantSummary) => shown(each[key]), right: true })),
-          { head: "Made", cell: (each) => date(each.createdAtMs) },
+          { head: "Created", cell: (each) => date(each.createdAtMs) },
           {
             head: "Actions",
             unseen: true,
@@ -46,7 +46,7 @@ export const Tenants = () => {
           }
         ]}
       />
-      <More label="Make or change a tenant">
+      <More label="Create or change a tenant">
         <Form
           label="Save"
           send={async (field) => {

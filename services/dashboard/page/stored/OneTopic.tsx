@@ -5,6 +5,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TopicPartition, TopicRecord, TopicRecords } from "@effectmq/schemas/admin/Topics"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
+import { ask } from "../ask.js"
 import { useLive } from "../live.js"
 import { bytes, date, duration, number } from "../text.js"
 import { Field, Form, ItemHead, More, Name, PayloadLine, Problem, Table } from "../ui.js"
@@ -66,6 +67,8 @@ const Records = ({ topic, partition }: { readonly topic: string; readonly partit
 
 const dayMs = 86_400_000
 
+const isLower = (wanted: number | null, now = Number.POSITIVE_INFINITY): boolean => wanted !== null && wanted < now
+
 /** An empty field takes the limit away. */
 const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: () => void }) => (
   <Form
@@ -77,7 +80,12 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
         retentionBytes: size === "" ? null : Number(size),
         partitions: Number(field("partitions"))
       }
-      await call(["topics", topic.name], { method: "PATCH", body })
+      const act = () => call(["topics", topic.name], { method: "PATCH", body })
+      if (isLower(body.retentionMs, topic.retentionMs) || isLower(body.retentionBytes, topic.retentionBytes)) {
+        const question = `Keep less of ${topic.name}? Its oldest records are deleted until it is within the new limit.`
+        return ask({ label: "Change", question, act, done: reload })
+      }
+      await act()
       reload()
     }}
   >
@@ -87,7 +95,7 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
         type="number"
         min="0"
         step="any"
-        placeholder="for ever"
+        placeholder="forever"
         defaultValue={topic.retentionMs === undefined ? "" : String(topic.retentionMs / dayMs)}
       />
     </Field>
@@ -105,7 +113,7 @@ const limitsOf = ({ retentionBytes, retentionMs }: Topic): string => {
     ...(retentionMs === undefined ? [] : [duration(retentionMs / 1000)]),
     ...(retentionBytes === undefined ? [] : [`${bytes(retentionBytes)} in each partition`])
   ]
-  return limits.length === 0 ? "for ever" : limits.join(", or ")
+  return limits.length === 0 ? "forever" : limits.join(", or ")
 }
 
 const Facts = ({ topic }: { readonly topic: Topic }) => (

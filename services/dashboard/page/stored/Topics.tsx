@@ -17,7 +17,7 @@ const List = () => {
   return (
     <>
       <div class="row">
-        <SearchField label="Name has in it" search={search} />
+        <SearchField label="Name contains" search={search} />
       </div>
       <Problem of={topics} />
       <Table<Topic>
@@ -48,7 +48,7 @@ const List = () => {
       <Pages search={search} items={topics.data} nameOf={nameOf} />
       <More label="New topic">
         <Form
-          label="Make topic"
+          label="Create topic"
           send={async (field) => {
             const filter = field("mqttFilter")
             const body = { partitions: Number(field("partitions")), ...(filter === "" ? {} : { mqttFilter: filter }) }

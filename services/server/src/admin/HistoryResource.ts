@@ -27,8 +27,12 @@ export interface HistoryService {
 
 export class History extends Context.Tag("@effectmq/server/History")<History, HistoryService>() {}
 
-/** Of what each protocol counts under names of its own. */
-const inNames = ["effectmq_messaging_messages_in_total", "effectmq_amqp_published_total", "effectmq_kafka_records_in_total"]
+/** What clients send and get, as each protocol counts it: without the broker's own `$SYS` messages. */
+const inNames = [
+  'effectmq_mqtt_packets_received_total{type="publish"}',
+  "effectmq_amqp_published_total",
+  "effectmq_kafka_records_in_total"
+]
 const outNames = [
   'effectmq_mqtt_packets_sent_total{type="publish"}',
   "effectmq_amqp_delivered_total",
