@@ -23,7 +23,10 @@ const openAll = async (count, open, atOnce = 100) => {
 const result = await kinds[options.kind](options, {
   openAll,
   open: (clientId, more) => RawClient.open(options.port, clientId, { isTls: options.isTls, ...more }),
-  /** Publishers may be on another broker. */
-  openPublisher: (clientId) => RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls })
+  /** Publishers may be on another broker, or come in any order: processes behind one port take connections in turn. */
+  openPublisher: async (clientId) => {
+    if (options.isShuffled) await new Promise((resolve) => setTimeout(resolve, Math.random() * 100))
+    return RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls })
+  }
 })
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0))

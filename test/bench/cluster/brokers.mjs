@@ -59,7 +59,19 @@ const mosquitto = async () => {
   }
 }
 
+/** One node of `peers`, with all clients at its port. */
+const oneNode = (name, peer) => ({
+  name,
+  version: peer.version,
+  start: async () => {
+    const node = await peer.start()
+    return { ...node, pids: [node.pid] }
+  }
+})
+
 export const brokers = {
+  "effectmq-1": oneNode("one process", peers.effectmq),
+  "effectmq-2": oneNode("two processes", peers["effectmq-2"]),
   effectmq: { name: "EffectMQ", version: peers.effectmq.version, start: effectmq },
   mosquitto: { name: "Mosquitto", version: peers["mosquitto-nodelay"].version, start: mosquitto }
 }

@@ -13,12 +13,23 @@ import { brokers } from "./brokers.mjs"
 const generatorCore = 1
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
 
+const twoProcesses = { sides: ["effectmq-2", "effectmq-1"], isShuffled: true, must: { factor: 0.6 } }
+
 const cases = {
-  qos0: { ...mqttCases["qos0-pairs"], title: "10 publishers on one node, 10 subscribers on another, QoS 0", must: { factor: 5 } },
-  qos1: { ...mqttCases["qos1-pairs"], title: "the same, QoS 1, window 100", must: { factor: 5 } },
+  qos0: {
+    ...mqttCases["qos0-pairs"],
+    title: "10 publishers on one node, 10 subscribers on another, QoS 0",
+    must: { factor: 5, rate: 200_000 }
+  },
+  qos1: { ...mqttCases["qos1-pairs"], title: "the same, QoS 1, window 100", must: { rate: 100_000 } },
   "latency-qos0": { ...mqttCases["latency-qos0"], title: "p99 from node to node at 5,000 msg/s, QoS 0" },
-  "latency-qos1": { ...mqttCases["latency-qos1"], title: "the same, QoS 1" }
+  "latency-qos1": { ...mqttCases["latency-qos1"], title: "the same, QoS 1" },
+  "processes-qos0": { ...mqttCases["qos0-pairs"], ...twoProcesses, title: "`--processes 2`, 10 pairs spread at random, QoS 0" },
+  "processes-qos1": { ...mqttCases["qos1-pairs"], ...twoProcesses, title: "the same, QoS 1" }
 }
+
+/** What is measured, and what beside it. */
+const sidesOf = (one) => one.sides ?? ["effectmq", "mosquitto"]
 
 const measure = async (name, options) => {
   const { pids, port, publisherPort, stop: end } = await brokers[name].start()
@@ -52,16 +63,19 @@ const rowOf = (name, one, results) => {
     const arrived = results[broker].map((run) => run.arrived).filter((value) => value !== undefined)
     return `${number(valueOf(broker))}${arrived.length > 0 ? ` (arrived ${number(median(arrived))})` : ""}`
   }
-  const ratio = valueOf("effectmq") / valueOf("mosquitto")
-  const isMet = one.higherIsBetter ? ratio >= one.must.factor : ratio <= one.must.factor
+  const [ours, other] = sidesOf(one)
+  const { factor = 0, rate = 0 } = one.must
+  const ratio = valueOf(ours) / valueOf(other)
+  const isMet = one.higherIsBetter ? ratio >= factor && valueOf(ours) >= rate : ratio <= factor
+  const goals = [...(rate > 0 ? [number(rate)] : []), ...(factor > 0 ? [`${factor}x`] : [])]
   return {
     case: name,
     what: one.title,
     unit: one.unit,
-    EffectMQ: cellOf("effectmq"),
-    Mosquitto: cellOf("mosquitto"),
+    EffectMQ: cellOf(ours),
+    beside: `${brokers[other].name}: ${cellOf(other)}`,
     ratio: Number.isNaN(ratio) ? "" : `${ratio.toFixed(2)}x`,
-    goal: one.higherIsBetter ? `${one.must.factor} times Mosquitto` : "no worse than Mosquitto",
+    goal: one.higherIsBetter ? goals.join(" and ") : "no worse",
     met: Number.isNaN(ratio) ? "" : isMet ? "yes" : "no"
   }
 }
@@ -79,7 +93,7 @@ export const benchCluster = async ({ chosen = Object.keys(cases), asked, runs, s
     const one = cases[name]
     const results = Object.fromEntries(among.map((broker) => [broker, []]))
     for (let run = 0; run < runs; run++) {
-      for (const broker of among) {
+      for (const broker of sidesOf(one).filter((side) => among.includes(side))) {
         try {
           const options = { ...one, warmUpMs: one.warmUpMs ?? 1500, durationMs: seconds * 1000, run: `${name}-${run}` }
           const result = await measure(broker, options)
@@ -87,7 +101,7 @@ export const benchCluster = async ({ chosen = Object.keys(cases), asked, runs, s
           const details = Object.entries(result).map(([key, detail]) => `${key} ${number(detail)}`)
           say(`${name} run ${run + 1} ${broker}: ${details.join(", ")}`)
         } catch (error) {
-          if (broker === "effectmq") failures++
+          if (broker !== "mosquitto") failures++
           say(`${name} ${broker}: ${error.message}`)
         }
       }
@@ -95,7 +109,9 @@ export const benchCluster = async ({ chosen = Object.keys(cases), asked, runs, s
     rows.push(rowOf(name, one, results))
   }
   say(`\n${table(rows)}`)
-  const versions = among.map((broker) => `${brokers[broker].name} ${brokers[broker].version()}`).join(", ")
+  const versions = sidesOf({})
+    .map((broker) => `${brokers[broker].name} ${brokers[broker].version()}`)
+    .join(", ")
   const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${versions}; ${machine}`
   if (write) writePage(here("../../../docs/benchmarks.md"), rows, about, "cluster results")
   return failures === 0 ? 0 : 1

@@ -14,7 +14,7 @@ const measure =
     const server = start(serverCore, process.execPath, [here("s3Server.mjs"), String(port)])
     try {
       await untilAccepts(server, port)
-      const timing = { warmUpMs: 1000, durationMs: seconds * 1000 }
+      const timing = { warmUpMs: 2000, durationMs: seconds * 1000 }
       const wish = JSON.stringify({ port, recordBytes: 1024, recordsPerBatch: 16, ...timing, ...load })
       const child = start(ourCore, process.execPath, [here("s3Load.mjs"), wish])
       const how = await child.ended
@@ -32,8 +32,8 @@ export const s3Cases = {
     both: measure({ kind: "append", producers: 100, window: 24 })
   },
   "s3-read": {
-    what: "MiB a second of a cold read of 512 MiB: engine s3 beside bare ranged gets of 4 MiB, 4 at once",
+    what: "MiB a second of a cold read of 1 GiB: engine s3 beside bare ranged gets of 4 MiB, 4 at once",
     goal: 0.6,
-    both: measure({ kind: "read", readBytes: 512 * 1024 * 1024 })
+    both: measure({ kind: "read", readBytes: 1024 * 1024 * 1024 })
   }
 }

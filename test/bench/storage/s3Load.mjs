@@ -82,8 +82,11 @@ const appends = async () => {
     const shards = await Promise.all(Array.from({ length: producers }, (_, index) => openShard(engine, `topic-${index}`)))
     return rate(producers * window, template.length, (index) => append(shards[index % producers]))
   })
+  // Each is a new object, as those of the engine are: the server has to find room for it.
   const bytes = Buffer.alloc(8 * mebibyte, "bare")
-  const bare = await over((_, store) => rate(4, bytes.length, (index) => Effect.runPromise(store.put(`bare/${index}`, bytes))))
+  const bare = await over((_, store) =>
+    rate(4, bytes.length, (index, turn) => Effect.runPromise(store.put(`bare/${index}-${turn}`, bytes)))
+  )
   return { here: ours.value, p99Ms: ours.p99, there: bare.value }
 }
 
