@@ -1,7 +1,8 @@
 /**
  * The broker under test: the whole server in this process, on loopback, its data in a temporary directory.
  *
- * With `EFFECTMQ_TEST_BROKER=mosquitto` a Mosquitto stands in for it: to check the checks.
+ * With `EFFECTMQ_TEST_BROKER=mosquitto` a Mosquitto stands in for it: to check the checks. With `EFFECTMQ_TEST_BROKER=cluster` it is
+ * a node that has joined another one with nothing of its own: no vote, no data.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -17,7 +18,7 @@ import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import { BrokerProcess } from "../support/BrokerProcess.js"
+import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 
 export type Settings = Readonly<Record<string, string | number | boolean>>
 
@@ -38,7 +39,21 @@ export const isStandIn = process.env.EFFECTMQ_TEST_BROKER === "mosquitto"
  * @param onLog takes each line of the log; default: standard error. Not of a broker that stands in.
  */
 export const startBroker = (settings: Settings = {}, onLog?: (line: string) => void): Promise<Broker> =>
-  isStandIn ? startProcess(settings) : startInProcess(settings, onLog)
+  isStandIn ? startProcess(settings) : (isGuest ? startGuest : startInProcess)(settings, onLog)
+
+/** In a cluster SUBACK waits for the other nodes, and answers to later packets may pass it, as MQTT allows. */
+export const isGuest = process.env.EFFECTMQ_TEST_BROKER === "cluster"
+
+const startGuest = async (settings: Settings, onLog?: (line: string) => void): Promise<Broker> => {
+  const port = await freePort()
+  const both = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, ...settings, "cluster.nodes": `1@127.0.0.1:${port}` }
+  const voter = await startInProcess({ ...both, "cluster.rpc.port": port }, onLog)
+  const guest = await startInProcess(
+    { ...both, "node.id": 2, "cluster.observer": true, "cluster.rpc.port": await freePort() },
+    onLog
+  )
+  return { ...guest, stop: () => guest.stop().then(voter.stop) }
+}
 
 const startProcess = async (settings: Settings): Promise<Broker> => {
   const broker = await BrokerProcess.start({ settings })

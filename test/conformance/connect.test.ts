@@ -2,7 +2,7 @@
  * CONNECT and CONNACK: sections 3.1 and 3.2 of both specifications.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
-import { type Broker, startBroker } from "./broker.js"
+import { type Broker, isGuest, startBroker } from "./broker.js"
 import { clockPast, RawClient, unique } from "./RawClient.js"
 
 let broker: Broker
@@ -185,11 +185,13 @@ describe.each([4, 5] as const)("version %i", (version) => {
       client.encode(client.publishPacket(topic, "early", 1, 2)),
       client.encode({ cmd: "pingreq" })
     ]
+    const behindSuback = isGuest ? packets.splice(2) : []
     client.sendBytes(Buffer.concat(packets))
     const connack = await client.expectPacket("connack")
     expect(connack.reasonCode ?? connack.returnCode).toBe(0)
     expect(connack.bytes[2]).toBe(0)
     await client.expectPacket("suback", { messageId: 1 })
+    for (const packet of behindSuback) client.sendBytes(packet)
     const rest = [await client.nextPacket(), await client.nextPacket(), await client.nextPacket()]
     expect(rest.map(({ cmd }) => cmd).sort()).toEqual(["pingresp", "puback", "publish"])
   })

@@ -71,13 +71,13 @@ describe("MQTT over WebSocket", () => {
     const topic = unique()
     const bytes = Buffer.concat([
       connectPacket(),
-      encode({ cmd: "subscribe", messageId: 1, subscriptions: [{ topic, qos: 0 }] }),
-      encode({ cmd: "pingreq" })
+      encode({ cmd: "pingreq" }),
+      encode({ cmd: "subscribe", messageId: 1, subscriptions: [{ topic, qos: 0 }] })
     ])
     for (const byte of bytes) socket.send(Buffer.of(byte))
     await expectPacket("connack")
-    await expectPacket("suback")
     await expectPacket("pingresp")
+    await expectPacket("suback")
     socket.send(Buffer.concat([encode({ cmd: "pingreq" }), encode({ cmd: "pingreq" })]))
     await expectPacket("pingresp")
     await expectPacket("pingresp")

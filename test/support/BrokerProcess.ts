@@ -97,6 +97,8 @@ const outputMax = 200_000
 export class BrokerProcess {
   /** What the process said so far, both streams, the newest part. */
   output = ""
+  /** What the next start runs: that of another release, for an upgrade. */
+  bin: string | undefined
   private child: ChildProcess | undefined
   private exited: Promise<number | string> = Promise.resolve(0)
   private hasExited = true
@@ -272,7 +274,10 @@ export class BrokerProcess {
       ...more
     }
     const flags = Object.entries(settings).flatMap(([key, value]) => ["--set", `${key}=${value}`])
-    return [process.execPath, [bin, "start", "--data-dir", this.dataDir, ...(this.options.startArguments ?? []), ...flags]]
+    return [
+      process.execPath,
+      [this.bin ?? bin, "start", "--data-dir", this.dataDir, ...(this.options.startArguments ?? []), ...flags]
+    ]
   }
 
   private mosquitto(): [string, Array<string>] {

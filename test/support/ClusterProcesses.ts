@@ -15,6 +15,8 @@ import { until } from "./Until.js"
 export interface ClusterProcessesOptions {
   readonly nodes: number
   readonly settings?: Settings
+  /** As of `BrokerProcess`. */
+  readonly bin?: string
   /** Instead of a folder in the temporary one. */
   readonly directoryOf?: (nodeId: number) => string | undefined
   /** Variables of its process beside those it inherits. */
@@ -63,6 +65,7 @@ export class ClusterProcesses {
     await Promise.all(
       [...ports].map(async ([nodeId, { rpc }]) => {
         const node = await cluster.prepare(nodeId, rpc, options)
+        node.bin = options.bin
         await node.start()
       })
     )

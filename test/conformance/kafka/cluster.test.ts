@@ -6,11 +6,13 @@ import kafkajs from "kafkajs"
 import { connectAsync, type MqttClient } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { ClusterProcesses } from "../../support/ClusterProcesses.js"
+import { isFull } from "../../support/Full.js"
 import { needs } from "../../support/Tool.js"
 import { until } from "../../support/Until.js"
 import { kafkajsClient } from "./Kafkajs.js"
 import { kcatClient } from "./Kcat.js"
-import { confluentClient, hasModule } from "./PythonClients.js"
+import { platformaticClient } from "./Platformatic.js"
+import { confluentClient, hasModule, kafkaPythonClient } from "./PythonClients.js"
 
 const partitions = 6
 const readers = [
@@ -133,5 +135,29 @@ describe("Kafka in a cluster", () => {
     await look(3)
     await until(async () => String(await leaders(1, "spread")) === String(before), "all partitions have their leaders again")
     expect([...(await kafkajsClient.consume(access(3), "spread", "again", partitions))].sort()).toEqual(values)
+  })
+
+  describe.runIf(isFull)("through a node that owns nothing", () => {
+    const all = [...readers, platformaticClient, ...(hasModule("kafka") ? [kafkaPythonClient] : [])]
+    // It comes when partitions and groups have their nodes.
+    beforeAll(async () => {
+      for (const at of all.keys()) await cluster.call(1, "PUT", `topics/codecs-${at}`, {})
+      await cluster.call(1, "PUT", "topics/shared", { partitions: 4 })
+      await cluster.prepareGuest(4, { "cluster.observer": true, "kafka.tcp.port": 0 })
+      await cluster.node(4).start()
+      await look(4)
+    })
+
+    it.each(all.map((one, at) => [one.name, one, at] as const))("%s writes, reads, seeks and shares", async (_, one, at) => {
+      const topic = `codecs-${at}`
+      const batches = one.codecs.map((codec) => [codec, [`${codec} ${"x".repeat(200)}`, codec]] as const)
+      const sent = batches.flatMap(([, texts]) => texts)
+      await one.produce(access(4), topic, batches)
+      expect(await one.consume(access(4), topic, topic, sent.length)).toEqual(sent)
+      expect(await one.seek(access(4), topic, 3)).toEqual([0, sent.length, sent[3]])
+      for (const [index, strategy] of one.strategies.entries()) {
+        expect(await one.share(access(4), "shared", `shared-${at}-${index}`, 4, strategy)).toEqual([2, 2])
+      }
+    })
   })
 })

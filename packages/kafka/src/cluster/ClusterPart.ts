@@ -10,7 +10,7 @@
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { Image } from "@effectmq/metadata/core/Image"
-import { isUndecided, kafkaListener, servesKafka, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { isFirstAlive, isUndecided, kafkaListener, servesKafka, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { BoundListener } from "@effectmq/network/Listener"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -139,7 +139,8 @@ export const takePart = (listeners: ReadonlyArray<BoundListener>) =>
       Effect.gen(function* () {
         const all = [...image.nodesById.values()]
         const serving = all.filter((node) => node.fencedAtMs === undefined && servesKafka(node)).map((node) => node.nodeId)
-        if (Math.min(...serving) !== nodeId) return
+        // Where Kafka is off, MQTT still writes to topics.
+        if (serving.length === 0 ? !isFirstAlive(image, nodeId) : Math.min(...serving) !== nodeId) return
         const waitMs = all.every(servesKafka) ? settleMs : claimMsMax
         const nowMs = performance.now()
         for (const { name, tenant, topicId } of topics) {
