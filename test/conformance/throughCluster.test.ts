@@ -13,8 +13,8 @@ const suites =
   )
 
 it.runIf(isFull)("MQTT conforms through a node that owns nothing", { timeout: 600_000 }, async () => {
-  const files = suites.map((name) => `test/conformance/${name}.test.ts`)
-  const { stdout } = await promisify(execFile)("npx", ["vitest", "run", "--config", "vitest.workspace.ts", ...files], {
+  const given = ["--no-file-parallelism", ...suites.map((name) => `test/conformance/${name}.test.ts`)]
+  const { stdout } = await promisify(execFile)("npx", ["vitest", "run", "--config", "vitest.workspace.ts", ...given], {
     cwd: fileURLToPath(new URL("../..", import.meta.url)),
     env: { ...process.env, EFFECTMQ_TEST_BROKER: "cluster", NO_COLOR: "1" }
   })
