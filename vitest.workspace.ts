@@ -63,8 +63,9 @@ export default defineConfig({
     passWithNoTests: true,
     reporters: ["default", `${root}.ci/RingTimes.mjs`],
     pool: "forks",
-    // More than there are cores on a small machine: most tests wait for sockets and timers.
-    poolOptions: { forks: { minForks: 1, maxForks: 3, isolate: false } },
+    // More than there are cores on a small machine: most tests wait for sockets and timers. No fewer at any time: the pool fails
+    // where it ends an idle process while it replaces all of them.
+    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false } },
     projects: (isChosen ? groups.flatMap(apart) : groups).map(project)
   }
 })
