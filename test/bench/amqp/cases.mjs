@@ -39,11 +39,17 @@ export const cases = {
     among: transientAmong
   }),
   drain: {
-    ...throughput("drain a million waiting messages while publishing goes on; confirms and prefetch of 2,000", 10, backlog),
+    ...throughput(
+      "drain a million messages (RabbitMQ: 200,000) while publishing goes on; confirms and prefetch of 2,000",
+      10,
+      backlog
+    ),
     must: { factor: 10, publishingKept: 2 / 3 },
     kind: "backlog",
     drain: true,
     count: 1_000_000,
+    // A million takes it minutes.
+    byPeer: { rabbitmq: { count: 200_000 } },
     runsMax: 1
   },
   latency: {

@@ -75,7 +75,12 @@ export const benchAmqp = async ({
     for (let run = 0; run < count; run++) {
       for (const peer of among) {
         try {
-          const { value, ...more } = await measure(peer, { warmUpMs: 1500, durationMs: seconds * 1000, ...one })
+          const { value, ...more } = await measure(peer, {
+            warmUpMs: 1500,
+            durationMs: seconds * 1000,
+            ...one,
+            ...one.byPeer?.[peer]
+          })
           results[peer].push({ value, ...more })
           const details = Object.entries(more).map(([key, detail]) => `${key} ${number(detail)}`)
           say(`${name} run ${run + 1} ${peer}: ${number(value)} ${one.unit} (${details.join(", ")})`)
