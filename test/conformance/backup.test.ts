@@ -30,7 +30,10 @@ const start = async (dataDir: string) => {
   const broker = await BrokerProcess.prepare({ dataDir, settings, startArguments: ["--processes", "2"] })
   onTestFinished(async () => void (await broker.stop()))
   await broker.start()
-  await until(() => broker.output.match(/"serving"/g)?.length === 2, "both processes serve")
+  await until(
+    () => broker.output.match(/"serving"/g)?.length === 2,
+    () => `both processes serve: ${broker.output}`
+  )
   return broker
 }
 

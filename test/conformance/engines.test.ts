@@ -113,8 +113,9 @@ describe.skipIf(isStandIn)("storage engines of topics", () => {
     })()
     const read: Array<string> = []
     let offset = 0
+    let isAllSent = false
     const reading = (async () => {
-      while (!isOver || read.length < sent.length) {
+      while (!isAllSent || read.length < sent.length) {
         const partitions = [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 100_000 }]
         const request = { maxWaitMs: 50, minBytes: 1, isolationLevel: 0, topics: [{ topic: name, partitions }] }
         const { errorCode, records } = (await consumer.call("Fetch", 4, request)).responses[0].partitions[0]
@@ -142,7 +143,9 @@ describe.skipIf(isStandIn)("storage engines of topics", () => {
       await until(() => lines.some((line) => line.includes(`moved from ${from} to ${to}`)), `the topic is in ${to}`)
     }
     isOver = true
-    await Promise.all([publishing, producing, reading])
+    await Promise.all([publishing, producing])
+    isAllSent = true
+    await reading
     expect([...read].sort()).toEqual([...sent].sort())
     expect((await api("GET", `topics/${name}`)).body.engine).toBe("file")
     for (const client of [producer, consumer]) client.socket.destroy()

@@ -168,7 +168,9 @@ export class LogFeed<M> implements ReplayRider {
     if (this.log.isCounting) {
       if (!this.wasAttached && offset >= (this.positions[source] as number)) this.missedCount++
     } else if (this.log.isReplaying) {
-      if (this.isAboard && offset >= (this.positions[source] as number)) this.offerAgain(entry, match)
+      // A piece of another source may begin behind what this feed has not read there.
+      const isForIt = this.isAboard && source === this.replaying
+      if (isForIt && offset >= (this.positions[source] as number)) this.offerAgain(entry, match)
     } else if (this.live[source] !== true) {
       // Nothing that came before was for the reader.
       if (!this.isBehind(source)) this.positions[source] = Math.max(offset, this.positions[source] as number)

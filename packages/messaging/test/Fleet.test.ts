@@ -1,3 +1,4 @@
+import type { ManualShard } from "@effectmq/testing/ManualShard"
 import { expect, it } from "vitest"
 import { newShards, settled, TestSubscriber, World } from "./support/World.js"
 
@@ -18,4 +19,27 @@ it("a fleet that gets in one by one shares its passes over the log", async () =>
     expect(fleet.filter(({ received }) => received.join() !== "1,2").length).toBe(0)
   })
   expect(world.shards.log[0]?.reads).toBeLessThan(fleet.length / 5)
+})
+
+it("a subscriber that reads one source again loses nothing by what is read for another in the next", async () => {
+  const world = World.make()
+  const topicIn = (source: number) => [..."abcdefgh"].find((topic) => world.space.routes.route(topic).source === source) as string
+  const away = (id: string) => {
+    const subscriber = new TestSubscriber(world, id, true).subscribe("#").follow()
+    subscriber.feed?.detach()
+    return subscriber
+  }
+  const early = away("early")
+  world.publish(topicIn(0), "1")
+  world.publish(topicIn(1), "2")
+  world.commit()
+  const late = away("late")
+  world.publish(topicIn(1), "3")
+  world.commit()
+  const slow = world.shards.log[0] as ManualShard
+  slow.slowReads = true
+  for (const { feed } of [early, late]) feed?.attach()
+  await settled(world, () => expect(late.received).toEqual(["3"]))
+  slow.completeReads()
+  await settled(world, () => expect(early.received).toEqual(["1", "2", "3"]))
 })

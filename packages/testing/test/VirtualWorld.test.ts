@@ -54,7 +54,8 @@ describe("VirtualWorld", () => {
   })
 
   it("leaves none of its fibers behind, ended or not, and takes no others away", async () => {
-    const roots = () => Effect.runSync(Fiber.roots)
+    const earlier = new Set(Effect.runSync(Fiber.roots))
+    const roots = () => Effect.runSync(Fiber.roots).filter((fiber) => !earlier.has(fiber))
     const outside = Effect.runFork(Effect.never)
     const world = new VirtualWorld({ seed: 1 })
     const [killed, alive] = [world.process("killed"), world.process("alive")]
