@@ -95,6 +95,9 @@ export const make = (
         if (!node.roles.includes("meta") || node.rpcAddress === undefined) byId.delete(node.nodeId)
         else byId.set(node.nodeId, { nodeId: node.nodeId, address: node.rpcAddress })
       }
+      // The image may still have the address from before a move or a restore. The one that answers is right.
+      const { source } = following
+      if (source !== undefined && byId.has(source.nodeId)) byId.set(source.nodeId, source)
       byId.delete(nodeId)
       return byId.size > 0 ? [...byId.values()] : options.contacts
     }
@@ -102,7 +105,7 @@ export const make = (
     const complain = (message: string, ...details: ReadonlyArray<unknown>) => {
       runFork(Effect.logError(message, ...details))
     }
-    const following = new Following({
+    const following: Following = new Following({
       nodeId,
       replica,
       view,

@@ -26,6 +26,17 @@ const ownReport = async (observer: Observer, nodeId: number) =>
   (await Effect.runPromise(observer.control.status)).nodes.find((node) => node.nodeId === nodeId)?.report
 
 describe("an observer", () => {
+  it("stays with the address that answers, although the image still has an old one", async () => {
+    const one = cluster([1])
+    const member = (await one.startAll())[0] as RunningNode
+    const old = { nodeId: 1, name: "n1", version: "1", addresses: [], roles: ["meta"], rpcAddress: "old:1" } as const
+    await submit(member, command("RegisterNode", { ...member.metadata.image().nodesById.get("1"), ...old }))
+    const observer = await one.startObserver(9)
+    await Effect.runPromise(observer.usable)
+    await submit(observer, topic("through"))
+    expect([...one.calledByObservers]).toEqual([memberOf(1).address])
+  })
+
   it("shows what members have, passes changes on, and is listed with its report", async () => {
     const three = cluster([1, 2, 3])
     const nodes = await three.startAll()

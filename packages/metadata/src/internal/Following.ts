@@ -45,6 +45,8 @@ const over = new FollowRefused({ reason: "fenced", message: "this node follows n
 export class Following {
   /** Of the last source that said so; undefined while none is followed. */
   private standing: Extract<Followed, { readonly _tag: "Position" }> | undefined
+  /** The member that is followed now, once it has answered. */
+  source: Member | undefined
   private failed = false
   private staleTold = 0
   private next: number
@@ -94,6 +96,7 @@ export class Following {
     const items = peers.at(source).follow({ nodeId, index, hash: hashToHex(hash), bytesMax: itemBytesMax })
     const take = (item: Followed): Effect.Effect<void, FollowRefused> => {
       if (this.failed) return Effect.fail(over)
+      this.source = source
       if (item._tag !== "SnapshotChunk")
         return Effect.zipRight(
           Effect.suspend(() => this.take(item, source)),
@@ -118,6 +121,7 @@ export class Following {
       Effect.ensuring(
         Effect.sync(() => {
           this.standing = undefined
+          this.source = undefined
         })
       )
     )

@@ -14,6 +14,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Scope from "effect/Scope"
+import { ClusterPeers } from "../../src/ClusterPeers.js"
 import * as LocalPeer from "../../src/LocalPeer.js"
 import { MemoryClusterHub } from "../../src/MemoryClusterPeers.js"
 import * as MetadataMember from "../../src/MetadataMember.js"
@@ -38,6 +39,8 @@ export class MemoryCluster {
   readonly contents = new Map<number, MemoryContents>()
   private readonly observers = new Set<() => Promise<void>>()
   readonly logged: Array<string> = []
+  /** Addresses: the hub itself goes by the numbers of nodes. */
+  readonly calledByObservers = new Set<string>()
   /** Nodes that hear nobody and are heard by nobody. */
   readonly cutOff = new Set<number>()
   private readonly logger = Logger.replace(
@@ -109,7 +112,15 @@ export class MemoryCluster {
       submitMsMax: 15_000,
       syncMsMax: 2_000,
       ...(this.options.liveness === undefined ? {} : { liveness: this.options.liveness })
-    })
+    }).pipe(
+      Effect.updateService(ClusterPeers, (peers) => ({
+        ...peers,
+        at: (member: Member) => {
+          this.calledByObservers.add(member.address)
+          return peers.at(member)
+        }
+      }))
+    )
     const parts = Layer.provideMerge(this.clusterHub.layer(nodeId), LocalPeer.layerObserver({ nodeId }))
     const started = Effect.flatMap(Layer.buildWithScope(parts, scope), (context) =>
       Effect.provide(Scope.extend(services, scope), context)
