@@ -1,12 +1,12 @@
 /**
  * A Vitest reporter that says at the end how long each ring of tests took, beside its share of the eight minutes that `npm test` may take on
- * two idle cores (test/README.md). Tests of one ring may run side by side: their times are added.
+ * two idle cores (test/README.md). Three files run side by side, those of chaos one at a time: the times of files are added.
  */
 import process from "node:process"
 
 /** Seconds; what has no name here is a package or a service. */
-const shares = { tidy: 10, conformance: 60, sim: 100, clients: 40, install: 60, chaos: 120, scale: 90 }
-const sharePackages = 240
+const shares = { tidy: 10, conformance: 300, sim: 130, clients: 90, install: 90, chaos: 60, scale: 110 }
+const sharePackages = 530
 
 export default class RingTimes {
   secondsByRing = new Map()

@@ -34,45 +34,48 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     expect(await project.serves()).toBe("hello")
   })
 
-  it("the steps of the Dockerfile make a container's files, in which the broker starts and is healthy", async () => {
-    const place = project.folder
-    const inside = (text: string) => text.replace(/(?<![\w.:])\/(opt|data)\b/g, `${place}/$1`)
-    const instructions = readFileSync(join(root, "docs", "operations", "Dockerfile"), "utf8")
-      .split("\n")
-      .filter((line) => /^[A-Z]/.test(line))
-      .map((line) => /^(\w+) (.*)$/.exec(line)?.slice(1) as [string, string])
-    // There need be no user `node` here.
-    project.write("chown", "#!/bin/sh\n")
-    let path = `${place}:${process.env["PATH"]}`
-    const sh = (script: string, cwd: string) =>
-      Tool.run("env", [`PATH=${path}`, "sh", "-ec", `chmod +x ${place}/chown; cd ${cwd}; ${script}`])
-    let folder = place
-    const command: Array<string> = []
-    let health: Array<string> = []
-    for (const [name, text] of instructions) {
-      if (name === "WORKDIR") {
-        folder = inside(text)
-        await sh(`mkdir -p ${folder}`, place)
-      } else if (name === "COPY") await sh(`cp ${tarball("effectmq")} .`, folder)
-      else if (name === "RUN") await sh(inside(text), folder)
-      else if (name === "ENV") path = inside(text).replace("PATH=", "").replace("$PATH", path)
-      else if (name === "HEALTHCHECK") health = JSON.parse(text.replace("CMD ", "")) as Array<string>
-      else if (name === "ENTRYPOINT" || name === "CMD") command.push(...(JSON.parse(inside(text)) as Array<string>))
+  it.runIf(isFull)(
+    "the steps of the Dockerfile make a container's files, in which the broker starts and is healthy",
+    async () => {
+      const place = project.folder
+      const inside = (text: string) => text.replace(/(?<![\w.:])\/(opt|data)\b/g, `${place}/$1`)
+      const instructions = readFileSync(join(root, "docs", "operations", "Dockerfile"), "utf8")
+        .split("\n")
+        .filter((line) => /^[A-Z]/.test(line))
+        .map((line) => /^(\w+) (.*)$/.exec(line)?.slice(1) as [string, string])
+      // There need be no user `node` here.
+      project.write("chown", "#!/bin/sh\n")
+      let path = `${place}:${process.env["PATH"]}`
+      const sh = (script: string, cwd: string) =>
+        Tool.run("env", [`PATH=${path}`, "sh", "-ec", `chmod +x ${place}/chown; cd ${cwd}; ${script}`])
+      let folder = place
+      const command: Array<string> = []
+      let health: Array<string> = []
+      for (const [name, text] of instructions) {
+        if (name === "WORKDIR") {
+          folder = inside(text)
+          await sh(`mkdir -p ${folder}`, place)
+        } else if (name === "COPY") await sh(`cp ${tarball("effectmq")} .`, folder)
+        else if (name === "RUN") await sh(inside(text), folder)
+        else if (name === "ENV") path = inside(text).replace("PATH=", "").replace("$PATH", path)
+        else if (name === "HEALTHCHECK") health = JSON.parse(text.replace("CMD ", "")) as Array<string>
+        else if (name === "ENTRYPOINT" || name === "CMD") command.push(...(JSON.parse(inside(text)) as Array<string>))
+      }
+      const [admin, mqtt] = [await freePort(), await freePort()]
+      const others = ["MQTT_WS", "KAFKA_TCP", "AMQP_TCP"].map((listener) => `EFFECTMQ_${listener}_ENABLED=false`)
+      const settings = [`EFFECTMQ_ADMIN_HTTP_PORT=${admin}`, `EFFECTMQ_MQTT_TCP_PORT=${mqtt}`, ...others]
+      const broker = new Tool("env", [`PATH=${path}`, ...settings, ...command])
+      try {
+        await broker.says(/ serves /)
+        const [node = "", ...check] = health.map((word) => word.replace("9644", String(admin)))
+        await Tool.run(node, check)
+        expect(await project.delivers(mqtt)).toBe("hello")
+      } finally {
+        broker.kill()
+        await broker.exited
+      }
     }
-    const [admin, mqtt] = [await freePort(), await freePort()]
-    const others = ["MQTT_WS", "KAFKA_TCP", "AMQP_TCP"].map((listener) => `EFFECTMQ_${listener}_ENABLED=false`)
-    const settings = [`EFFECTMQ_ADMIN_HTTP_PORT=${admin}`, `EFFECTMQ_MQTT_TCP_PORT=${mqtt}`, ...others]
-    const broker = new Tool("env", [`PATH=${path}`, ...settings, ...command])
-    try {
-      await broker.says(/ serves /)
-      const [node = "", ...check] = health.map((word) => word.replace("9644", String(admin)))
-      await Tool.run(node, check)
-      expect(await project.delivers(mqtt)).toBe("hello")
-    } finally {
-      broker.kill()
-      await broker.exited
-    }
-  })
+  )
 
   it("the package of the server carries the dashboard", async () => {
     const files = await new Promise<string>((resolve, reject) =>
@@ -108,27 +111,30 @@ test("a lamp says that it is on", async () => {
     await Tool.run(execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-p", project.folder])
   })
 
-  it("the commands of the unit for systemd start the broker, have it read its settings again, and stop it", async () => {
-    await project.install(tarball("effectmq"))
-    const file = join(root, "docs", "operations", "effectmq.service")
-    if (hasTool("systemd-analyze")) await Tool.run("systemd-analyze", ["verify", file])
-    const unit = readFileSync(file, "utf8")
-    const start = /^ExecStart=(.*)$/m.exec(unit)?.[1]?.replace("/var/lib", project.folder).split(" ") ?? []
-    const reload = /^ExecReload=\/bin\/kill -(\w+) \$MAINPID$/m.exec(unit)?.[1]
-    const listeners = ["MQTT_TCP", "MQTT_WS", "KAFKA_TCP", "AMQP_TCP", "ADMIN_HTTP"]
-    const settings = listeners.map((listener) => `EFFECTMQ_${listener}_PORT=0`)
-    const path = `PATH=${join(project.folder, "node_modules", ".bin")}:${process.env["PATH"]}`
-    const broker = new Tool("env", [path, ...settings, ...start])
-    try {
-      await broker.says(/ serves /)
-      broker.kill(`SIG${reload}` as NodeJS.Signals)
-      await broker.says(/configuration read again/)
-      broker.kill()
-      expect(await broker.exited).toBe(0)
-    } finally {
-      broker.kill("SIGKILL")
+  it.runIf(isFull)(
+    "the commands of the unit for systemd start the broker, have it read its settings again, and stop it",
+    async () => {
+      await project.install(tarball("effectmq"))
+      const file = join(root, "docs", "operations", "effectmq.service")
+      if (hasTool("systemd-analyze")) await Tool.run("systemd-analyze", ["verify", file])
+      const unit = readFileSync(file, "utf8")
+      const start = /^ExecStart=(.*)$/m.exec(unit)?.[1]?.replace("/var/lib", project.folder).split(" ") ?? []
+      const reload = /^ExecReload=\/bin\/kill -(\w+) \$MAINPID$/m.exec(unit)?.[1]
+      const listeners = ["MQTT_TCP", "MQTT_WS", "KAFKA_TCP", "AMQP_TCP", "ADMIN_HTTP"]
+      const settings = listeners.map((listener) => `EFFECTMQ_${listener}_PORT=0`)
+      const path = `PATH=${join(project.folder, "node_modules", ".bin")}:${process.env["PATH"]}`
+      const broker = new Tool("env", [path, ...settings, ...start])
+      try {
+        await broker.says(/ serves /)
+        broker.kill(`SIG${reload}` as NodeJS.Signals)
+        await broker.says(/configuration read again/)
+        broker.kill()
+        expect(await broker.exited).toBe(0)
+      } finally {
+        broker.kill("SIGKILL")
+      }
     }
-  })
+  )
 
   it("the libraries compose the broker of docs/composing.md, and a wrong version of effect is named", async () => {
     const files = readdirSync(tarballs).map((file) => join(tarballs, file))

@@ -3,7 +3,7 @@
  * `npm run sim` runs them.
  */
 import { describe, expect, it } from "vitest"
-import { sized } from "../support/Full.js"
+import { isFull, sized } from "../support/Full.js"
 import { simulateMetadata } from "./metadata/MetadataSimulation.js"
 import { runSimulation } from "./runSimulation.js"
 
@@ -21,7 +21,7 @@ describe("the metadata of a cluster", () => {
       expect(sum(name), name).toBeGreaterThan(ran.length)
   })
 
-  it("do the same again for the same seed, here and in the bundle", async () => {
+  it.runIf(isFull)("do the same again for the same seed, here and in the bundle", async () => {
     const [first, second] = [await simulateMetadata(2), await simulateMetadata(2)]
     expect(second).toEqual(first)
     const { ran } = await runSimulation("--suite", "metadata", "--seed", "2")

@@ -52,6 +52,9 @@ export interface CommandResult {
  * tests on one machine gives each some of its own, as in `EFFECTMQ_TEST_PORTS=23000-23499`.
  */
 const [portMin = 23_000, portMax = 32_000] = (process.env.EFFECTMQ_TEST_PORTS ?? "").split("-").filter(Boolean).map(Number)
+/** Processes of one run take different ports. */
+const lanes = 4
+const lane = Number(process.env.VITEST_POOL_ID ?? 0) % lanes
 const portsGiven = new Set<number>()
 
 const isFree = (port: number): Promise<boolean> =>
@@ -64,7 +67,7 @@ const isFree = (port: number): Promise<boolean> =>
 export const freePort = async (): Promise<number> => {
   for (;;) {
     const port = randomInt(portMin, portMax)
-    if (portsGiven.has(port) || !(await isFree(port))) continue
+    if (port % lanes !== lane || portsGiven.has(port) || !(await isFree(port))) continue
     portsGiven.add(port)
     return port
   }

@@ -18,5 +18,7 @@ export const longest = [
   "test/chaos/fuzzCluster.test.ts",
   "test/chaos/localCluster.test.ts",
   "test/chaos/networks.test.ts",
-  "test/chaos/replaceNode.test.ts"
+  "test/chaos/replaceNode.test.ts",
+  "test/clients/s3.test.ts",
+  "test/conformance/kafka/copy.test.ts"
 ]
