@@ -199,7 +199,7 @@ describe("storms", () => {
 
   const logins = size("LOGINS", 1000, 20)
   it(`of ${logins} wrong passwords: right ones are let in, and the end is not held up`, async () => {
-    // Whoever waits when this is over gives up: nobody hashes for them any more.
+    // Whoever has waited a minute for the answer is sent away: nobody hashes for them any more.
     stage = await begin({ settings: { "mqtt.connectTimeoutSeconds": 2, "log.level": "error" } })
     const { broker, witness } = stage
     expect(await broker.command("user", "add", "alice", "--password", "right")).toMatchObject({ code: 0 })
@@ -218,7 +218,7 @@ describe("storms", () => {
       await until(
         () => guessing.every((client) => client.closed),
         () => `all have been sent away: ${guessing.filter((client) => !client.closed).length} are there`,
-        60_000
+        90_000
       )
       return guessing
     })
