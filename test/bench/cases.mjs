@@ -82,10 +82,10 @@ export const cases = {
   "latency-qos1": { ...latency(1), title: "p99 delivery at 5,000 msg/s, QoS 1" },
   idle: {
     kind: "idle",
-    title: "resident memory per idle connection, 16,000 of them",
+    title: "resident memory per idle connection, 15,000 of them",
     unit: "KiB",
     higherIsBetter: false,
-    connections: 16_000,
+    connections: 15_000,
     // How Mosquitto sends makes no difference to its memory.
     among: ["effectmq", "mosquitto", "aedes", "flashmq"],
     runsMax: 3,

@@ -5,6 +5,7 @@
  * EFFECTMQ_SCALE_CONNECTIONS: how many.
  */
 import { spawnSync } from "node:child_process"
+import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
 import { afterEach, describe, expect, it } from "vitest"
 import { until } from "../support/Until.js"
 import { LeanClient, openAll } from "./LeanClient.js"
@@ -14,7 +15,7 @@ import { told } from "./Witness.js"
 const wanted = size("CONNECTIONS", 16_000)
 /** Each connection is a file of the broker's, and one of this process's. */
 const filesMax = Number(String(spawnSync("sh", ["-c", "ulimit -Hn"]).stdout).trim()) || Number.POSITIVE_INFINITY
-const connections = Math.min(wanted, filesMax - 500)
+const connections = Math.min(wanted, connectionsPossible(filesMax) - 10)
 
 describe("idle connections", () => {
   let stage: Stage | undefined

@@ -5,7 +5,8 @@ import { expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { simulateBroker } from "./broker/BrokerSimulation.js"
 
-const seeds = Array.from({ length: sized({ test: 3, full: 100 }) }, (_, index) => index + 1)
+/** In seed 10 a publisher waits for a node that comes back without its subscriber. */
+const seeds = new Set([10, ...Array.from({ length: sized({ test: 2, full: 100 }) }, (_, index) => index + 1)])
 
 it("a cluster is one broker to its clients: nothing is missed, comes twice at QoS 2, or out of order", {
   timeout: 1_800_000

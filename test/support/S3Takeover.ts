@@ -52,14 +52,17 @@ export const isTakenOver = async (access: S3Access): Promise<void> => {
   const written: Array<string> = []
   const write = async (round: number) => {
     const mqtt = await connectAsync(`mqtt://127.0.0.1:${cluster.node(1).port}`)
-    const both = partitions.map(async (index) => {
+    const produced = partitions.map(async (index) => {
       // As if the answer of the former leader had been lost.
       if (round > 0) await produce(cluster, index, round - 1)
       await produce(cluster, index, round)
-      await mqtt.publishAsync(`logs/${index}`, `mqtt ${index} ${round}`, { qos: 1 })
       written.push(`kafka ${index} ${round}`, `mqtt ${index} ${round}`)
     })
-    await Promise.all(both).finally(() => mqtt.endAsync(true))
+    await Promise.all(produced)
+    // Both topics are served again: else the MQTT client is refused, and what it sends again at QoS 1 may be stored twice.
+    await valuesOf(cluster, "moved")
+    const published = partitions.map((index) => mqtt.publishAsync(`logs/${index}`, `mqtt ${index} ${round}`, { qos: 1 }))
+    await Promise.all(published).finally(() => mqtt.endAsync(true))
     expect(await valuesOf(cluster)).toEqual(written.sort())
   }
   const leaves = (nodeId: number) =>

@@ -159,6 +159,11 @@ export class PeerSpace implements FeedReader<undefined>, LogHolder {
     this.feed.pump()
   }
 
+  /** Answers publishers whose messages will never be sent: their subscribers there were gone when the log was read again. */
+  releasePassed(): void {
+    for (const [source, position] of this.positions.entries()) this.acknowledged(source, position)
+  }
+
   /** The other takes messages, and says where it stands; it may have forgotten that. */
   attach(theirs: ReadonlyArray<number> = []): void {
     const positions = this.positions.map((position, source) => Math.max(position, theirs[source] ?? 0))

@@ -124,6 +124,7 @@ export class TenantPeers implements SpacePeers {
     const { tenant, log } = this.space
     for (const node of this.peers.nodes()) {
       const space = this.spaces.get(node)
+      space?.releasePassed()
       if (space !== undefined) this.store.setPosition(node.nodeId, space.positions)
       const copy = this.copies.get(node)
       copy?.settle()
