@@ -5,8 +5,8 @@ import { expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { simulateBroker } from "./broker/BrokerSimulation.js"
 
-/** In seed 10 a publisher waits for a node that comes back without its subscriber. */
-const seeds = new Set([10, ...Array.from({ length: sized({ test: 2, full: 100 }) }, (_, index) => index + 1)])
+/** In seed 10 a publisher waits for a node that comes back without its subscriber. In 98 one node is lost as another returns. */
+const seeds = new Set([10, 98, ...Array.from({ length: sized({ test: 2, full: 100 }) }, (_, index) => index + 1)])
 
 it("a cluster is one broker to its clients: nothing is missed, comes twice at QoS 2, or out of order", {
   timeout: 1_800_000
@@ -21,7 +21,7 @@ it("a cluster is one broker to its clients: nothing is missed, comes twice at Qo
     troubles += stats.faults
     aimed += stats.aimed
   }
-  expect(arrived).toBeGreaterThan(100 * seeds.length)
+  expect(arrived).toBeGreaterThan(100 * seeds.size)
   expect(aimed).toBeGreaterThan(0)
-  expect(troubles).toBeGreaterThan(seeds.length)
+  expect(troubles).toBeGreaterThan(seeds.size)
 })

@@ -90,6 +90,8 @@ export class Peers implements TenantNodes {
   private missing: Set<number> | undefined
   private missingUntilMs = Number.POSITIVE_INFINITY
   private isOwnFenced = false
+  /** Since its start: the others have granted subscriptions without it. */
+  private wasOwnFenced = false
   /** `behind`: this node was cut off or stood still, and may have been fenced without knowing it. */
   private metadata: "current" | "behind" | "catching up" = "current"
   private lookedAtMs = Number.POSITIVE_INFINITY
@@ -172,6 +174,7 @@ export class Peers implements TenantNodes {
     // The others have their time to tell from when this node counts again.
     if (!isOwnFenced && this.isOwnFenced) this.missingUntilMs = this.uptimeMs() + joinMsMax
     this.isOwnFenced = isOwnFenced
+    this.wasOwnFenced ||= isOwnFenced
     this.confirmed()
     this.look()
   }
@@ -198,8 +201,11 @@ export class Peers implements TenantNodes {
   private fenced(node: PeerNode): void {
     node.fenced()
     node.confirmed = -1
-    this.missing?.delete(node.nodeId)
-    for (const tenant of this.tenantsByName.values()) tenant.fenced(node)
+    const isUntold = this.missing?.delete(node.nodeId) === true && this.wasOwnFenced
+    for (const tenant of this.tenantsByName.values()) {
+      tenant.fenced(node)
+      if (isUntold) tenant.keepAllFor(node)
+    }
     const isLowest = [...this.nodesById.values()].every(({ isFenced, nodeId }) => isFenced || nodeId > this.nodeId)
     node.areWillsPublished = isLowest && node.hasToldAll
     for (const { wills } of this.tenantsByName.values()) {

@@ -173,9 +173,12 @@ export class TenantPeers implements SpacePeers {
       fresh = new Set()
       this.freshByNode.set(node.nodeId, fresh)
     }
+    // What was kept for it under `#` is for the filters that take its place.
+    const all = isWhole ? this.table.get(node.nodeId, "#") : undefined
+    const storedSince = all?.kinds === storedKind ? all.since : ends
     for (const [filter, kinds] of changes) {
       if (isWhole) fresh?.add(filter)
-      this.set(node.nodeId, filter, kinds, since, ends)
+      this.set(node.nodeId, filter, kinds, since, storedSince)
     }
     this.spaceOf(node)
     this.store.whenWritten(done)
@@ -196,6 +199,13 @@ export class TenantPeers implements SpacePeers {
     for (const [filter, { kinds }] of [...this.table.filtersOf(node.nodeId)]) {
       this.set(node.nodeId, filter, kinds & storedKind, [], [])
     }
+  }
+
+  /** It was lost before it told what it stores: all waits for it until it does. */
+  keepAllFor(node: PeerNode): void {
+    const ends = this.space.log.ends()
+    this.set(node.nodeId, "#", storedKind, ends, ends)
+    this.spaceOf(node)
   }
 
   /** It has left the cluster. */
