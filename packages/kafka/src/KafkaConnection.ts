@@ -159,8 +159,10 @@ export class KafkaConnection implements ConnectionHandler {
   /** Told by an exchange: those at the head that have their answers are written. */
   answered(): void {
     let count = 0
-    for (const { answer, correlationId, isAnswered, served, version } of this.begun) {
+    for (const exchange of this.begun) {
+      const { answer, correlationId, isAnswered, served, version } = exchange
       if (!isAnswered) break
+      exchange.answer = undefined
       count++
       if (answer !== undefined) this.write(served.table, version, correlationId, answer)
     }

@@ -110,9 +110,11 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
       memory: new UnfinishedRequests(options),
       writer: new WireWriter({ sizeBytes: 64 * 1024 }),
       run: (effect, done) => {
-        const fiber = runFork(effect)
+        // A fiber that has waited stays in memory until a full collection: it must not hold the answer's batches.
+        const results: Array<Effect.Effect.Success<typeof effect>> = []
+        const fiber = runFork(Effect.map(effect, (result) => results.push(result)))
         fiber.addObserver((exit) => {
-          if (Exit.isSuccess(exit)) done(exit.value, false)
+          if (Exit.isSuccess(exit)) done(results.pop(), false)
           else if (!Exit.isInterrupted(exit)) {
             runFork(Effect.logError("a request of a Kafka client failed", exit.cause))
             done(undefined, true)

@@ -2,7 +2,6 @@
  * Runs a server until it is interrupted: builds it, says that it serves, and at the end drains it.
  */
 import process from "node:process"
-import { setFlagsFromString } from "node:v8"
 import * as Log from "@effectmq/metrics/Log"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
@@ -20,17 +19,12 @@ import { onHangup, type ReadAgain, reload } from "./Reload.js"
 import { refuseHalfRestored } from "./RestoreBackup.js"
 import * as Server from "./Server.js"
 import * as ServerSettings from "./ServerSettings.js"
+import { tuneV8 } from "./V8Tuning.js"
 
 const print = (lines: ReadonlyArray<string>) =>
   Effect.sync(() => {
     process.stdout.write(`${lines.join("\n")}\n`)
   })
-
-/**
- * How much code V8 may inline into one function (its default is 920 bytes of bytecode): the way of a message is a chain of many
- * small ones, and with room for all of it takes a tenth to a fifth less time. Holds for what is compiled from now on.
- */
-const inlineMore = Effect.sync(() => setFlagsFromString("--max-inlined-bytecode-size-cumulative=2000"))
 
 export interface RunOptions {
   /** Says nothing on standard output: another process does. */
@@ -50,7 +44,7 @@ export const run = (
   const serverSettings = ServerSettings.make(resolved)
   const level = serverSettings.live.map((now) => now["log.level"])
   return Effect.gen(function* () {
-    yield* inlineMore
+    yield* tuneV8
     // What is stored is for this user only: messages, sessions, password hashes.
     process.umask(0o077)
     yield* Effect.provide(refuseHalfRestored(settings["data.dir"]), NodeFileSystem.layer)

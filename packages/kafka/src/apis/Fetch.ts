@@ -3,6 +3,9 @@
  *
  * A session (KIP-227) belongs to its connection and ends with it: a client that comes back is told that its session is not known, and
  * begins a new one, as it would with any broker that has no room for sessions.
+ *
+ * No generator function is made per request, and no function literal is assigned to a field: V8 ties both to its old generation, and the
+ * whole request, with its batches, would stay until a full collection.
  */
 import { systemTime } from "@effectmq/messaging/Time"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
@@ -136,23 +139,22 @@ interface Collected {
 }
 
 /** Reads what is ready, up to a size. */
-const collect = (set: FetchSet, call: Call, bytesMax: number): Effect.Effect<Collected> =>
-  Effect.gen(function* () {
-    const readByEntry = new Map<FetchEntry, EntryRead>()
-    let sizeBytes = 0
-    let isDue = false
-    for (const entry of [...set.ready]) {
-      if (sizeBytes >= bytesMax) break
-      const read = yield* readEntry(entry, call.client, Math.min(entry.bytesMax, bytesMax - sizeBytes))
-      readByEntry.set(entry, read)
-      sizeBytes += read.sizeBytes
-      if (read.errorCode !== ErrorCode.none || read.hasMore === true) isDue = true
-      // Who had something goes to the end of the line.
-      set.ready.delete(entry)
-      if (read.sizeBytes > 0 || read.errorCode !== ErrorCode.none) set.ready.add(entry)
-    }
-    return { readByEntry, sizeBytes, isDue }
-  })
+const collect = Effect.fnUntraced(function* (set: FetchSet, call: Call, bytesMax: number) {
+  const readByEntry = new Map<FetchEntry, EntryRead>()
+  let sizeBytes = 0
+  let isDue = false
+  for (const entry of [...set.ready]) {
+    if (sizeBytes >= bytesMax) break
+    const read = yield* readEntry(entry, call.client, Math.min(entry.bytesMax, bytesMax - sizeBytes))
+    readByEntry.set(entry, read)
+    sizeBytes += read.sizeBytes
+    if (read.errorCode !== ErrorCode.none || read.hasMore === true) isDue = true
+    // Who had something goes to the end of the line.
+    set.ready.delete(entry)
+    if (read.sizeBytes > 0 || read.errorCode !== ErrorCode.none) set.ready.add(entry)
+  }
+  return { readByEntry, sizeBytes, isDue }
+})
 
 /** Until something new is there, or the time is over. */
 const wait = (set: FetchSet, waitMs: number): Effect.Effect<void> =>
@@ -167,10 +169,11 @@ const wait = (set: FetchSet, waitMs: number): Effect.Effect<void> =>
     }
     const stopTimer = systemTime.after(waitMs, end)
     // What is committed in the same turn goes out together.
-    set.onReady = () => {
+    const onReady = () => {
       set.onReady = undefined
       systemTime.afterTick(end)
     }
+    set.onReady = onReady
     return Effect.sync(stop)
   })
 
@@ -216,25 +219,24 @@ interface Bounds {
   readonly isFull: boolean
 }
 
-const poll = (
+const poll = Effect.fnUntraced(function* (
   set: FetchSet,
   request: Request,
   call: Call,
   { bytesMax, isFull }: Bounds,
   sent: Counter
-): Effect.Effect<Response> =>
-  Effect.gen(function* () {
-    const deadlineMs = performance.now() + Math.min(Math.max(request.maxWaitMs, 0), waitMsMax)
-    for (;;) {
-      const collected = yield* collect(set, call, Math.min(Math.max(request.maxBytes, 0), bytesMax))
-      const leftMs = deadlineMs - performance.now()
-      if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
-        sent.value += recordsIn(collected)
-        return answer(set, collected, isFull)
-      }
-      yield* wait(set, leftMs)
+) {
+  const deadlineMs = performance.now() + Math.min(Math.max(request.maxWaitMs, 0), waitMsMax)
+  for (;;) {
+    const collected = yield* collect(set, call, Math.min(Math.max(request.maxBytes, 0), bytesMax))
+    const leftMs = deadlineMs - performance.now()
+    if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
+      sent.value += recordsIn(collected)
+      return answer(set, collected, isFull)
     }
-  })
+    yield* wait(set, leftMs)
+  }
+})
 
 export const fetch = api(
   table,

@@ -1,0 +1,31 @@
+/**
+ * Flags of V8 for a process that is a broker and nothing else. A flag that Node was started with stays as it is.
+ */
+import process from "node:process"
+import { getHeapStatistics, setFlagsFromString } from "node:v8"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+
+const smallHeapBytes = 80 * 1024 * 1024
+
+const setFlag = (name: string, value: number): void => {
+  if (!process.execArgv.some((given) => given.replaceAll("_", "-").startsWith(name))) setFlagsFromString(`${name}=${value}`)
+}
+
+/**
+ * V8 counts new buffers as growth of the heap, and lets a small heap grow by about 10 MB. At 100 MB a second from sockets that makes ten full
+ * collections a second. With more room, buffers die young. A large heap has that room anyway, and V8 decides (0).
+ */
+const leaveRoomForBuffers = Effect.gen(function* () {
+  for (let percent = 0; ; yield* Effect.sleep("1 second")) {
+    const wanted = getHeapStatistics().used_heap_size < smallHeapBytes ? 300 : 0
+    if (wanted !== percent) setFlag("--heap-growing-percent", wanted)
+    percent = wanted
+  }
+})
+
+export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
+  // The way of a message is a chain of small functions. Inlined whole (the default is 920 bytes), it takes a tenth to a fifth less time.
+  setFlag("--max-inlined-bytecode-size-cumulative", 2000)
+  yield* Effect.forkScoped(leaveRoomForBuffers)
+})
