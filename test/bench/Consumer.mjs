@@ -3,6 +3,8 @@
  */
 import * as packets from "./packets.mjs"
 
+const acks = Buffer.alloc(4 * 65536)
+
 export class Consumer {
   bytes = 0
   received = 0
@@ -12,7 +14,6 @@ export class Consumer {
     this.size = size
     this.client = client
     this.idOffset = packets.packetIdOffset(size, topic)
-    this.acks = Buffer.alloc(4 * 65536)
     // The high byte of a packet identifier whose low byte is in the next chunk.
     this.high = 0
     client.onBytes = qos === 0 ? (bytes, length) => this.count(bytes, length) : (bytes, length) => this.acknowledge(bytes, length)
@@ -33,7 +34,7 @@ export class Consumer {
 
   acknowledge(bytes, length) {
     this.check(bytes, length)
-    const { size, idOffset, acks } = this
+    const { size, idOffset } = this
     const within = this.bytes % size
     let at = 0
     const put = (high, low) => {

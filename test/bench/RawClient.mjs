@@ -16,7 +16,7 @@ export class RawClient {
   blocked = false
   closed = false
 
-  /** Resolves when the broker has accepted the client. */
+  /** Resolves when the broker has accepted the client. `onAccepted` is in time for what comes right behind the CONNACK. */
   static open(port, clientId, options = {}) {
     return new Promise((resolve, reject) => {
       const client = new RawClient()
@@ -26,6 +26,8 @@ export class RawClient {
         if (head.length < 4) return
         if (head[0] !== 0x20 || head[3] !== 0) reject(new Error(`${clientId} was refused: ${head.toString("hex")}`))
         client.onBytes = () => {}
+        options.onAccepted?.(client)
+        if (head.length > 4) client.onBytes(head.subarray(4), head.length - 4)
         resolve(client)
       }
       client.socket = (options.isTls ? connectTls : connectSocket)({

@@ -34,6 +34,18 @@ const latency = (qos) => ({
   must: { factor: 1 }
 })
 
+const fleet = (clients, messages, bound) => ({
+  kind: "fleet",
+  title: `${clients.toLocaleString("en-US")} persistent clients with ${messages} messages each return at once, until all are served`,
+  unit: "s",
+  higherIsBetter: false,
+  clients,
+  messages,
+  among: ["effectmq"],
+  runsMax: 3,
+  must: { bound }
+})
+
 const beside = ["effectmq", "mosquitto", "mosquitto-nodelay", "flashmq"]
 const large = { qos: 1, payloadBytes: 1024, groupWindow: 1000, chunkMessagesMax: 64 }
 
@@ -123,6 +135,8 @@ export const cases = {
     runsMax: 1,
     must: { bound: 1.05 }
   },
+  fleet: fleet(2000, 100, 10),
+  "fleet-large": fleet(15_000, 10, 60),
   recovery: {
     kind: "recovery",
     title: "kill -9 and start again on a 2 GiB log, until ready",

@@ -3,12 +3,13 @@
  */
 import { RawClient } from "./RawClient.mjs"
 import { fill } from "./fill.mjs"
+import { fleetLeaves, fleetReturns, roundTrips } from "./fleet.mjs"
 import { idle } from "./idle.mjs"
 import { latency } from "./latency.mjs"
 import { throughput } from "./throughput.mjs"
 
 const options = JSON.parse(process.argv[2])
-const kinds = { throughput, latency, idle, fill }
+const kinds = { throughput, latency, idle, fill, fleetLeaves, fleetReturns, roundTrips }
 
 /** Opens many clients, some at a time. */
 const openAll = async (count, open, atOnce = 100) => {

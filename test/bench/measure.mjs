@@ -117,9 +117,36 @@ const recovery = async (options) => {
   }
 }
 
+const fleet = async (options) => {
+  const dataDir = temporaryFolder()
+  let broker = await startEffectmq({ dataDir })
+  /** Starts a generator, and waits until it has said something or has ended. */
+  const begin = (kind) =>
+    new Promise((resolve, reject) => {
+      const generator = generate({ ...options, kind, port: broker.port }, () => resolve(generator))
+      withTimeLimit(generator.child, generator.result, 180).then(() => resolve(generator), reject)
+    })
+  const finish = ({ child, result }) => {
+    child.stdin.end()
+    return result
+  }
+  try {
+    await finish(await begin("fleetLeaves"))
+    await broker.stop("SIGKILL")
+    broker = await startEffectmq({ dataDir })
+    const ordinary = await begin("roundTrips")
+    const returned = await begin("fleetReturns")
+    return { ...(await finish(ordinary)), ...(await finish(returned)) }
+  } finally {
+    await broker.stop()
+    remove(dataDir)
+  }
+}
+
 export const measure = async (peerName, options) => {
   if (options.kind === "routing") return routing()
   if (options.kind === "recovery") return recovery(options)
+  if (options.kind === "fleet") return fleet(options)
   if (options.kind === "pages") return pages(options, load)
   const broker = await peers[peerName].start({ isTls: options.isTls })
   try {

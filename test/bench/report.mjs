@@ -58,7 +58,7 @@ export const rowOf = (name, one, results) => {
   const cell = (peer) => {
     if (results[peer] === undefined) return ""
     if (of(peer) === undefined) return "did not work"
-    const more = ["p50", "uncached"].filter((key) => medianOf(peer, key) !== undefined)
+    const more = ["p50", "uncached", "median round trip in ms", "longest"].filter((key) => medianOf(peer, key) !== undefined)
     const moreText = more.map((key) => `, ${key} ${number(medianOf(peer, key))}`).join("")
     return `${number(of(peer))}${moreText}${peer === "effectmq" ? spread(results[peer].map((run) => run.value)) : ""}`
   }
