@@ -27,6 +27,9 @@ const plainHeaders = (message: Message, more: ReadonlyArray<RecordHeader>): Enco
   return plain.headers
 }
 
+/** QoS and publisher: the topic is the key. */
+const plainHeaderCount = 2
+
 const isPlain = ({ publisher, retain, expiresAtMs, origin, properties, shared }: Message): boolean =>
   publisher !== "" && !retain && expiresAtMs === 0 && origin === undefined && properties === undefined && shared === undefined
 
@@ -99,23 +102,21 @@ export const readMessages = (
 ): void => {
   const cursor = new RecordCursor(batch)
   const { bytes } = cursor
-  // Records come in runs of one topic and publisher: key and headers are decoded once for each run.
+  // Records come in runs of one topic or publisher: key and headers are decoded once for each run.
   const [keys, headers] = [new LastRange(bytes), new LastRange(bytes)]
   let key = ""
   let last: Message | undefined
   while (cursor.next()) {
     const keyEnd = Math.max(cursor.keyStart, cursor.keyEnd)
-    if (!keys.repeats(cursor.keyStart, keyEnd)) {
-      key = bytes.toString("utf8", cursor.keyStart, keyEnd)
-      last = undefined
-    }
+    if (!keys.repeats(cursor.keyStart, keyEnd)) key = bytes.toString("utf8", cursor.keyStart, keyEnd)
     if (wants !== undefined && !wants(key)) continue
     if (cursor.valueEnd < cursor.valueStart) {
       removed?.(key, cursor.timestampMs)
       continue
     }
     const isSame = headers.repeats(cursor.valueEnd, cursor.end)
-    last = isSame && last !== undefined && isPlain(last) ? plainAt(cursor, last) : messageAt(cursor, key)
+    const isAlike = isSame && cursor.headerCount === plainHeaderCount
+    last = isAlike && last !== undefined && isPlain(last) ? plainAt(cursor, key, last) : messageAt(cursor, key)
     visit(last, cursor.offset, key)
   }
 }
@@ -137,8 +138,11 @@ class LastRange {
   }
 }
 
-const plainAt = ({ bytes, timestampMs, valueEnd, valueStart }: RecordCursor, { publisher, qos, topic }: Message): Message =>
-  new Message(topic, bytes, valueStart, valueEnd, qos, false, undefined, timestampMs, 0, publisher, undefined)
+const plainAt = (
+  { bytes, timestampMs, valueEnd, valueStart }: RecordCursor,
+  topic: string,
+  { publisher, qos }: Message
+): Message => new Message(topic, bytes, valueStart, valueEnd, qos, false, undefined, timestampMs, 0, publisher, undefined)
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 

@@ -55,6 +55,10 @@ export const defaultSessionStoreOptions: SessionStoreOptions = { engine: "file",
 
 const topic = "__sessions"
 
+/** Progress that nobody waits for is written for so many sessions at a time, or in so many rounds. */
+const sessionsPerRound = 1000
+const roundsMax = 100
+
 /** The sessions of one tenant. */
 export class TenantSessionStore implements SessionJournal<Session>, LogHolder {
   private readonly writers: ReadonlyArray<SessionWriter>
@@ -120,21 +124,31 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder {
       return
     }
     const positions = Array.from({ length: log.sourceCount }, (_, source) => log.told(source))
-    const { moved } = this
+    const moved = [...this.moved]
+    const step = Math.max(sessionsPerRound, Math.ceil(moved.length / roundsMax))
     this.moved = new Set()
-    for (const session of moved) this.progressChanged(session)
     this.checkpointing = true
+    const writeFrom = (from: number): void => {
+      const isAwaited = done !== undefined || this.again.length > 0
+      const until = isAwaited ? moved.length : from + step
+      for (const session of moved.slice(from, until)) this.progressChanged(session)
+      this.whenAllWritten((ok) => {
+        if (!ok) {
+          for (const session of moved) if (!session.ended) this.moved.add(session)
+          this.saved(done)
+        } else if (until < moved.length) writeFrom(until)
+        else this.writeCheckpoint(positions, done)
+      })
+    }
+    writeFrom(0)
+  }
+
+  private whenAllWritten(callback: (ok: boolean) => void): void {
     let open = this.writers.length
     let failed = false
     const written = (ok: boolean) => {
       failed ||= !ok
-      if (--open > 0) return
-      if (failed) {
-        for (const session of moved) if (!session.ended) this.moved.add(session)
-        this.saved(done)
-      } else {
-        this.writeCheckpoint(positions, done)
-      }
+      if (--open === 0) callback(!failed)
     }
     for (const writer of this.writers) writer.whenWritten(written)
   }

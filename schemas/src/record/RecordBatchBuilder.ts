@@ -31,10 +31,14 @@ export interface FinishOptions {
 const dataSizeBytes = (data: Uint8Array | string | undefined): number =>
   data === undefined ? -1 : typeof data === "string" ? utf8SizeBytes(data) : data.length
 
+const noSlab = Buffer.alloc(0)
+
 export class RecordBatchBuilder {
   /** Records gathered. */
   count = 0
-  #writer: ByteWriter
+  readonly #writer = new ByteWriter({ sizeBytes: 0 })
+  /** Of the next slab, which its first record takes: an idle builder holds none. */
+  #nextSizeBytes: number
   #slabSizeBytes: number
   #sizeBytesMax: number
   #baseTimestampMs = 0
@@ -46,7 +50,7 @@ export class RecordBatchBuilder {
   constructor(options: RecordBatchBuilderOptions = {}) {
     this.#slabSizeBytes = Math.max(options.sizeBytes ?? 16384, 256)
     this.#sizeBytesMax = options.sizeBytesMax ?? 0x7fffffff
-    this.#writer = new ByteWriter({ sizeBytes: this.#slabSizeBytes })
+    this.#nextSizeBytes = this.#slabSizeBytes
     this.#writer.position = batchHeaderSizeBytes
   }
 
@@ -111,6 +115,7 @@ export class RecordBatchBuilder {
     if (writer.position + recordSize > this.#sizeBytesMax) {
       throw new BytesError(`record of ${recordSize} bytes does not fit a batch of at most ${this.#sizeBytesMax}`)
     }
+    if (writer.buffer.length === 0) writer.buffer = Buffer.allocUnsafeSlow(this.#nextSizeBytes)
     let at = writer.ensure(recordSize)
     const target = writer.buffer
     at = writeVarint(target, at, bodySize)
@@ -156,8 +161,9 @@ export class RecordBatchBuilder {
     // A slab that is nearly full is handed over, one that is nearly empty copied from. The next batch may be as large as this one.
     if (end > slab.length * 0.75) {
       const batch = slab.subarray(0, end)
-      this.#writer = new ByteWriter({ sizeBytes: Math.max(this.#slabSizeBytes, Math.ceil(end * 1.25)) })
-      this.#writer.position = batchHeaderSizeBytes
+      this.#nextSizeBytes = Math.max(this.#slabSizeBytes, Math.ceil(end * 1.25))
+      writer.buffer = noSlab
+      writer.position = batchHeaderSizeBytes
       return batch
     }
     const batch = Buffer.allocUnsafe(end)

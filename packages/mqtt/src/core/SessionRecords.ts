@@ -137,10 +137,13 @@ export const readSessionKey = (key: string): SessionKey => {
   }
 }
 
+/** Each record is copied out of it before the next begins. */
+const scratch = new ByteWriter()
+
 const begin = (version = layoutVersion): ByteWriter => {
-  const writer = new ByteWriter({ sizeBytes: 128 })
-  writer.uint8(version)
-  return writer
+  scratch.reset(64 * 1024)
+  scratch.uint8(version)
+  return scratch
 }
 
 const open = (value: Uint8Array): ByteReader => openUpTo(value, layoutVersion).reader

@@ -5,8 +5,9 @@ import type { Socket } from "node:net"
 import type { CloseReason, PeerCertificate } from "../Connection.js"
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
+import { socketNewcomers } from "./NewcomerTurns.js"
 import { socketTurns } from "./ReadTurns.js"
-import type { PeerAddress, StreamConnection } from "./StreamConnection.js"
+import { open, type PeerAddress, type StreamConnection } from "./StreamConnection.js"
 
 const connectionOf = Symbol("connection")
 
@@ -51,6 +52,10 @@ export const socketCarrier: Carrier = {
 
 function onData(this: CarryingSocket, chunk: Buffer): void {
   const connection = this[connectionOf]
+  if (!connection.isEstablished && connection.state === open && !socketNewcomers.admits(connection)) {
+    this.unshift(chunk)
+    return
+  }
   const beganMs = performance.now()
   connection.onReceived(chunk)
   socketTurns.handled(connection, performance.now() - beganMs)

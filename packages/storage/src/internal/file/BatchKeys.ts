@@ -3,6 +3,7 @@
  * chunk may hold tens of thousands of keys.
  */
 import type { KeyFilter } from "../BatchTail.js"
+import { keysPerTurn, nextTurn } from "./KeyTurns.js"
 import type { ChunkBatch, ChunkDetails } from "./SegmentIndex.js"
 
 const verdict = { unknown: 0, passes: 1, fails: 2 } as const
@@ -25,11 +26,18 @@ const keysOfBatches = (details: ChunkDetails): KeysOfBatches => {
 }
 
 /** The batches from an offset on that have a key that passes, or keys that cannot be read; at least one where there is one. */
-export const matchingBatches = (details: ChunkDetails, from: number, bytesMax: number, filter: KeyFilter): Array<ChunkBatch> => {
+export const matchingBatches = async (
+  details: ChunkDetails,
+  from: number,
+  bytesMax: number,
+  filter: KeyFilter
+): Promise<Array<ChunkBatch>> => {
   const { batches, keys } = details
   const keysOf = keysOfBatches(details)
   const verdicts = new Uint8Array(keys.length)
+  let seen = 0
   const passes = (index: number): boolean => {
+    seen++
     if (verdicts[index] === verdict.unknown) verdicts[index] = filter(keys[index].key) ? verdict.passes : verdict.fails
     return verdicts[index] === verdict.passes
   }
@@ -39,6 +47,10 @@ export const matchingBatches = (details: ChunkDetails, from: number, bytesMax: n
     const batch = batches[ordinal]
     if (batch.endOffset <= from) continue
     if (matching.length > 0 && bytes + batch.sizeBytes > bytesMax) break
+    if (seen >= keysPerTurn) {
+      seen = 0
+      await nextTurn()
+    }
     if (keysOf[ordinal]?.some(passes) === false) continue
     matching.push(batch)
     bytes += batch.sizeBytes

@@ -106,6 +106,11 @@ export class ChunkBuilder {
     return this.#count
   }
 
+  /** Different keys so far. */
+  get keyCount(): number {
+    return this.#ordinalsByKey.size
+  }
+
   /** Adds the batch that begins at `at` of `bytes` and follows what was added before. */
   add(bytes: Uint8Array, at: number, sizeBytes: number, keys: "keys" | "none" = "keys"): void {
     const baseOffset = batchBaseOffset(bytes, at)

@@ -138,7 +138,7 @@ export class SegmentReader {
     bytesMax: number,
     filter: KeyFilter
   ): Promise<Array<Buffer>> {
-    const matching = matchingBatches(details, from, bytesMax, filter)
+    const matching = await matchingBatches(details, from, bytesMax, filter)
     const batches: Array<Buffer> = []
     for (let first = 0, last = 0; first < matching.length; first = last + 1) {
       const start = matching[first].position

@@ -3,6 +3,7 @@
  */
 import { type DiskFile, type DiskService, writeFully, writevFully } from "../../Disk.js"
 import type { FileHandles } from "./FileHandles.js"
+import { keysPerTurn, nextTurn } from "./KeyTurns.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, ChunkBuilder } from "./SegmentIndex.js"
 import type { SegmentTables } from "./SegmentTables.js"
@@ -29,8 +30,8 @@ export class SegmentGrowth {
 }
 
 export class SegmentWriter {
-  readonly #builder = new ChunkBuilder()
-  /** As many as there were writes at once. */
+  /** Of each as many as there were writes at once. */
+  readonly #freeBuilders: Array<ChunkBuilder> = []
   readonly #freeSlabs: Array<Buffer> = []
   /** True when files were made since the directory was synced. */
   madeFiles = false
@@ -44,10 +45,18 @@ export class SegmentWriter {
 
   /** Writes one chunk. One call at a time for each segment. */
   async write(growth: SegmentGrowth, batches: ReadonlyArray<Uint8Array>): Promise<void> {
-    this.#builder.begin(growth.sizeBytes)
-    for (const batch of batches) this.#builder.add(batch, 0, batch.length)
-    const block = this.#builder.encode()
-    const chunk = this.#builder.chunk(growth.indexBytes, block)
+    const builder = this.#freeBuilders.pop() ?? new ChunkBuilder()
+    builder.begin(growth.sizeBytes)
+    let keysBefore = 0
+    for (const batch of batches) {
+      builder.add(batch, 0, batch.length)
+      if (builder.keyCount - keysBefore < keysPerTurn) continue
+      keysBefore = builder.keyCount
+      await nextTurn()
+    }
+    const block = builder.encode()
+    const chunk = builder.chunk(growth.indexBytes, block)
+    this.#freeBuilders.push(builder)
     const { segment } = growth
     await this.#put(segment.logPath(this.directory), batches, chunk.end - chunk.start, growth.sizeBytes)
     await this.#put(segment.indexPath(this.directory), [block], block.length, growth.indexBytes)
