@@ -11,6 +11,7 @@ import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { tuneV8 } from "@effectmq/server/V8Tuning"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { remove, temporaryFolder } from "../peers.mjs"
@@ -47,6 +48,7 @@ const appends =
   async ({ seconds }) => {
     const folder = temporaryFolder()
     const measured = Effect.gen(function* () {
+      yield* tuneV8
       const engine = yield* ShardEngine
       const shards = []
       for (let index = 0; index < count; index++) {
@@ -80,7 +82,7 @@ const appends =
       })
     })
     try {
-      return await Effect.runPromise(Effect.provide(measured, engineOf(folder)))
+      return await Effect.runPromise(Effect.provide(Effect.scoped(measured), engineOf(folder)))
     } finally {
       remove(folder)
     }

@@ -3,6 +3,7 @@
  * JSON: MiB a second of both.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { tuneV8 } from "@effectmq/server/V8Tuning"
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
 import * as S3ObjectStore from "@effectmq/storage/S3ObjectStore"
@@ -18,6 +19,8 @@ const { kind, port, durationMs, warmUpMs, producers, recordBytes, recordsPerBatc
 )
 const mebibyte = 1024 * 1024
 const options = { durability: "fsync", cleanup: "delete" }
+
+Effect.runFork(Effect.scoped(Effect.zipRight(tuneV8, Effect.never)))
 
 const storeLayer = S3ObjectStore.layer({
   endpoint: `http://127.0.0.1:${port}`,
