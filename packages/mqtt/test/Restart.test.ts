@@ -252,3 +252,16 @@ describe("what waits for a client that is away", () => {
     )
   })
 })
+
+it("saves the progress of a fleet in several rounds, so that nobody gets a message again", async () => {
+  const world = await MqttWorld.make()
+  const names = Array.from({ length: 1100 }, (_, index) => `device-${index}`)
+  const fleet = names.map((name) => world.connect(name, persistent))
+  for (const client of fleet) client.subscribe("all", { qos: 1 })
+  world.connect("publisher").publish("all", "once", { qos: 1, messageId: 1 })
+  for (const client of fleet) client.ask({ cmd: "puback", messageId: publishes(client.take())[0].messageId })
+  world.save()
+  world.settle()
+  const again = await world.crash()
+  expect(names.filter((name) => publishes(again.connect(name, persistent).take()).length > 0)).toEqual([])
+})

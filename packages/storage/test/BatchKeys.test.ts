@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
 import { matchingBatches } from "../src/internal/file/BatchKeys.js"
 
-it("asks a filter once about each key of the batches that a read gets to, and about no other", () => {
+it("asks a filter once about each key of the batches that a read gets to, and about no other", async () => {
   const batches = Array.from({ length: 100 }, (_, at) => ({
     position: at * 10,
     sizeBytes: 10,
@@ -11,7 +11,7 @@ it("asks a filter once about each key of the batches that a read gets to, and ab
   const own = batches.map((_, at) => ({ key: Buffer.from(`k${at}`), ordinals: [at] }))
   const keys = [{ key: Buffer.from("all"), ordinals: [...batches.keys()] }, ...own]
   const asked: Array<string> = []
-  const found = matchingBatches({ batches, keys, unreadable: [51] }, 50, 20, (key) => {
+  const found = await matchingBatches({ batches, keys, unreadable: [51] }, 50, 20, (key) => {
     asked.push(String(key))
     return String(key) === "k53"
   })
