@@ -11,8 +11,8 @@ import { objectStoreSuite } from "../../packages/storage/test/ObjectStoreSuite.j
 import { S3Double } from "../../packages/storage/test/S3Double.js"
 import { CephServer, cephTools } from "../support/CephServer.js"
 import { isFull } from "../support/Full.js"
-import { isTakenOver } from "../support/S3Takeover.js"
-import { doubleAccess, survivesItsBroker } from "../support/S3Topics.js"
+import { isTakenOver } from "../support/StoreTakeover.js"
+import { doubleAccess, s3Settings, survivesItsBroker } from "../support/S3Topics.js"
 import { needs } from "../support/Tool.js"
 
 describe("topics in S3", () => {
@@ -28,7 +28,9 @@ describe("topics in S3", () => {
     })
   })
 
-  it("are taken over from a node that stands still or is killed", { timeout: 120_000 }, () => isTakenOver(doubleAccess(server)))
+  it("are taken over from a node that stands still or is killed", { timeout: 120_000 }, () =>
+    isTakenOver("s3", s3Settings(doubleAccess(server), "cluster"))
+  )
 })
 
 describe.runIf(isFull && needs("S3 on Ceph", ...cephTools))("S3 on Ceph", () => {
@@ -59,7 +61,7 @@ describe.runIf(isFull && needs("S3 on Ceph", ...cephTools))("S3 on Ceph", () => 
 
   it("topics are taken over from a node that stands still or is killed", { timeout: 120_000 }, () => {
     const { endpoint, accessKeyId, secretAccessKey } = server
-    return isTakenOver({ endpoint, bucket: "tests", accessKeyId, secretAccessKey })
+    return isTakenOver("s3", s3Settings({ endpoint, bucket: "tests", accessKeyId, secretAccessKey }, "cluster"))
   })
 
   let count = 0

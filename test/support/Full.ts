@@ -19,6 +19,7 @@ export const longest = [
   "test/chaos/localCluster.test.ts",
   "test/chaos/networks.test.ts",
   "test/chaos/replaceNode.test.ts",
+  "test/clients/hdfs.test.ts",
   "test/clients/s3.test.ts",
   "test/conformance/kafka/copy.test.ts"
 ]

@@ -3,7 +3,7 @@
  *
  * An object is a folder `<key>@` with one file for each time that it was put, `1`, `2` and so on: the greatest number counts. A file is
  * written under a passing name and renamed once it is whole. HDFS renames nothing onto a file that is there, so of two that replace the
- * same version one succeeds.
+ * same version one succeeds. The number of a replaced file is free again, so a put counts only if it is the newest after its rename.
  *
  * Who a node is is said by a user name. Kerberos is not spoken.
  */
@@ -123,13 +123,16 @@ class HdfsFolder implements ObjectStoreService {
         yield* write(passing)
         const { modifiedMs, sizeBytes } = yield* this.hdfs.status(passing)
         for (;;) {
-          const files = yield* this.files(path)
-          const newest = condition === undefined ? this.newest(files) : before
-          const number = (newest?.number ?? 0) + 1
+          const last = condition === undefined ? this.newest(yield* this.files(path)) : before
+          const number = (last?.number ?? 0) + 1
           if (yield* this.hdfs.rename(passing, `${path}/${number}`)) {
             this.known.delete(key)
-            yield* this.removeOld(path, files, number)
-            return versionOf({ number, file: { name: "", isFolder: false, modifiedMs, sizeBytes } })
+            const files = yield* this.files(path)
+            const newest = this.newest(files)?.number ?? number
+            yield* this.removeOld(path, files, newest)
+            if (condition === undefined || newest === number) {
+              return versionOf({ number, file: { name: "", isFolder: false, modifiedMs, sizeBytes } })
+            }
           }
           if (condition !== undefined) return yield* Effect.fail(conflict(key))
         }
@@ -202,7 +205,11 @@ class HdfsFolder implements ObjectStoreService {
       const page = keys.slice(0, wanted)
       const found = yield* Effect.forEach(
         page,
-        (key) => Effect.map(Effect.option(this.find(key)), (one) => (one._tag === "None" ? [] : [infoOf(key, one.value)])),
+        (key) =>
+          this.find(key).pipe(
+            Effect.map((one) => [infoOf(key, one)]),
+            Effect.catchIf(isAbsent, () => Effect.succeed([]))
+          ),
         { concurrency: 8 }
       )
       return { objects: found.flat(), next: keys.length > page.length ? page.at(-1) : undefined }

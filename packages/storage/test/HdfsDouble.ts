@@ -36,12 +36,15 @@ const bodyOf = async (request: IncomingMessage): Promise<Buffer> => {
 export class HdfsDouble {
   /** Asked before each request of the name node and the data node. */
   fault: (operation: string, isData: boolean) => HdfsFault | undefined = () => undefined
+  /** A request waits for this. */
+  before: (operation: string) => Promise<void> | undefined = () => undefined
   /** Whom the requests came from. */
   readonly users = new Set<string | null>()
   /** Wants Kerberos, as a secured cluster does. */
   isSecured = false
   private readonly files = new Map<string, Stored>()
-  private clock = 1_700_000_000_000
+  /** The time of the next change. */
+  clock = Date.now()
   private readonly server: Server = createServer((request, response) => void this.answer(request, response))
 
   static async start(): Promise<HdfsDouble> {
@@ -69,6 +72,7 @@ export class HdfsDouble {
     const operation = url.searchParams.get("op") ?? ""
     const isData = url.pathname.startsWith("/data/")
     const body = await bodyOf(request)
+    await this.before(operation)
     const fault = this.fault(operation, isData)
     if (fault === "gone") return void request.socket.destroy()
     const reply =

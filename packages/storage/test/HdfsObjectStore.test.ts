@@ -70,6 +70,37 @@ describe("HDFS", () => {
     })
   })
 
+  it("refuses a put that stood still while the object was replaced twice", async () => {
+    double.clock = Date.now()
+    const first = await run(store.put("overtaken", Buffer.from("first"), "absent"))
+    double.before = async (operation) => {
+      if (operation !== "RENAME") return
+      double.before = () => undefined
+      const second = await run(store.put("overtaken", Buffer.from("second"), { version: first }))
+      await run(store.put("overtaken", Buffer.from("third"), { version: second }))
+    }
+    expect(await outcome(store.put("overtaken", Buffer.from("late"), { version: first }))).toBe("conflict")
+    expect((await run(store.get("overtaken"))).bytes.toString()).toBe("third")
+    expect(double.paths.filter((path) => path.includes("overtaken"))).toHaveLength(1)
+  })
+
+  it("leaves no object out of a list where HDFS goes away in the middle", async () => {
+    await run(store.put("listed/a", Buffer.from("x")))
+    let count = 0
+    double.fault = () => (count++ === 0 ? undefined : "standby")
+    expect(await outcome(store.list("listed/"))).toBe("throttled")
+  })
+
+  it("goes on beside the file of a writer that died, and removes it after a day", async () => {
+    double.clock = Date.now() - 25 * 3_600_000
+    double.fault = (operation) => (operation === "RENAME" || operation === "DELETE" ? "gone" : undefined)
+    expect(await outcome(store.put("crashed", Buffer.from("half"), "absent"))).toBe("unreachable")
+    double.fault = () => undefined
+    expect(await outcome(store.get("crashed"))).toBe("absent")
+    await run(store.put("crashed", Buffer.from("whole"), "absent"))
+    expect(double.paths.filter((path) => path.includes("crashed"))).toEqual(["/effectmq/one/crashed@/1"])
+  })
+
   it("leaves nothing of a put that lost, and gives up while HDFS is away", async () => {
     await run(store.put("rivals", Buffer.from("x"), "absent"))
     expect(await outcome(store.put("rivals", Buffer.from("y"), "absent"))).toBe("conflict")

@@ -1,5 +1,5 @@
 /**
- * A topic in S3 in a cluster whose nodes are lost, over whatever S3 server is there.
+ * A topic in S3 or HDFS in a cluster whose nodes are lost, over whatever server is there.
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import type { TopicRecords } from "@effectmq/schemas/admin/Topics"
@@ -9,11 +9,9 @@ import { connectAsync } from "mqtt"
 import { expect } from "vitest"
 import { RawKafkaClient } from "../conformance/RawKafkaClient.js"
 import { ClusterProcesses } from "./ClusterProcesses.js"
-import { type S3Access, s3Settings } from "./S3Topics.js"
 import { until } from "./Until.js"
 
 const partitions = [0, 1, 2, 3, 4, 5]
-const definition = { engine: "s3", partitions: partitions.length, mqttFilter: "logs/#" }
 
 const ownersOf = async (cluster: ClusterProcesses, name = "logs") =>
   ((await cluster.call(1, "GET", `topics/${name}`)).body as Topic).owners ?? []
@@ -46,8 +44,12 @@ const valuesOf = async (cluster: ClusterProcesses, name = "logs"): Promise<Reado
   return values.sort()
 }
 
-export const isTakenOver = async (access: S3Access): Promise<void> => {
-  const settings = { ...s3Settings(access, "cluster"), "kafka.tcp.port": 0, "amqp.tcp.port": 0, "log.level": "info" }
+export const isTakenOver = async (
+  engine: "s3" | "hdfs",
+  store: Readonly<Record<string, string | number | boolean>>
+): Promise<void> => {
+  const definition = { engine, partitions: partitions.length, mqttFilter: "logs/#" }
+  const settings = { ...store, "kafka.tcp.port": 0, "amqp.tcp.port": 0, "log.level": "info" }
   let cluster = await ClusterProcesses.start({ nodes: 3, settings })
   const written: Array<string> = []
   const write = async (round: number) => {
@@ -80,9 +82,9 @@ export const isTakenOver = async (access: S3Access): Promise<void> => {
     await cluster.call(1, "PUT", "topics/on-disk", { partitions: 3 })
     await cluster.call(1, "PUT", "topics/moved", { ...definition, engine: "file" })
     await write(0)
-    await cluster.call(1, "PATCH", "topics/moved", { engine: "s3" })
-    const hasMoved = () => cluster.nodeIds.flatMap((nodeId) => cluster.node(nodeId).output.match(/moved from file to s3/g) ?? [])
-    await until(() => hasMoved().length === partitions.length, "a topic of engine file is in S3")
+    await cluster.call(1, "PATCH", "topics/moved", { engine })
+    const hasMoved = () => cluster.nodeIds.flatMap((nodeId) => cluster.node(nodeId).output.match(/moved from file to /g) ?? [])
+    await until(() => hasMoved().length === partitions.length, "a topic of engine file has moved")
 
     cluster.node(3).pause()
     await leaves(3)
