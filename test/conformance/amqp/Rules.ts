@@ -256,6 +256,8 @@ export const rules: Readonly<Record<string, Rule>> = {
     expect(counts).toEqual([0, 1, 2, 3])
   },
   "replies come without a queue": async ({ channel, name }) => {
+    // Spring AMQP asks so, before it consumes.
+    expect(await channel.checkQueue("amq.rabbitmq.reply-to")).toMatchObject({ messageCount: 0, consumerCount: 1 })
     const { queue } = await channel.assertQueue(name(), { exclusive: true })
     const answered = new Promise<string>((resolve) =>
       channel.consume("amq.rabbitmq.reply-to", (message) => resolve(message?.content.toString() ?? ""), { noAck: true })
