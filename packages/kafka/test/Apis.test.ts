@@ -14,7 +14,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { zeroUuid } from "../src/codec/Field.js"
 import { defaultGroupLimits } from "../src/groups/GroupCoordinator.js"
-import { type Fields, KafkaWorld, produceOf, tableNamed, type TestClient } from "./support/KafkaWorld.js"
+import { type Fields, KafkaWorld, produceOf, tableNamed, type TestClient, until } from "./support/KafkaWorld.js"
 
 const codesOf = (answers: ReadonlyArray<Fields>) => answers.map(({ errorCode }) => errorCode)
 
@@ -22,6 +22,7 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
   let world: KafkaWorld
   let client: TestClient
   let topicId = ""
+  let logged: Array<string>
 
   const call = (name: string, request: Fields = {}) => {
     const versions = Array.from({ length: 32 }, (_, version) => version).filter((version) => tableNamed(name).has(version))
@@ -41,7 +42,11 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
     (await call(name, { resources: [{ ...resource, configs }] })).responses[0].errorCode
 
   beforeEach(async () => {
-    world = await KafkaWorld.make({ kafka: { partitions: 2, groups: { ...defaultGroupLimits, initialRebalanceDelayMs: 0 } } })
+    logged = []
+    world = await KafkaWorld.make({
+      kafka: { partitions: 2, groups: { ...defaultGroupLimits, initialRebalanceDelayMs: 0 } },
+      onLog: (message) => logged.push(message)
+    })
     client = world.connect()
     await call("Metadata", { topics: [{ name: "t" }] })
     topicId = (await described("t")).topicId
@@ -109,6 +114,44 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
     expect(await changed()).toEqual({ "retention.ms": "5000" })
     await alter("AlterConfigs", { name: "retention.bytes", value: "9000" })
     expect(await changed()).toEqual({ "retention.bytes": "9000" })
+  })
+
+  it("DescribeLogDirs names a directory also where there is no topic", async () => {
+    await world.submit({ _tag: "DeleteTopic", tenant: "default", name: "t" })
+    expect((await call("DescribeLogDirs", { topics: null })).results).toMatchObject([{ logDir: "/memory", topics: [] }])
+  })
+
+  it("IncrementalAlterConfigs clears the throttles of a broker, and sets none", async () => {
+    const resources = [1, 0].map((configOperation) => ({
+      resourceType: 4,
+      resourceName: "1",
+      configs: [{ configOperation, name: "leader.replication.throttled.rate", value: "1" }]
+    }))
+    expect(codesOf((await call("IncrementalAlterConfigs", { resources })).responses)).toEqual([0, ErrorCode.invalidRequest])
+  })
+
+  it.each([
+    ["flush.messages", "1", "os", "fsync"],
+    ["flush.messages", "9223372036854775807", "os", "os"],
+    ["flush.ms", "10", "interval", "fsync"],
+    ["flush.ms", "60000", "os", "interval"],
+    ["flush.ms", "60000", "fsync", "fsync"]
+  ])("%s=%s with durability %s gives %s", async (name, value, before, after) => {
+    await alter("AlterConfigs", { name, value }, { name: "effectmq.durability", value: before })
+    const { results } = await call("DescribeConfigs", {
+      resources: [{ ...resource, configurationKeys: ["effectmq.durability"] }]
+    })
+    expect(results[0].configs[0].value).toBe(after)
+  })
+
+  it("a config without effect is taken, and named in the log once", async () => {
+    const passive = { name: "compression.type", value: "zstd" }
+    expect(await alter("AlterConfigs", passive)).toBe(0)
+    await alter("AlterConfigs", passive, { name: "flush.ms", value: "1" }, { name: "segment.ms", value: "1" })
+    await world.createTopic("u", { durability: "os", settings: [{ key: "flush.messages", value: "1" }] })
+    const named = () => logged.flatMap((line) => /^topic config (\S+)/.exec(line)?.[1] ?? [])
+    await until(() => named().includes("flush.messages"))
+    expect(named()).toEqual(["compression.type", "flush.messages"])
   })
 
   it("CreateTopics, CreatePartitions and DeleteTopics change topics; DescribeTopicPartitions shows them by pages", async () => {

@@ -40,6 +40,8 @@ const table = new ApiTable({
   }
 })
 
+const notMoved = "a partition has one replica, and stays on the broker that has it"
+
 export const alterPartitionReassignments = api(
   table,
   Effect.map(Broker, ({ leaders }): Handler<typeof table> => {
@@ -58,10 +60,10 @@ export const alterPartitionReassignments = api(
         responses: topics.map(({ name, partitions }) => {
           const topic = client.topics.get(name)
           const now = topic === undefined ? [] : leaders(topic, session.connection)
-          const answers = partitions.map(({ partitionIndex, replicas }) => ({
-            partitionIndex,
-            errorCode: judge(replicas, now[partitionIndex]?.replicaNodes)
-          }))
+          const answers = partitions.map(({ partitionIndex, replicas }) => {
+            const errorCode = judge(replicas, now[partitionIndex]?.replicaNodes)
+            return { partitionIndex, errorCode, errorMessage: errorCode === ErrorCode.invalidReplicaAssignment ? notMoved : null }
+          })
           return { name, partitions: answers }
         })
       }

@@ -1,7 +1,9 @@
 /**
- * ElectLeaders: every partition has the leader that it prefers, so that nothing is to be done.
+ * ElectLeaders: a partition has one replica, which leads it or is away, so there is nobody to elect.
  */
-import { type Handler, plainApi } from "../Api.js"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { Broker, type BrokerService, type PartitionLeader } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
@@ -35,19 +37,33 @@ const table = new ApiTable({
   }
 })
 
-const handler: Handler<typeof table> = ({ topicPartitions }, { client }) => {
-  if (!client.isManager()) return { errorCode: ErrorCode.clusterAuthorizationFailed, replicaElectionResults: [] }
-  return {
-    errorCode: ErrorCode.none,
-    // Who asks for all partitions is told of those alone that have a new leader.
-    replicaElectionResults: (topicPartitions ?? []).map(({ partitions, topic }) => ({
-      topic,
-      partitionResult: partitions.map((partitionId) => {
-        const isThere = partitionId >= 0 && partitionId < (client.topics.get(topic)?.partitions ?? 0)
-        return { partitionId, errorCode: isThere ? ErrorCode.electionNotNeeded : ErrorCode.unknownTopicOrPartition }
-      })
-    }))
-  }
+const preferredElection = 0
+
+const outcomeOf = (leader: PartitionLeader | undefined, electionType: number): number => {
+  if (leader === undefined) return ErrorCode.unknownTopicOrPartition
+  if (leader.errorCode === ErrorCode.none) return ErrorCode.electionNotNeeded
+  return electionType === preferredElection ? ErrorCode.preferredLeaderNotAvailable : ErrorCode.eligibleLeadersNotAvailable
 }
 
-export const electLeaders = plainApi(table, handler)
+const handlerOf =
+  (broker: BrokerService): Handler<typeof table> =>
+  ({ electionType, topicPartitions }, { client, session }) => {
+    if (!client.isManager()) return { errorCode: ErrorCode.clusterAuthorizationFailed, replicaElectionResults: [] }
+    const elect = (name: string, partitions?: ReadonlyArray<number>) => {
+      const topic = client.topics.get(name)
+      const leaders = topic === undefined ? [] : broker.leaders(topic, session.connection)
+      // Who asks for all partitions is told only of those that need a leader.
+      const told = partitions ?? leaders.flatMap(({ errorCode }, index) => (errorCode === ErrorCode.none ? [] : [index]))
+      const partitionResult = told.map((partitionId) => ({
+        partitionId,
+        errorCode: outcomeOf(leaders[partitionId], electionType)
+      }))
+      return { topic: name, partitionResult }
+    }
+    const replicaElectionResults =
+      topicPartitions?.map(({ partitions, topic }) => elect(topic, partitions)) ??
+      client.topics.list().map(({ name }) => elect(name))
+    return { errorCode: ErrorCode.none, replicaElectionResults }
+  }
+
+export const electLeaders = api(table, Effect.map(Broker, handlerOf))

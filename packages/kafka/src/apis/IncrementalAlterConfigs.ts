@@ -4,9 +4,11 @@
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
-import { ApiTable } from "../codec/ApiTable.js"
+import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { alterTopic, changedText } from "../topics/alterTopic.js"
+import { alterTopic, changedText, operation } from "../topics/alterTopic.js"
+import { resource } from "../topics/describeConfigs.js"
 import { configProblem, defaultTexts } from "../topics/topicConfigs.js"
 import { TopicMaker } from "../topics/TopicMaker.js"
 
@@ -38,6 +40,10 @@ const table = new ApiTable({
   }
 })
 
+/** A broker has no dynamic configs, so removing some is done already. kafka-reassign-partitions clears its throttles this way. */
+const clearsBroker = ({ configs, resourceType }: RequestOf<typeof table>["resources"][number]): boolean =>
+  resourceType === resource.broker && configs.every(({ configOperation }) => configOperation === operation.delete)
+
 export const incrementalAlterConfigs = api(
   table,
   Effect.gen(function* () {
@@ -46,8 +52,12 @@ export const incrementalAlterConfigs = api(
 
     const handler: Handler<typeof table> = ({ resources, validateOnly }, call) =>
       Effect.map(
-        Effect.forEach(resources, ({ configs, resourceName, resourceType }) =>
-          alter({ resourceName, resourceType }, validateOnly, call, (before) => {
+        Effect.forEach(resources, (wanted) => {
+          const { configs, resourceName, resourceType } = wanted
+          if (clearsBroker(wanted) && call.client.isManager()) {
+            return Effect.succeed({ resourceName, resourceType, errorCode: ErrorCode.none, errorMessage: null })
+          }
+          return alter({ resourceName, resourceType }, validateOnly, call, (before) => {
             const texts = new Map(before)
             const defaults = defaultTexts(options.current)
             for (const { configOperation, name, value } of configs) {
@@ -59,7 +69,7 @@ export const incrementalAlterConfigs = api(
             }
             return texts
           })
-        ),
+        }),
         (responses) => ({ responses })
       )
     return handler

@@ -69,6 +69,7 @@ export const ErrorCode = {
   unsupportedCompressionType: 76,
   offsetNotAvailable: 78,
   memberIdRequired: 79,
+  preferredLeaderNotAvailable: 80,
   groupMaxSizeReached: 81,
   fencedInstanceId: 82,
   eligibleLeadersNotAvailable: 83,

@@ -20,6 +20,7 @@ import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import { trimFrames } from "../codec/FrameMemory.js"
 import { ProducerStore } from "../producers/ProducerStore.js"
+import { configWarnings } from "./configWarnings.js"
 import { TenantTopics } from "./TenantTopics.js"
 
 const maintainIntervalMs = 5000
@@ -76,6 +77,7 @@ const make = (options: TopicsOptions) =>
     /** Of a tenant none of whose clients was here. */
     const removeUnopened = (topic: Topic) => opening.withPermits(1)(TopicShards.remove(engines, topic))
 
+    yield* configWarnings
     const stopFollowing = metadata.onChange((delta) => {
       const { after, before } = delta
       if (before.topicsByName === after.topicsByName && before.nodesById === after.nodesById) return

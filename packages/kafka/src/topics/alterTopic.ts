@@ -50,7 +50,7 @@ export const alterTopic =
   }
 
 /** The protocol's numbers for what is done to a single config. */
-const operation = { set: 0, delete: 1, append: 2, subtract: 3 } as const
+export const operation = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
 const listName = "cleanup.policy"
 

@@ -1,6 +1,6 @@
 /**
  * Configs that Kafka's own programs set as they make topics, and that change nothing here: they tune what works in another way, or promise
- * less than what is done. They are kept and shown, so that such programs find what they asked for.
+ * less than what is done. They are kept and shown, so that such programs find what they asked for, and the log warns of them.
  */
 import { type ConfigDefinition, configType, isWhole, longMax, setting } from "./ConfigDefinition.js"
 
@@ -31,8 +31,6 @@ export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
   whole("compression.lz4.level", int, "9", 1, "Without effect: the broker compresses nothing."),
   whole("compression.zstd.level", int, "3", -131_072, "Without effect: the broker compresses nothing."),
   whole("file.delete.delay.ms", long, "60000", 0, "Without effect: files go once nobody reads them."),
-  whole("flush.messages", long, longMax, 1, "Without effect: effectmq.durability says when records are synced."),
-  whole("flush.ms", long, longMax, 0, "Without effect: effectmq.durability says when records are synced."),
   setting(
     "follower.replication.throttled.replicas",
     list,

@@ -10,6 +10,7 @@ import { topicShardDefaults } from "@effectmq/storage/TopicShard"
 import * as Schema from "effect/Schema"
 import type { KafkaOptions } from "../KafkaOptions.js"
 import { type ConfigDefinition, type ConfigFields, configType, isWhole, longMax, setting, settingOf } from "./ConfigDefinition.js"
+import { durabilityFor, flushMessagesName, flushMsName } from "./flushConfigs.js"
 import { passiveConfigs } from "./passiveConfigs.js"
 
 type Texts = ReadonlyMap<string, string>
@@ -146,6 +147,22 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     undefined,
     "Bytes of each partition that stay on the broker's disk and are in the tier too; -1 for all, -2 as the broker has it."
   ),
+  whole(
+    flushMessagesName,
+    configType.long,
+    longMax,
+    1,
+    undefined,
+    "Most records that may be unsynced: raises effectmq.durability to fsync."
+  ),
+  whole(
+    flushMsName,
+    configType.long,
+    longMax,
+    0,
+    undefined,
+    "How long a record may be unsynced: raises effectmq.durability to interval, below a minute to fsync."
+  ),
   {
     name: durabilityName,
     type: configType.string,
@@ -216,7 +233,7 @@ export const fieldsOf = (texts: Texts, options: KafkaOptions, others: Topic["set
   return {
     engine: texts.get(engineConfigName),
     cleanup: cleanupOf(texts.get("cleanup.policy") ?? "") ?? "delete",
-    durability: (texts.get(durabilityName) ?? "fsync") as TopicConfig["durability"],
+    durability: settings.reduce(durabilityFor, (texts.get(durabilityName) ?? "fsync") as TopicConfig["durability"]),
     retentionMs: limitOf(texts.get("retention.ms")),
     retentionBytes: limitOf(texts.get("retention.bytes")),
     mqttFilter: filter === "" ? undefined : filter,

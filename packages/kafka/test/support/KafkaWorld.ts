@@ -12,9 +12,11 @@ import { AuthenticationFailed, Authenticator } from "@effectmq/security/Authenti
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
 import { fixed, TenantQuotas, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
+import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { apis } from "../../src/Apis.js"
 import type { ApiTable } from "../../src/codec/ApiTable.js"
@@ -29,6 +31,11 @@ export interface WorldOptions {
   /** Password by user; without it everybody may come in and do everything. */
   readonly users?: Readonly<Record<string, string>>
   readonly quotas?: TenantQuotasService
+  /** Beside `memory`. */
+  readonly engines?: ReadonlyArray<Layer.Layer<ShardEngine>>
+  /** The release that this node registers with. */
+  readonly version?: string
+  readonly onLog?: (message: string) => void
 }
 
 const allowAll: Permissions = { publish: () => true, subscribe: () => true }
@@ -43,6 +50,11 @@ const authenticator = ({ users }: WorldOptions) =>
     open: () => users === undefined
   })
 
+const metadata = ({ version }: WorldOptions) =>
+  MetadataStore.layerMemory(
+    version === undefined ? undefined : { node: { nodeId: 1, name: "node-1", version, addresses: [], roles: ["meta", "broker"] } }
+  )
+
 const layerOf = (options: WorldOptions) =>
   KafkaServer.layer({
     listeners: [{ kind: "tcp", host: "127.0.0.1", port: 9092 }],
@@ -56,9 +68,10 @@ const layerOf = (options: WorldOptions) =>
         Layer.succeed(TenantQuotas, options.quotas ?? fixed())
       )
     ),
-    Layer.provideMerge(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), MemoryNetwork.layer())),
+    Layer.provideMerge(Layer.mergeAll(ShardEngines.layer({ others: options.engines }), metadata(options), MemoryNetwork.layer())),
     Layer.provideMerge(ConnectionLimits.layer()),
-    Layer.provideMerge(Meters.layerMemory)
+    Layer.provideMerge(Meters.layerMemory),
+    Layer.provide(Logger.add(Logger.make(({ message }) => options.onLog?.(String(message)))))
   )
 
 // biome-ignore lint/suspicious/noExplicitAny: answers are read by name, as a client would
@@ -175,23 +188,20 @@ export class KafkaWorld {
     return new TestClient(this.network.connect(9092, options))
   }
 
-  async createTopic(name: string, fields: Fields = {}): Promise<void> {
-    const create = Effect.flatMap(Controller, (controller) =>
-      Effect.flatMap(stamp, (stamped) =>
-        controller.submit({ _tag: "CreateTopic", ...stamped, tenant: "default", name, engine: "memory", ...fields })
-      )
+  /** A command to the metadata. */
+  async submit(command: Fields): Promise<void> {
+    await this.runtime.runPromise(
+      Effect.flatMap(Effect.all([Controller, stamp]), ([controller, stamped]) => controller.submit({ ...stamped, ...command }))
     )
-    await this.runtime.runPromise(create)
+  }
+
+  createTopic(name: string, fields: Fields = {}): Promise<void> {
+    return this.submit({ _tag: "CreateTopic", tenant: "default", name, engine: "memory", ...fields })
   }
 
   /** One more node in the metadata; nobody is there. */
-  async registerNode(node: Fields): Promise<void> {
-    const register = Effect.flatMap(Controller, (controller) =>
-      Effect.flatMap(stamp, (stamped) =>
-        controller.submit({ _tag: "RegisterNode", ...stamped, version: "0.4.0", addresses: [], roles: ["broker"], ...node })
-      )
-    )
-    await this.runtime.runPromise(register)
+  registerNode(node: Fields): Promise<void> {
+    return this.submit({ _tag: "RegisterNode", version: "0.4.0", addresses: [], roles: ["broker"], ...node })
   }
 
   /** Retention and compaction, now. */
