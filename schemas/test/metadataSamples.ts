@@ -122,7 +122,19 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
   { _tag: "TopicCreated", tenant, name: "l", topicId: 13, engine: "file", formerEngines: ["s3"], ...config, createdAtMs: atMs },
   { _tag: "TopicCreated", tenant, name: "spread", topicId: 12, engine: "file", ...config, owners: [1, 2, 0], createdAtMs: atMs },
   { _tag: "TopicConfigured", tenant, name: "spread", ...config, settings, owners: [1, 2, 3] },
-  { _tag: "UserPut", tenant, name: "ann", passwordHash, superuser: false, role: "operator", updatedAtMs: atMs }
+  { _tag: "UserPut", tenant, name: "ann", passwordHash, superuser: false, role: "operator", updatedAtMs: atMs },
+  {
+    _tag: "TopicCreated",
+    tenant,
+    name: "taken",
+    topicId: 14,
+    engine: "s3",
+    ...config,
+    owners: [1, 2, 1],
+    leaderEpochs: [0, 0, 1],
+    createdAtMs: atMs
+  },
+  { _tag: "TopicConfigured", tenant, name: "taken", ...config, owners: [2, 2, 2], leaderEpochs: [1, 0, 2] }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }

@@ -62,9 +62,6 @@ const lost = (owner: number | undefined): PartitionLeader => {
 
 export class Broker extends Context.Tag("@effectmq/kafka/Broker")<Broker, BrokerService>() {}
 
-/** The leader epoch of every partition: a shard has one owner. */
-export const leaderEpoch = 0
-
 export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, Metadata> =>
   Layer.effect(
     Broker,

@@ -25,16 +25,21 @@ interface TopicLike {
   readonly formerEngines?: unknown
   readonly settings?: unknown
   readonly owners?: unknown
+  readonly leaderEpochs?: unknown
 }
-const topicReleases = [firstRelease, "0.3.0", "0.4.0"]
+/** Every release after 0.4.0 counts the leader epochs of partitions. */
+export const leaderEpochsSince = "0.4.1"
+const topicReleases = [firstRelease, "0.3.0", "0.4.0", leaderEpochsSince]
 const firstForms = ({ cleanup, settings }: TopicLike): number => (settings === undefined && cleanup !== "compact,delete" ? 1 : 2)
 const newTopic = kind<TopicLike>(topicReleases, (topic) => {
+  if (topic.leaderEpochs !== undefined) return 4
   const { engine = "file", formerEngines, owners } = topic
   return formerEngines === undefined && owners === undefined && (engine === "memory" || engine === "file") ? firstForms(topic) : 3
 })
-const changedTopic = kind<TopicLike>(topicReleases, (topic) =>
-  topic.engine === undefined && topic.owners === undefined ? firstForms(topic) : 3
-)
+const changedTopic = kind<TopicLike>(topicReleases, (topic) => {
+  if (topic.leaderEpochs !== undefined) return 4
+  return topic.engine === undefined && topic.owners === undefined ? firstForms(topic) : 3
+})
 interface AclLike {
   readonly action: string
   readonly names?: unknown

@@ -50,7 +50,9 @@ export const topicConfigFields = {
   /** In the order of their keys, each once; absent where there are none. */
   settings: Schema.optional(Schema.Array(TopicSetting)),
   /** The node that has each partition, 0 where that is not decided yet; absent where the topic was made before nodes shared them. */
-  owners: Schema.optional(Schema.Array(Schema.Int))
+  owners: Schema.optional(Schema.Array(Schema.Int)),
+  /** How often each partition has gone from one node to another; 0 where it has no entry. */
+  leaderEpochs: Schema.optional(Schema.Array(Schema.Int))
 }
 
 export const TopicConfig = Schema.Struct(topicConfigFields)

@@ -60,7 +60,7 @@ const follow = ({ definitions, engine }: Keeping, known: Known, image: Image): E
     // What the broker keeps for itself is of no use elsewhere.
     const wanted = [...image.topicsByName.values()]
       .filter((topic) => topic.engine === engine && !topic.name.startsWith("__"))
-      .map(({ owners: _, ...topic }) => [nameKey(topic.tenant, storedName(topic)), topic] as const)
+      .map(({ owners: _, leaderEpochs: __, ...topic }) => [nameKey(topic.tenant, storedName(topic)), topic] as const)
     yield* Effect.forEach(
       wanted,
       ([name, topic]) => {

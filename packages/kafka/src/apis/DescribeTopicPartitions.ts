@@ -1,9 +1,10 @@
 /**
  * DescribeTopicPartitions: the partitions of topics, by pages.
  */
+import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
-import { Broker, leaderEpoch } from "../Broker.js"
+import { Broker } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string, struct, uuid, zeroUuid } from "../codec/Field.js"
@@ -100,7 +101,7 @@ export const describeTopicPartitions = api(
             .slice(first, Math.max(end, first))
             .map((leader, index) => ({
               partitionIndex: first + index,
-              leaderEpoch,
+              leaderEpoch: leaderEpochOf(topic, first + index),
               ...leader,
               // Java's admin client takes no null here.
               eligibleLeaderReplicas: [],

@@ -1,14 +1,15 @@
 /**
  * ListOffsets: where a partition begins and ends, and where the records of a time begin.
  */
+import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
-import { leaderEpoch } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, int8, optional, since, string } from "../codec/Field.js"
+import { epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayRead } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 import { lastTimestamp, timestampAt } from "../topics/timestamps.js"
@@ -88,7 +89,9 @@ const answerOf = (name: string, wanted: Partition, { client }: Call): Effect.Eff
   }
   if (!mayRead(client, topic)) return refused(ErrorCode.topicAuthorizationFailed)
   if (!client.topics.leads(topic, partitionIndex)) return refused(ErrorCode.notLeaderOrFollower)
-  if (wanted.currentLeaderEpoch > leaderEpoch) return refused(ErrorCode.unknownLeaderEpoch)
+  const epochError = epochErrorCode(topic, partitionIndex, wanted.currentLeaderEpoch)
+  if (epochError !== ErrorCode.none) return refused(epochError)
+  const leaderEpoch = leaderEpochOf(topic, partitionIndex)
   return client.topics.open(topic, partitionIndex).pipe(
     Effect.flatMap(({ shard }) => find(shard, wanted.timestamp)),
     Effect.match({

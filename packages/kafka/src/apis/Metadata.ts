@@ -1,10 +1,11 @@
 /**
  * Metadata: which topics there are, and where. A topic that is asked for by name is made where client and broker allow that.
  */
+import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
-import { Broker, leaderEpoch } from "../Broker.js"
+import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import {
@@ -94,7 +95,7 @@ export const metadata = api(
       topicId: client.topics.uuidOf(topic),
       partitions: broker.leaders(topic, session.connection).map((leader, partitionIndex) => ({
         partitionIndex,
-        leaderEpoch,
+        leaderEpoch: leaderEpochOf(topic, partitionIndex),
         ...leader
       })),
       ...(request.includeTopicAuthorizedOperations ? { topicAuthorizedOperations: authorizedOperations(client, topic) } : {})

@@ -1,12 +1,13 @@
 /**
  * OffsetForLeaderEpoch: where the records of an epoch end. A consumer asks when it doubts that what it read is still there.
  */
+import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import * as Effect from "effect/Effect"
 import { type Call, type Handler, plainApi } from "../Api.js"
-import { leaderEpoch as currentEpoch } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, since, string } from "../codec/Field.js"
+import { epochEndOffset, epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayRead } from "../topics/rights.js"
 
 const table = new ApiTable({
@@ -51,13 +52,17 @@ const endOf = (name: string, wanted: Wanted, { client }: Call): Effect.Effect<Pa
   }
   if (!mayRead(client, topic)) return Effect.succeed(refused(ErrorCode.topicAuthorizationFailed))
   if (!client.topics.leads(topic, partition)) return Effect.succeed(refused(ErrorCode.notLeaderOrFollower))
-  if (currentLeaderEpoch > currentEpoch) return Effect.succeed(refused(ErrorCode.unknownLeaderEpoch))
+  const epochError = epochErrorCode(topic, partition, currentLeaderEpoch)
+  if (epochError !== ErrorCode.none) return Effect.succeed(refused(epochError))
   // Of an epoch that never was nothing is known.
-  if (leaderEpoch < 0 || leaderEpoch > currentEpoch) return Effect.succeed(refused(ErrorCode.none))
-  return Effect.map(client.topics.openOrLog(topic, partition), (opened) =>
-    opened === undefined
-      ? refused(ErrorCode.kafkaStorageError)
-      : { errorCode: ErrorCode.none, partition, leaderEpoch: currentEpoch, endOffset: opened.shard.committedOffset() }
+  if (leaderEpoch < 0 || leaderEpoch > leaderEpochOf(topic, partition)) return Effect.succeed(refused(ErrorCode.none))
+  return client.topics.openOrLog(topic, partition).pipe(
+    Effect.flatMap(Effect.fromNullable),
+    Effect.flatMap((opened) => epochEndOffset(opened, leaderEpoch)),
+    Effect.match({
+      onSuccess: (endOffset) => ({ errorCode: ErrorCode.none, partition, leaderEpoch, endOffset }),
+      onFailure: () => refused(ErrorCode.kafkaStorageError)
+    })
   )
 }
 

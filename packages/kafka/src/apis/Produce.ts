@@ -5,7 +5,7 @@ import { systemTime } from "@effectmq/messaging/Time"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
-import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
+import { batchRecordCount, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -184,6 +184,7 @@ class Production {
     // Holds the place of the answer.
     answers.push(refused(index, ErrorCode.unknownServerError))
     this.left++
+    setPartitionLeaderEpoch(records, partition.batchEpoch)
     lendRecords(records)
     partition.producers.append(records, (error, baseOffset) => {
       if (error !== undefined) refuse(appendErrorCode(error))

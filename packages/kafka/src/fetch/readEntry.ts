@@ -2,9 +2,9 @@
  * Reads one partition for a fetch: whole batches as they are stored, or the error that the client is to hear.
  */
 import * as Effect from "effect/Effect"
-import { leaderEpoch } from "../Broker.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import type { Client } from "../Session.js"
+import { epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayRead } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 import { emptyBatch } from "./emptyBatch.js"
@@ -51,7 +51,8 @@ const read = (entry: FetchEntry, client: Client, bytesMax: number): Effect.Effec
   const { shard } = partition
   const startOffset = shard.startOffset()
   const endOffset = shard.committedOffset()
-  if (entry.leaderEpoch > leaderEpoch) return Effect.succeed(failed(ErrorCode.unknownLeaderEpoch, startOffset, endOffset))
+  const epochError = epochErrorCode(partition.topic, partition.index, entry.leaderEpoch)
+  if (epochError !== ErrorCode.none) return Effect.succeed(failed(epochError, startOffset, endOffset))
   if (offset === endOffset)
     return Effect.succeed({ errorCode: ErrorCode.none, startOffset, endOffset, batches: none, sizeBytes: 0 })
   return Effect.match(shard.read(offset, { bytesMax }), {

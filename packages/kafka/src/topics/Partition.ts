@@ -21,7 +21,9 @@ export class Partition {
     public topic: Topic,
     readonly index: number,
     readonly shard: Shard,
-    readonly producers: ProducerTable
+    readonly producers: ProducerTable,
+    /** The leader epoch that new batches get. */
+    public batchEpoch = -1
   ) {}
 
   watch(watcher: PartitionWatcher): void {

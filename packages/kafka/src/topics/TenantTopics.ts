@@ -16,6 +16,7 @@ import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as TopicShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
 import type { ProducerStore } from "../producers/ProducerStore.js"
+import { batchEpochOf } from "./leaderEpochs.js"
 import { Partition } from "./Partition.js"
 import { topicIdOf, topicUuid, uuidPrefixOf } from "./topicUuid.js"
 
@@ -138,7 +139,7 @@ export class TenantTopics {
       const engine = yield* this.engines.engine(topic.engine)
       const shard = yield* engine.open({ tenant: topic.tenant, topic: topic.name, partition: index }, shardOptionsOf(topic))
       const producers = yield* this.producers.table(topic.topicId, shard, engine.isShared)
-      const partition = new Partition(topic, index, shard, producers)
+      const partition = new Partition(topic, index, shard, producers, batchEpochOf(topic, index, engine))
       const partitions = this.partitionsByTopic.get(topic.name) ?? []
       partitions[index] = partition
       this.partitionsByTopic.set(topic.name, partitions)
@@ -166,6 +167,7 @@ export class TenantTopics {
           }
           partition.topic = topic
           const engine = yield* this.engines.engine(topic.engine)
+          partition.batchEpoch = batchEpochOf(topic, partition.index, engine)
           yield* engine.open(partition.shard.id, shardOptionsOf(topic))
         }
       }

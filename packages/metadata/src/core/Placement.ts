@@ -43,6 +43,10 @@ export const ownerOf = ({ nodesById }: Nodes, { owners }: Pick<Topic, "owners">,
   return owner === undefined || owner === 0 || !nodesById.has(String(owner)) ? undefined : owner
 }
 
+/** Rises each time the partition goes to another node. */
+export const leaderEpochOf = ({ leaderEpochs }: Pick<Topic, "leaderEpochs">, partition: number): number =>
+  leaderEpochs?.[partition] ?? 0
+
 /** Whether the node that has the partition is fenced. */
 export const isOnLostNode = ({ nodesById }: Nodes, { owners }: Pick<Topic, "owners">, partition: number): boolean =>
   nodesById.get(String(owners?.[partition]))?.fencedAtMs !== undefined

@@ -2,12 +2,13 @@
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
 import { InvalidTopic, LimitReached, TopicExists, UnknownTenant, UnknownTopic } from "@effectmq/schemas/errors/MetadataError"
+import { leaderEpochsSince } from "@effectmq/schemas/metadata/Forms"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
-import { type Image, topicOf } from "./Image.js"
+import { type Image, isEveryNodeAtLeast, topicOf } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
-import { isOnLostNode, ownerOf, sharesPartitions, spread } from "./Placement.js"
+import { isOnLostNode, leaderEpochOf, ownerOf, sharesPartitions, spread } from "./Placement.js"
 import { checkFilter, checkInt, checkText, checkTopicName, invalid } from "./validate.js"
 
 const checkSettings = (settings: TopicConfig["settings"] = []) => {
@@ -92,7 +93,8 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
     cleanup: command.cleanup ?? topic.cleanup,
     durability: command.durability ?? topic.durability,
     mqttFilter: patched(command.mqttFilter, topic.mqttFilter),
-    settings: command.settings === undefined ? topic.settings : inOrder(command.settings)
+    settings: command.settings === undefined ? topic.settings : inOrder(command.settings),
+    leaderEpochs: topic.leaderEpochs
   })
   const wrong = checkConfig(config)
   if (wrong !== undefined) return refuse(wrong)
@@ -106,6 +108,16 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   if (wrongOwners !== undefined) return refuse(wrongOwners)
   const owners = topic.owners && [...topic.owners, ...(command.owners ?? spread(image, name, topic.partitions, added))]
   return done({ _tag: "TopicConfigured", tenant, name, ...defined({ ...config, owners }), ...movedTo(command.engine, topic) })
+}
+
+/** While an older node is registered, partitions move within their epoch: it could not read the event. */
+const epochsAfter = (image: Image, topic: Topic, owners: ReadonlyArray<number>): Topic["leaderEpochs"] => {
+  if (!isEveryNodeAtLeast(image, leaderEpochsSince)) return undefined
+  const epochs = owners.map((owner, index) => {
+    const former = topic.owners?.[index] ?? 0
+    return leaderEpochOf(topic, index) + (former === 0 || former === owner ? 0 : 1)
+  })
+  return epochs.some((epoch) => epoch > 0) ? epochs : undefined
 }
 
 /** What lies on a node is never taken from it: of two that ask for a partition the first gets it. */
@@ -125,7 +137,7 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeI
   )
   if (owners.every((owner, index) => owner === (topic.owners?.[index] ?? 0))) return done()
   const { topicId, engine, formerEngines, createdAtMs, ...config } = topic
-  return done({ _tag: "TopicConfigured", ...config, owners })
+  return done({ _tag: "TopicConfigured", ...config, owners, ...defined({ leaderEpochs: epochsAfter(image, topic, owners) }) })
 }
 
 export const deleteTopic: DecideOne<"DeleteTopic"> = (image, { tenant, name }) =>

@@ -1,0 +1,46 @@
+/**
+ * Leader epochs [KIP-320]: a client learns by them that its metadata are stale, and whether what it has read is still in the log.
+ *
+ * A partition has one replica, so a new leader has either all records (a shared store) or none (the former node was removed). Logs never
+ * diverge in between, and no table of epochs is kept: the first batch tells which case it is.
+ */
+import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import type { Partition } from "./Partition.js"
+
+export const noEpoch = -1
+
+/** The error for a request that takes `believed` for the current epoch. */
+export const epochErrorCode = (topic: Topic, index: number, believed: number): number => {
+  const current = leaderEpochOf(topic, index)
+  if (believed < 0 || believed === current) return ErrorCode.none
+  return believed < current ? ErrorCode.fencedLeaderEpoch : ErrorCode.unknownLeaderEpoch
+}
+
+/**
+ * The epoch that is written into new batches. Two kinds of engine get none. A shared store outlives the metadata, and a Java consumer that
+ * has read an epoch ignores metadata with a lower one. Memory is emptied by a restart within one epoch, and a consumer that validated its
+ * offset then would go to the end instead of following its reset policy.
+ */
+export const batchEpochOf = (topic: Topic, index: number, { isShared, name }: ShardEngineService): number =>
+  isShared === true || name === "memory" ? noEpoch : leaderEpochOf(topic, index)
+
+/** The offset up to which a consumer that last read in `epoch` may trust its position. */
+export const epochEndOffset = (partition: Partition, epoch: number): Effect.Effect<number, StorageError | OffsetOutOfRange> =>
+  Effect.gen(function* () {
+    const { batchEpoch, shard, topic } = partition
+    const startOffset = shard.startOffset()
+    const endOffset = shard.committedOffset()
+    if (epoch >= batchEpoch || startOffset === endOffset) return endOffset
+    const [first] = (yield* shard.read(startOffset, { bytesMax: 1 })).batches
+    if (first === undefined) return endOffset
+    const { baseOffset, partitionLeaderEpoch } = readBatchHeader(first)
+    // Batches of other protocols have no epoch. Nor have those that were moved here out of a shared store, which may be old.
+    const isLater = partitionLeaderEpoch === noEpoch ? topic.formerEngines === undefined : partitionLeaderEpoch > epoch
+    return isLater ? Math.max(baseOffset, startOffset) : endOffset
+  })
