@@ -209,8 +209,7 @@ class S3Bucket implements ObjectStoreService {
       "max-keys": String(Math.min(countMax ?? deletedAtOnceMax, deletedAtOnceMax))
     }
     if (after !== undefined) query["start-after"] = `${this.prefix}${after}`
-    return Effect.map(this.client.request({ method: "GET", query }), ({ body }) => {
-      const xml = body.toString()
+    return Effect.map(this.page(query), (xml) => {
       const objects = elements(xml, "Contents").map((one) => ({
         key: (element(one, "Key") ?? "").slice(this.prefix.length),
         sizeBytes: Number(element(one, "Size")),
@@ -218,6 +217,18 @@ class S3Bucket implements ObjectStoreService {
       }))
       const isCut = element(xml, "IsTruncated") === "true"
       return { objects, next: isCut ? objects[objects.length - 1]?.key : undefined }
+    })
+  }
+
+  /** The next page with objects, or the last. A server that passes over many deleted keys sends empty pages on the way. */
+  private page(query: Readonly<Record<string, string>>): Effect.Effect<string, ObjectStoreError> {
+    return Effect.flatMap(this.client.request({ method: "GET", query }), ({ body }) => {
+      const xml = body.toString()
+      if (element(xml, "IsTruncated") !== "true" || xml.includes("<Contents>")) return Effect.succeed(xml)
+      const token = element(xml, "NextContinuationToken")
+      return token === undefined || token === query["continuation-token"]
+        ? Effect.fail(new ObjectStoreError({ reason: "refused", message: `the listing of ${query["prefix"]} does not go on` }))
+        : this.page({ ...query, "continuation-token": token })
     })
   }
 

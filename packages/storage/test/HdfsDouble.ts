@@ -8,8 +8,9 @@ import type { AddressInfo } from "node:net"
 /**
  * `error`: an error of the server. `standby`: another name node is the active one. `cut`: ends the answer in the middle of its body.
  * `lost`: does what was asked, and ends the connection without an answer. `gone`: ends it without having done anything.
+ * `unrouted`: the 404 of a proxy that has no server behind it.
  */
-export type HdfsFault = "error" | "standby" | "cut" | "lost" | "gone"
+export type HdfsFault = "error" | "standby" | "cut" | "lost" | "gone" | "unrouted"
 
 interface Reply {
   readonly status: number
@@ -75,6 +76,7 @@ export class HdfsDouble {
     await this.before(operation)
     const fault = this.fault(operation, isData)
     if (fault === "gone") return void request.socket.destroy()
+    if (fault === "unrouted") return void response.writeHead(404).end("404 page not found")
     const reply =
       fault === "error"
         ? refusal(500, "RuntimeException", "it went wrong")

@@ -38,6 +38,11 @@ describe("HDFS", () => {
     })
   })
 
+  it("does not take the 404 of a proxy for an empty folder", async () => {
+    double.fault = () => "unrouted"
+    expect(await outcome(store.list(""))).toBe("refused")
+  })
+
   /** Does something again and again; each time another one of its requests meets the fault, until none did. */
   const sweep = async (fault: HdfsFault, act: (key: string) => Promise<void>) => {
     for (let wrong = 0, isOver = false; !isOver; wrong++) {

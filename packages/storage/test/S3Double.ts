@@ -10,8 +10,9 @@ import * as Effect from "effect/Effect"
 /**
  * `slow`: asks for patience. `error`: status 500. `cut`: ends the answer in the middle of its body. `lost`: does what was asked, and
  * ends the connection without an answer. `gone`: ends it without having done anything. `expired`: says that the keys have.
+ * `unrouted`: the 404 of a proxy that has no server behind it. `empty`: a page of a listing that has only passed over deleted keys.
  */
-export type S3Fault = "slow" | "error" | "cut" | "lost" | "gone" | "expired"
+export type S3Fault = "slow" | "error" | "cut" | "lost" | "gone" | "expired" | "unrouted" | "empty"
 
 const bodyOf = async (request: IncomingMessage): Promise<Buffer> => {
   const chunks: Array<Buffer> = []
@@ -34,6 +35,17 @@ const statusOf: Record<ObjectStoreError["reason"], readonly [number, string]> = 
 }
 
 const errorReply = (status: number, code: string): Reply => ({ status, body: `<Error><Code>${code}</Code></Error>` })
+
+const replyByFault: Partial<Record<S3Fault, Reply>> = {
+  slow: errorReply(503, "SlowDown"),
+  error: errorReply(500, "InternalError"),
+  expired: errorReply(400, "ExpiredToken"),
+  unrouted: { status: 404, body: "404 page not found" },
+  empty: {
+    status: 200,
+    body: "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>on</NextContinuationToken></ListBucketResult>"
+  }
+}
 
 export class S3Double {
   /** Asked before each request, by its method and path. */
@@ -64,14 +76,7 @@ export class S3Double {
     const fault = this.fault(method, url)
     const body = await bodyOf(request)
     if (fault === "gone") return void request.socket.destroy()
-    const reply =
-      fault === "slow"
-        ? errorReply(503, "SlowDown")
-        : fault === "error"
-          ? errorReply(500, "InternalError")
-          : fault === "expired"
-            ? errorReply(400, "ExpiredToken")
-            : await this.reply(request, body)
+    const reply = (fault && replyByFault[fault]) ?? (await this.reply(request, body))
     if (fault === "lost") return void request.socket.destroy()
     const bytes = Buffer.from(reply.body ?? "")
     const length = method === "HEAD" ? (reply.headers?.["content-length"] ?? "0") : String(bytes.length)

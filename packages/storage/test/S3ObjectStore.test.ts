@@ -116,6 +116,19 @@ describe("an object store in S3", () => {
     expect(await outcome(stranger.get("any"))).toBe("refused")
   })
 
+  it("lists on after a page that is empty and not the last", async () => {
+    const store = await open()
+    await run(store.put("paged/one", Buffer.from("x")))
+    double.fault = (_, url) => (url.includes("continuation-token=on") ? undefined : "empty")
+    expect(await run(store.list("paged/"))).toMatchObject({ objects: [{ key: "paged/one" }], next: undefined })
+  })
+
+  it("does not take the 404 of a proxy for an object that is absent", async () => {
+    const store = await open()
+    double.fault = () => "unrouted"
+    expect(await outcome(store.get("any"))).toBe("refused")
+  })
+
   it("takes keys from the service of the machine where that was chosen, and renews them", async () => {
     const asked: Array<string> = []
     const service = createServer((request, response) => {

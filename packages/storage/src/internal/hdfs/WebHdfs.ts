@@ -72,7 +72,8 @@ const errorOf = (what: string, { body, status }: Answer): ObjectStoreError => {
     // It is no answer of HDFS itself.
   }
   const said = `${what}: ${status} ${exception === "" ? text : `${exception}, ${text}`}`
-  if (status === 404 || exception === "FileNotFoundException") return failed("absent", said)
+  // A proxy whose server is down may say 404 too.
+  if (exception === "FileNotFoundException") return failed("absent", said)
   if (status === 401)
     return failed(
       "refused",

@@ -51,7 +51,7 @@ const passing = new Set([
 const staleKeys = new Set(["ExpiredToken", "TokenRefreshRequired", "RequestTimeTooSkewed", "InvalidToken"])
 
 /** What is wrong; undefined where nothing is. */
-export const refusalOf = ({ status, headers, body }: Answer): Refusal | undefined => {
+export const refusalOf = ({ status, headers, body }: Answer, method: string): Refusal | undefined => {
   if (status >= 200 && status < 300) return undefined
   const xml = body.toString("utf8", 0, 16 * 1024)
   const code = element(xml, "Code") ?? ""
@@ -62,6 +62,9 @@ export const refusalOf = ({ status, headers, body }: Answer): Refusal | undefine
     return { reason: "throttled", retry: "again", message }
   if (status >= 500 || status === 408 || passing.has(code)) return { reason: "unreachable", retry: "again", message }
   if (status === 412) return { reason: "conflict", retry: "never", message }
+  // A proxy whose server is down may say 404. That tells nothing of the object.
+  if (status === 404 && code === "" && method !== "HEAD")
+    return { reason: "refused", retry: "again", message: `${message}, not from an S3 server` }
   if (status === 404 && code !== "NoSuchBucket") return { reason: "absent", retry: "never", message }
   // The answer to a HEAD has no body that would say more.
   return { reason: "refused", retry: staleKeys.has(code) || code === "" ? "keys" : "never", message }

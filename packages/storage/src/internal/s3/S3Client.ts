@@ -156,7 +156,7 @@ export class S3Client {
           return this.again(attempts, undefined, error, next)
         },
         onSuccess: (answer) => {
-          const refusal = request.statuses?.includes(answer.status) === true ? undefined : refusalOf(answer)
+          const refusal = request.statuses?.includes(answer.status) === true ? undefined : refusalOf(answer, request.method)
           if (refusal === undefined) return Effect.succeed({ ...answer, attempts })
           const error = new S3Failure({ ...refusal, message: `${what}: ${refusal.message}` }, attempts)
           if (refusal.retry === "never" || (refusal.retry === "keys" && attempts > 1)) return Effect.fail(error)
