@@ -16,7 +16,7 @@ import { StoreCalls } from "./internal/objects/StoreCalls.js"
 import { TieredShard, type TierHost } from "./internal/tier/TieredShard.js"
 import { TierJournal } from "./internal/tier/TierJournal.js"
 import { type TierLimits, TierUpkeep } from "./internal/tier/TierUpkeep.js"
-import { ObjectStore } from "./ObjectStore.js"
+import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
@@ -71,22 +71,20 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined),
       () => readAheadBytes
     )
-    const host: TierHost = { reader, now, trimmed: (shard, gone) => upkeep.remove(shard, gone) }
+    const host: TierHost = { reader, now, trimmed: (shard, gone) => upkeep.forget(shard.id, gone, shard.trimmedTo) }
     const shards = new Map<string, TieredShard>()
 
     const isOn = ({ cleanup, tier }: ShardOptions): boolean =>
       tier !== undefined && !compacts(cleanup) && (tier.isOn ?? live.current.isUsual === true)
 
-    /** Retention of what is also elsewhere is not the disk's. What is kept here goes in whole segments: they must end in time. */
-    const localOptions = (options: ShardOptions, hasRuns: boolean): ShardOptions => {
-      if (!isOn(options) && !hasRuns) return options
+    /** Retention by age of what is also elsewhere is not the disk's. What is kept here goes in whole segments: they must end in time. */
+    const localOptions = (options: ShardOptions): ShardOptions => {
       const { localBytes, localMs } = limitsOf(live.current)
       const { segmentBytes, segmentMs = Number.POSITIVE_INFINITY, tier } = options
       const segmentBytesMax = Math.max(mebibyte, (tier?.localBytes ?? localBytes) / 4)
       return {
         ...options,
         retentionMs: undefined,
-        retentionBytes: undefined,
         segmentBytes: segmentBytesMax < (segmentBytes ?? usualSegmentBytes) ? Math.floor(segmentBytesMax) : segmentBytes,
         segmentMs: Math.max(60_000, Math.min(segmentMs, (tier?.localMs ?? localMs) / 4)),
         // The tier has older records of the same keys: they must not come back.
@@ -100,29 +98,27 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       const id = shardIdFromString(name)
       if (id === undefined) continue
       upkeep.leave(id, leftovers)
-      if (names.has(name)) continue
-      upkeep.leave(
-        id,
-        runs.splice(0).map(({ object }) => object)
-      )
+      if (!names.has(name)) yield* upkeep.forget(id, runs.splice(0))
     }
 
     const one = yield* Effect.makeSemaphore(1)
-    const cleanOne = (shard: TieredShard, which: "due" | "all") =>
-      one.withPermits(1)(upkeep.clean(shard, isOn(shard.options), which))
+    const cleanOne = (shard: TieredShard, which: "due" | "all", mayCopy = true) =>
+      one.withPermits(1)(upkeep.clean(shard, mayCopy && isOn(shard.options), which))
     let fault: string | undefined
     /** Says once that the tier is away, and once that it is back. */
     const cleanAll = (which: "due" | "all") =>
       Effect.gen(function* () {
+        let away: ObjectStoreError | undefined
         for (const shard of [...shards.values()]) {
-          // What is wrong with one shard holds up no other.
-          yield* Effect.catchIf(
-            cleanOne(shard, which),
-            (error) => error._tag !== "ObjectStoreError",
-            (error) =>
-              Effect.annotateLogs(Effect.logError("a topic cannot be moved to the tier", error), { topic: shard.id.topic })
-          )
+          // What is wrong with one shard holds up no other, and retention needs no store.
+          const cleaned = yield* Effect.either(cleanOne(shard, which, away === undefined))
+          if (cleaned._tag === "Right") continue
+          const error = cleaned.left
+          if (error._tag === "ObjectStoreError") away = error
+          else
+            yield* Effect.annotateLogs(Effect.logError("a topic cannot be moved to the tier", error), { topic: shard.id.topic })
         }
+        if (away !== undefined) return yield* Effect.fail(away)
         yield* one.withPermits(1)(upkeep.sweep)
         if (fault !== undefined) yield* Effect.logInfo("the storage tier answers again")
         fault = undefined
@@ -142,10 +138,11 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         const name = shardIdToString(id)
         const before = shards.get(name)
         const stored = known.get(name)
-        const hasRuns = (before?.runs ?? stored?.runs ?? []).length > 0
-        const local = yield* inner.open(id, localOptions(options, hasRuns))
+        const isTiered = isOn(options) || (before?.runs ?? stored?.runs ?? []).length > 0
+        const local = yield* inner.open(id, isTiered ? localOptions(options) : options)
         const opened = shards.get(name)
         if (opened !== undefined) {
+          opened.isRetainedHere = isTiered
           const { retentionBytes, retentionMs } = opened.options
           opened.options = options
           opened.retainAtMs = 0
@@ -155,7 +152,9 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         }
         const shard = new TieredShard(host, local, options)
         shard.runs = stored?.runs ?? []
-        shard.trimmedTo = stored?.startOffset ?? 0
+        shard.isRetainedHere = isTiered
+        // A start without objects is that of a deleted topic of this name.
+        shard.trimmedTo = shard.runs.length === 0 ? 0 : (stored?.startOffset ?? 0)
         known.delete(name)
         shards.set(name, shard)
         return shard

@@ -129,3 +129,41 @@ it("applies the retention of the topic to both parts, and its own to the disk", 
   expect(off.tieredEndOffset?.()).toBe(0)
   expect(running.engine.unsupported?.({ durability: "fsync", cleanup: "compact", tier: { isOn: true } })).toContain("compacted")
 })
+
+it("does not give a new topic the start of a deleted one of its name", async () => {
+  const deleted = await fill("a", 50)
+  await clean()
+  await run(deleted.trim(30))
+  await run(running.engine.remove(idOf("a")))
+  await fill("a", 5)
+  await again()
+  expect((await readAll(await running.open("a", tiered))).map(({ offset }) => offset)).toEqual(offsets(0, 5))
+})
+
+it("retains by size after the tier was turned off", async () => {
+  await fill("a", 20)
+  await clean()
+  const shard = await fill("a", 200, { ...plainOptions, retentionBytes: 10_000, segmentBytes: 3000, tier: { isOn: false } })
+  await clean()
+  await clean()
+  expect(shard.sizeBytes()).toBeLessThan(20_000)
+  expect((await readAll(shard)).map(({ offset }) => offset)).toEqual(offsets(shard.startOffset(), 220))
+  expect(await objects()).toEqual([])
+})
+
+it("retains by age after the tier was turned off and its last object has gone", async () => {
+  await fill("a", 20)
+  await clean()
+  const shard = await running.open("a", { ...plainOptions, retentionMs: 1000, tier: { isOn: false } })
+  await clean()
+  await append(shard, [{ key: "k", value: "old" }])
+  await clean()
+  expect(shard.startOffset()).toBe(21)
+})
+
+it("retains while the tier is away", async () => {
+  isAway = true
+  const shards = [await fill("a", 20, { ...tiered, retentionMs: 1000 }), await fill("b", 20, { ...tiered, retentionMs: 1000 })]
+  await clean()
+  expect(shards.map((shard) => shard.startOffset())).toEqual([20, 20])
+})

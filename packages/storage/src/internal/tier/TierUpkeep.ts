@@ -56,10 +56,14 @@ export class TierUpkeep {
   /** One pass over a shard; `all`: also of what would not be worth it yet. */
   clean(shard: TieredShard, isOn: boolean, which: "due" | "all"): Effect.Effect<void, Failure> {
     return Effect.gen(this, function* () {
+      // Before the copy, which fails while the tier is away.
+      if (shard.isRetainedHere || shard.runs.length > 0) yield* this.retain(shard, which)
       while (isOn && !shard.removed && (yield* this.copy(shard, which)));
-      if (shard.runs.length > 0 || isOn) yield* this.retain(shard, which)
       if (shard.runs.length > 0) yield* this.trimLocal(shard)
-    })
+    }).pipe(
+      // What was being copied has been trimmed: the next pass begins behind it.
+      Effect.catchTag("OffsetOutOfRange", () => Effect.void)
+    )
   }
 
   /** Copies the next part that is closed; false where there is none. */
@@ -67,6 +71,7 @@ export class TierUpkeep {
     const { local } = shard
     return Effect.gen(this, function* () {
       const { afterMs, objectBytes } = this.limits()
+      if (this.isOvertaken(shard)) yield* shard.trim(local.startOffset())
       const from = Math.max(shard.tieredEndOffset(), local.startOffset())
       if (from >= local.committedOffset()) {
         shard.pendingBytes = 0
@@ -122,7 +127,14 @@ export class TierUpkeep {
     })
   }
 
-  /** Retention of all of the shard: the local engine leaves it to this. */
+  /** Whether retention by size has taken records from the disk that are newer than all in the tier. */
+  private isOvertaken(shard: TieredShard): boolean {
+    const { local, options, runs } = shard
+    const isFull = options.retentionBytes !== undefined && retains(options.cleanup) && local.sizeBytes() >= options.retentionBytes
+    return isFull && runs.length > 0 && local.startOffset() > shard.tieredEndOffset()
+  }
+
+  /** Retention of all of the shard. The local engine only sees to it that the disk alone is not over the size. */
   private retain(shard: TieredShard, which: "due" | "all"): Effect.Effect<void, Failure> {
     const { cleanup, retentionBytes, retentionMs } = shard.options
     if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return Effect.void
@@ -131,6 +143,7 @@ export class TierUpkeep {
     // To look costs a read of the index.
     shard.retainAtMs = nowMs + Math.min(3_600_000, Math.max(10_000, (retentionMs ?? 0) / 20))
     return Effect.gen(this, function* () {
+      if (this.isOvertaken(shard)) yield* shard.trim(shard.local.startOffset())
       const cut = cutOf(shard.runs, { retentionMs, retentionBytes, nowMs }) ?? shard.startOffset()
       const isAllOld = cut >= shard.tieredEndOffset() && retentionMs !== undefined
       const to = isAllOld ? Math.max(cut, yield* shard.local.offsetForTimestamp(nowMs - retentionMs)) : cut
@@ -149,16 +162,10 @@ export class TierUpkeep {
     return cut === undefined ? Effect.void : local.trim(cut)
   }
 
-  /** Removes objects of a shard for good, and makes its start durable. */
-  remove(shard: TieredShard, runs: ReadonlyArray<Run>): Effect.Effect<void, StorageError> {
-    const name = shardIdToString(shard.id)
-    return this.journal.write([start(name, shard.trimmedTo)]).pipe(Effect.zipRight(this.forget(shard.id, runs)))
-  }
-
-  /** Removes objects for good: as soon as the store does it. */
-  forget(id: ShardId, runs: ReadonlyArray<Run>): Effect.Effect<void, StorageError> {
+  /** Removes objects for good: as soon as the store does it. Without `trimmedTo` the start is forgotten too. */
+  forget(id: ShardId, runs: ReadonlyArray<Run>, trimmedTo = 0): Effect.Effect<void, StorageError> {
     const name = shardIdToString(id)
-    return Effect.map(this.journal.write(runs.map((run) => put(name, "going", run))), () =>
+    return Effect.map(this.journal.write([start(name, trimmedTo), ...runs.map((run) => put(name, "going", run))]), () =>
       this.leave(
         id,
         runs.map(({ object }) => object)

@@ -30,6 +30,8 @@ export class TieredShard implements Shard {
   /** Appended since the last copy; at first what the local shard has, which may be more. */
   pendingBytes: number
   pendingSinceMs: number
+  /** Whether the local engine was told to leave retention by age to the tier. */
+  isRetainedHere = false
   /** When retention by age is looked at again. */
   retainAtMs = 0
 
@@ -72,7 +74,7 @@ export class TieredShard implements Shard {
     if (this.startOffset() >= this.committedOffset()) return 0
     // The local shard also counts what was trimmed in the middle of a segment.
     if (this.runs.length === 0) return this.local.sizeBytes()
-    return this.runs.reduce((bytes, run) => bytes + runBytes(run), this.pendingBytes)
+    return this.runs.reduce((bytes, run) => bytes + runBytes(run), Math.min(this.pendingBytes, this.local.sizeBytes()))
   }
 
   isCongested(): boolean {
