@@ -1,5 +1,7 @@
 /** Shards that are moved to another engine while they are in use. */
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import { markerOf } from "@effectmq/storage/MoveMarker"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -11,7 +13,19 @@ import * as LogLevel from "effect/LogLevel"
 import * as fc from "fast-check"
 import { afterEach, expect, it } from "vitest"
 import { engineOver, faultyStore } from "./ObjectSupport.js"
-import { append, batchOf, fileLayer, idOf, plainOptions, readAll, type Running, seeded, start, until } from "./Support.js"
+import {
+  append,
+  appendBatch,
+  batchOf,
+  fileLayer,
+  idOf,
+  plainOptions,
+  readAll,
+  type Running,
+  seeded,
+  start,
+  until
+} from "./Support.js"
 
 const open: Array<Running> = []
 afterEach(async () => {
@@ -79,6 +93,36 @@ it("refuses a topic of which a part lies in an engine that is not here", async (
   for (const fiber of fibers) await Effect.runPromise(Fiber.interrupt(fiber))
   await expect(openIn(ShardEngines.make([next]), "next", moved)).rejects.toThrow("the rest of it lies in old")
   expect(await readAll(await openIn(ShardEngines.make([old, next]), "next", moved))).toHaveLength(1)
+})
+
+it("goes on with what was copied where a stop has ended a move out of memory", async () => {
+  const [emptied, next] = [await memory("memory"), await memory("next")]
+  await Effect.runPromise(next.open(markerOf(idOf("a")), plainOptions))
+  await append(await Effect.runPromise(next.open(idOf("a"), plainOptions)), [{ key: "k", value: "copied" }])
+  const shard = await openIn(ShardEngines.make([emptied, next]), "next", { ...plainOptions, formerEngines: ["memory"] })
+  expect(await readAll(shard)).toMatchObject([{ value: "copied" }])
+  expect(await topicsIn(next)).toEqual(["a"])
+})
+
+it("keeps what a transaction has committed when the next engine compacts it again", async () => {
+  const [old, next] = [await started(fileLayer(new SimulatedDisk(seeded(1)))), await started(engineOver(faultyStore().store))]
+  const engines = ShardEngines.make([old, next])
+  const options = { ...plainOptions, cleanup: "compact" } as const
+  const shard = await openIn(engines, "file", options)
+  const put = (attributes: number, key: string | Buffer, value: string) => {
+    const builder = new RecordBatchBuilder()
+    builder.append(1_000_000, key, Buffer.from(value))
+    return appendBatch(shard, builder.finish({ producerId: 1, producerEpoch: 0, attributes }))
+  }
+  for (const outcome of ["committed", "aborted"]) {
+    await put(0x10, "k", outcome)
+    await put(0x30, Buffer.of(0, 0, 0, outcome === "committed" ? 1 : 0), "end")
+  }
+  await Effect.runPromise(old.clean)
+  await openIn(engines, "s3", { ...options, formerEngines: ["file"] })
+  while ((await topicsIn(old)).length > 0) await new Promise((resolve) => setImmediate(resolve))
+  await Effect.runPromise(next.clean)
+  expect((await readAll(shard)).filter(({ key }) => key === "k")).toMatchObject([{ value: "committed" }])
 })
 
 it("loses and doubles nothing, whenever it is moved, stopped and started", async () => {

@@ -5,6 +5,7 @@
  * - The newest record of every key stays, except a tombstone that all have had time to see. What has no key stays.
  * - Records of a transaction count from its commit on; those of one that was aborted go. From `limitOffset` on, where the first
  *   transaction begins that has not ended, nothing goes: whoever compacts stops before it.
+ * - The marker that ends a transaction stays while any of its records does: after a move, another engine decides on them anew.
  * - Of the last batch that is shown of each producer at least one record stays: a restart learns from it which batches the producer has
  *   sent. What an earlier compaction has left need not be shown again; by then whoever keeps an account of producers has seen it.
  * - A batch that cannot be read stays as it is. A compressed one is written uncompressed where something of it goes.
@@ -45,6 +46,8 @@ export class LiveRecords {
   private readonly lastBatchByProducer = new Map<number, number>()
   private readonly openByProducer = new Map<number, Transaction>()
   private readonly abortedByProducer = new Map<number, Array<Range>>()
+  /** Producers of which a record stays whose marker is yet to come. */
+  private readonly awaitingMarker = new Set<number>()
 
   /** About how many keys are held in memory. */
   get keyCount(): number {
@@ -84,18 +87,23 @@ export class LiveRecords {
     const whole = bytes.subarray(at, end)
     const { producerId, transactional, baseOffset } = readBatchHeader(bytes, at)
     const isLast = this.lastBatchByProducer.get(producerId) === baseOffset
-    if (batchIsControl(bytes, at)) return isLast || batchMaxTimestampMs(bytes, at) >= tombstonesBeforeMs ? whole : undefined
+    if (batchIsControl(bytes, at)) {
+      const isNeeded = this.awaitingMarker.delete(producerId)
+      return isNeeded || isLast || batchMaxTimestampMs(bytes, at) >= tombstonesBeforeMs ? whole : undefined
+    }
     const lastOffset = isLast ? batchEndOffset(bytes, at) - 1 : -1
     const isAborted = transactional && this.isAborted(producerId, baseOffset)
     if (isAborted && !isLast) return undefined
     const stays = (record: RecordCursor) =>
       record.offset === lastOffset || (!isAborted && this.isLive(record, tombstonesBeforeMs))
-    return readable(() => {
+    const kept = readable(() => {
       if (batchCompression(bytes, at) === "none") return compactBatch(bytes, at, this.cursor, stays)
       const plain = decompressBatch(whole) as Buffer
       const left = compactBatch(plain, 0, this.cursor, stays)
       return left?.length === plain.length ? whole : left
     }, whole)
+    if (transactional && kept !== undefined) this.awaitingMarker.add(producerId)
+    return kept
   }
 
   private stand(bytes: Buffer, at: number): void {

@@ -161,6 +161,10 @@ export class ShardMoves {
       const here = yield* this.names(engine)
       const isPart = here.has(shardIdToString(marker))
       const older = yield* this.newest(holders, id, options)
+      // What was still in memory ended with the process: the copy is all there is.
+      if (older === undefined && isPart && partly.length === 0 && options.formerEngines?.[0] === "memory") {
+        return yield* Effect.as(this.forget(engine, marker), engine)
+      }
       if (older === undefined && (isPart || (partly.length > 0 && !here.has(name)))) {
         const message = `${name} was being moved to ${engine.name}, and the rest of it lies in ${options.formerEngines?.join(" or ")}, which this node does not have`
         return yield* Effect.fail(new StorageError({ reason: "no-engine", message }))
