@@ -15,5 +15,7 @@ export interface TopicDefinitions {
   readonly list: Effect.Effect<ReadonlyArray<TopicDefinition>, StorageError>
   /** Replaces what there is. */
   put(definition: TopicDefinition): Effect.Effect<void, StorageError>
+  /** Whether any partition of the topic is stored. */
+  hasShards?(tenant: string, topic: string): Effect.Effect<boolean, StorageError>
   remove(tenant: string, topic: string): Effect.Effect<void, StorageError>
 }

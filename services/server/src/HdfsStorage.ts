@@ -1,6 +1,7 @@
 /**
  * HDFS as the settings say: the engine hdfs, and a store for the tier. Its client is loaded only where an address is set.
  */
+import { join } from "node:path"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Sharing } from "@effectmq/storage/ObjectEngine"
 import type { ObjectStore, ObjectStoreError } from "@effectmq/storage/ObjectStore"
@@ -30,8 +31,10 @@ export const store = (settings: Settings, folder: string): Layer.Layer<ObjectSto
 export const layer = (settings: Settings, sharing: Sharing): Layer.Layer<ShardEngine, StorageError> | undefined => {
   const objects = store(settings, "topics")
   if (objects === undefined) return undefined
+  // No blocks are kept there, only the names of the shards: with them the node starts while HDFS is away.
+  const diskCache = { directory: join(settings["data.dir"], "hdfs-cache"), bytesMax: 0 }
   return ShardEngines.lazy(async () => {
     const { layer } = await import("@effectmq/storage/ObjectEngine")
-    return layer({ name: "hdfs", sharing }).pipe(Layer.provide(objects))
+    return layer({ name: "hdfs", sharing, diskCache }).pipe(Layer.provide(objects))
   })
 }

@@ -78,7 +78,7 @@ export const layer = (settings: Settings, sharing: Sharing): Layer.Layer<ShardEn
       sharing,
       gatherMs: settings["storage.s3.gatherMs"],
       cacheBytes: settings["storage.s3.memoryCacheBytes"],
-      diskCache: diskCacheBytes === 0 ? undefined : { directory, bytesMax: diskCacheBytes }
+      diskCache: { directory, bytesMax: diskCacheBytes }
     }).pipe(Layer.provide(objects))
   })
 }

@@ -20,7 +20,7 @@ import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
-import { storedName } from "./SharedEngine.js"
+import { storedName, topicOfStored } from "./SharedEngine.js"
 
 const putsAtOnce = 8
 const retryMs = 10_000
@@ -43,12 +43,16 @@ const keeping = (engines: ReadonlyArray<ShardEngineService>): ReadonlyArray<Keep
 /** What an engine has, as text by the topic's stored name. */
 type Known = Map<string, string>
 
-const look = ({ definitions }: Keeping, image: Image): Effect.Effect<Known, StorageError> =>
-  Effect.map(definitions.list, (found) => {
+const look = ({ definitions, engine }: Keeping, image: Image): Effect.Effect<Known, StorageError> =>
+  Effect.gen(function* () {
     const known: Known = new Map()
-    for (const one of found) {
+    for (const one of yield* definitions.list) {
       const kept = keptOf(one)
-      if (kept?.clusterId === image.cluster?.clusterId) known.set(nameKey(one.tenant, one.topic), JSON.stringify(kept))
+      if (kept?.clusterId !== image.cluster?.clusterId) continue
+      // A cluster that was restored has its old id, and does not know the topics that were made after its backup.
+      const isUnknown = topicOfStored(image, { ...one, partition: 0 })?.engine !== engine
+      if (isUnknown && definitions.hasShards !== undefined && (yield* definitions.hasShards(one.tenant, one.topic))) continue
+      known.set(nameKey(one.tenant, one.topic), JSON.stringify(kept))
     }
     return known
   })

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import type { StorageError } from "../../StorageError.js"
 import type { TopicDefinition, TopicDefinitions } from "../../TopicDefinitions.js"
 import { decodeWhole, encodeChecked } from "./CheckedJson.js"
-import { definitionFolder, definitionKey } from "./ObjectNames.js"
+import { definitionFolder, definitionKey, manifestFolder } from "./ObjectNames.js"
 import { hasReason, type StoreCalls, toStorageError } from "./StoreCalls.js"
 
 const readsAtOnce = 16
@@ -43,6 +43,11 @@ export const storedDefinitions = (calls: StoreCalls): TopicDefinitions => {
     put: ({ definition, tenant, topic }) =>
       attempt(`storing the definition of ${topic}`, async () => {
         await calls.run(calls.store.put(definitionKey(tenant, topic), encodeChecked("topic", definition)))
+      }),
+    hasShards: (tenant, topic) =>
+      attempt(`looking for the partitions of ${topic}`, async () => {
+        const { next, objects } = await calls.run(calls.store.list(`${manifestFolder}${tenant}/${topic}/`, { countMax: 1 }))
+        return objects.length > 0 || next !== undefined
       }),
     remove: (tenant, topic) =>
       attempt(`removing the definition of ${topic}`, () => calls.run(calls.store.deleteMany([definitionKey(tenant, topic)])))
