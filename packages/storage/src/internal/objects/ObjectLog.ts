@@ -293,7 +293,8 @@ export class ObjectLog implements ShardHost, GroupHost {
       epoch: before.epoch + 1,
       revision: before.revision + 1,
       startOffset,
-      endOffset: newer[newer.length - 1]?.endOffset ?? before.endOffset,
+      // Where all was trimmed, no run is left to tell the end.
+      endOffset: Math.max(startOffset, newer[newer.length - 1]?.endOffset ?? before.endOffset),
       runs: [...before.runs, ...newer].filter(({ endOffset }) => endOffset > startOffset)
     }
   }

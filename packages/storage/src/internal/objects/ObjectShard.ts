@@ -40,6 +40,8 @@ export class ObjectShard implements Shard {
   fault: StorageError | undefined
   /** Since when batches lie in a log, or undefined where all are in segments. */
   looseSinceMs: number | undefined
+  /** From when on compaction is tried again even if nothing is appended. */
+  compactAtMs = 0
   private start: number
   private committed: number
   private end: number

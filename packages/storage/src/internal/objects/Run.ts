@@ -64,17 +64,19 @@ export const runIndexOf = (runs: ReadonlyArray<Run>, offset: number): number => 
 /**
  * Which runs to write to one new segment: those that still lie in logs, oldest first, up to its size; and the segments before them, as
  * long as none is larger than what follows it. So each byte is written again a few times only, and few small segments are left.
+ * A segment that ends more than `spanMs` before the new batches is left to expire.
  */
 export const mergeRange = (
   runs: ReadonlyArray<Run>,
-  segmentBytes: number
+  { segmentBytes, spanMs }: { readonly segmentBytes: number; readonly spanMs: number }
 ): { readonly from: number; readonly to: number } | undefined => {
   let from = runs.findIndex(({ object }) => isOfLog(object))
   if (from < 0) return undefined
   let bytes = runBytes(runs[from])
   let to = from + 1
   while (to < runs.length && bytes + runBytes(runs[to]) <= segmentBytes) bytes += runBytes(runs[to++])
-  while (from > 0 && runBytes(runs[from - 1]) <= bytes && bytes + runBytes(runs[from - 1]) <= segmentBytes)
-    bytes += runBytes(runs[--from])
+  const oldestMs = runs[to - 1].maxTimestampMs - spanMs
+  const joins = (run: Run) => runBytes(run) <= Math.min(bytes, segmentBytes - bytes) && run.maxTimestampMs >= oldestMs
+  while (from > 0 && joins(runs[from - 1])) bytes += runBytes(runs[--from])
   return { from, to }
 }

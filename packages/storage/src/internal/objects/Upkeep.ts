@@ -8,7 +8,8 @@
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
 import { retains } from "../../Shard.js"
-import type { StorageError } from "../../StorageError.js"
+import { StorageError } from "../../StorageError.js"
+import { compactableRuns } from "../compactableRuns.js"
 import { LiveRecords } from "../LiveRecords.js"
 import { retentionCut } from "../Retention.js"
 import type { ObjectLog } from "./ObjectLog.js"
@@ -16,6 +17,7 @@ import { isOfLog, objectKey } from "./ObjectNames.js"
 import type { ObjectShard } from "./ObjectShard.js"
 import { mergeRange, type Run, runBytes } from "./Run.js"
 import { type Block, bytesOf, SegmentBuilder } from "./Segment.js"
+import { hasReason } from "./StoreCalls.js"
 import { sweep } from "./Sweep.js"
 
 /** Newest offsets held in memory for one compaction; what more there is waits for the next. */
@@ -24,10 +26,13 @@ const keysMax = 1_000_000
 const onePutBytes = 8 * 1024 * 1024
 /** Blocks that are on their way while one is worked on. */
 const blocksAhead = 3
-/** Where retention is by size, a segment holds at most this part of what is kept. */
+/** Retention removes whole segments: one holds about this part of the size or the time that is kept. */
 const retainedPart = 8
 
 const bufferOf = (batch: Uint8Array): Buffer => Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength)
+
+const isDamage = (error: unknown): boolean =>
+  hasReason(error, "absent") || (error instanceof StorageError && error.reason === "corrupt")
 
 export class Upkeep {
   private running: Promise<unknown> = Promise.resolve()
@@ -48,13 +53,21 @@ export class Upkeep {
   clean(which: "due" | "all"): Promise<void> {
     return this.inTurn(async () => {
       await this.retain()
+      let failure: unknown
       for (const shard of [...this.log.shardsByName.values()]) {
         if (shard.fault !== undefined || shard.isRemoved || shard.isReleased) continue
-        if (which === "due" && !this.isDue(shard)) continue
-        await (shard.compacts() && (which === "all" || this.isWorthIt(shard)) ? this.compact(shard) : this.merge(shard, which))
+        try {
+          if (shard.compacts() && (which === "all" || this.isCompactionDue(shard))) await this.compact(shard)
+          if (which === "all" || this.isDue(shard)) await this.merge(shard, which)
+        } catch (error) {
+          // A damaged shard holds up no other.
+          if (!isDamage(error)) throw error
+          failure ??= error
+        }
       }
       if (which === "all") await this.log.checkpoint()
       await this.log.collectGarbage()
+      if (failure !== undefined) throw failure
       if (which === "all") await sweep(this.log)
     })
   }
@@ -89,14 +102,20 @@ export class Upkeep {
   }
 
   /** Compaction reads and writes all of a shard: it waits until half as much has come as the last one left. */
-  private isWorthIt({ runs, manifest: { cleanEnd } }: ObjectShard): boolean {
+  private isCompactionDue(shard: ObjectShard): boolean {
+    if (!this.isDue(shard) && this.now() < shard.compactAtMs) return false
+    const { cleanEnd } = shard.manifest
     let cleanBytes = 0
     let dirtyBytes = 0
-    for (const run of runs) {
+    for (const run of this.oldEnough(shard)) {
       if (run.endOffset <= cleanEnd) cleanBytes += runBytes(run)
       else dirtyBytes += runBytes(run)
     }
-    return dirtyBytes * 2 >= cleanBytes
+    return dirtyBytes > 0 && dirtyBytes * 2 >= cleanBytes
+  }
+
+  private oldEnough({ manifest, options, runs }: ObjectShard): ReadonlyArray<Run> {
+    return compactableRuns(runs, { cleanEnd: manifest.cleanEnd, lagMs: options.compactionLagMs, nowMs: this.now() })
   }
 
   private segmentBytesOf({ options: { cleanup, retentionBytes, segmentBytes: wanted } }: ObjectShard): number {
@@ -107,8 +126,10 @@ export class Upkeep {
 
   /** Moves batches out of the log until what is left there is not due. */
   private async merge(shard: ObjectShard, which: "due" | "all"): Promise<void> {
+    const { cleanup, retentionMs } = shard.options
+    const spanMs = retentionMs !== undefined && retains(cleanup) ? retentionMs / retainedPart : Number.POSITIVE_INFINITY
     do {
-      const range = mergeRange(shard.runs, this.segmentBytesOf(shard))
+      const range = mergeRange(shard.runs, { segmentBytes: this.segmentBytesOf(shard), spanMs })
       if (range === undefined) break
       const sources = shard.runs.slice(range.from, range.to)
       if (!(await this.rewrite(shard, sources, (batch) => batch))) return
@@ -117,13 +138,13 @@ export class Upkeep {
 
   private async compact(shard: ObjectShard): Promise<void> {
     const { cleanEnd } = shard.manifest
-    const runs = [...shard.runs]
-    const { compactionLagMs = 0, tombstoneRetentionMs = this.log.options().tombstoneRetentionMs } = shard.options
-    const youngFromMs = compactionLagMs === 0 ? Number.POSITIVE_INFINITY : this.now() - compactionLagMs
+    const runs = this.oldEnough(shard)
+    const { tombstoneRetentionMs = this.log.options().tombstoneRetentionMs } = shard.options
+    shard.compactAtMs = this.now() + this.log.options().mergeAfterMs
     const live = new LiveRecords()
     let count = 0
     for (const run of runs) {
-      if (live.keyCount > keysMax || (run.endOffset > cleanEnd && run.maxTimestampMs > youngFromMs)) break
+      if (live.keyCount > keysMax) break
       if (run.endOffset > cleanEnd)
         await this.each(shard, [run], (batch) => live.note(bufferOf(batch), 0, batchEndOffset(batch) <= cleanEnd))
       count++
