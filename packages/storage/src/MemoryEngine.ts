@@ -117,7 +117,7 @@ class MemoryLog implements MemoryHost {
     const { tombstoneRetentionMs = 5 * 60 * 1000 } = this.options
     for (const shard of [...this.shardsByName.values()]) {
       if (shard.wantsCompaction() || (which === "all" && compacts(shard.options.cleanup)))
-        await shard.compact(this.now() - (shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs))
+        await shard.compact(this.now() - (shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs), this.now())
     }
   }
 }

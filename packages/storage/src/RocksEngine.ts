@@ -90,10 +90,10 @@ export const make = (given: Options<RocksEngineOptions>) =>
     yield* Effect.addFinalizer(() => Effect.sync(stop))
 
     const clean = async (which: "due" | "all") => {
-      const tombstonesBeforeMs = now() - (options.tombstoneRetentionMs ?? 5 * 60 * 1000)
       for (const shard of [...log.shardsByName.values()]) {
         log.retain(shard)
-        if (wantsCompaction(shard, which)) await compact(log, shard, tombstonesBeforeMs)
+        const { tombstoneRetentionMs = options.tombstoneRetentionMs ?? 5 * 60 * 1000 } = shard.options
+        if (wantsCompaction(shard, which, now())) await compact(log, shard, now() - tombstoneRetentionMs)
       }
       await log.settled()
     }

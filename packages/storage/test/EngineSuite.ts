@@ -266,6 +266,35 @@ export const suite = (name: string, makeStore: () => Store) =>
       expect((await left()).filter((one) => one !== settled[0])).toEqual([...settled.slice(2), "a: open"])
     })
 
+    it("keeps tombstones and young records for as long as the topic says", async () => {
+      const { engine, open: openShard } = await run()
+      const compacted = { ...plainOptions, cleanup: "compact" } as const
+      const removing = await openShard("removing", { ...compacted, tombstoneRetentionMs: 3_600_000 })
+      const lagging = await openShard("lagging", { ...compacted, compactionLagMs: 3_600_000 })
+      for (const shard of [removing, lagging]) {
+        for (const value of ["v", undefined]) await append(shard, [{ key: "k", value, timestampMs: Date.now() - 600_000 }])
+      }
+      await Effect.runPromise(engine.clean)
+      expect((await readAll(removing)).map(({ offset }) => offset)).toEqual([1])
+      expect((await readAll(lagging)).map(({ offset }) => offset)).toEqual([0, 1])
+    })
+
+    it("goes on at its end after all was trimmed, also after a start", async () => {
+      const { layer, survives } = makeStore()
+      let running = await start(layer)
+      const emptied = await running.open("a")
+      for (const value of ["0", "1"]) await append(emptied, [{ key: "k", value }])
+      await Effect.runPromise(emptied.trim(2))
+      if (survives) {
+        await running.close()
+        running = await start(layer)
+      }
+      open.push(running)
+      const shard = await running.open("a")
+      await append(shard, [{ key: "k", value: "2" }])
+      expect(await readAll(shard)).toMatchObject([{ offset: 2, value: "2" }])
+    })
+
     it("compacts by key and cuts by size, where both are asked for", async () => {
       const { engine, open: openShard } = await run()
       const shard = await openShard("a", { durability: "fsync", cleanup: "compact,delete", retentionBytes: 4_000 })

@@ -5,8 +5,13 @@ import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { afterAll, afterEach, expect, it } from "vitest"
+import type { Rocks, RocksWriter } from "../src/internal/rocks/RocksDatabase.js"
+import { encodeShard, shardKey, shardKeys } from "../src/internal/rocks/RocksKeys.js"
+import { loadShards } from "../src/internal/rocks/RocksLoad.js"
+import { RocksLog } from "../src/internal/rocks/RocksLog.js"
+import type { RocksShard } from "../src/internal/rocks/RocksShard.js"
 import { suite } from "./EngineSuite.js"
-import { append, plainOptions, readAll, type Running, start } from "./Support.js"
+import { append, plainOptions, readAll, type Running, run, start } from "./Support.js"
 
 const folders: Array<string> = []
 const temporary = () => {
@@ -71,4 +76,44 @@ it("makes a backup of one moment while it is written to, which is loaded once", 
     await append(restored, [{ key: "k", value: added }])
     values.push(added)
   }
+})
+
+it("does not keep a run for each compaction that there ever was", async () => {
+  const layer = RocksEngine.layer({ directory: temporary(), ...small })
+  running = await start(layer)
+  const shard = await running.open("a", { durability: "os", cleanup: "compact" })
+  await append(shard, [{ key: "stays", value: "v" }])
+  for (const value of [..."0123456789", undefined]) {
+    await append(shard, [{ key: "k".repeat(100), value }])
+    await run(running.engine.clean)
+  }
+  await running.close()
+  running = await start(layer)
+  const again = (await running.open("a")) as RocksShard
+  expect(again.runs).toHaveLength(2)
+  expect([again.endOffset(), again.sizeBytes()]).toEqual([12, shard.sizeBytes()])
+  expect(await readAll(again)).toMatchObject([{ key: "stays" }])
+})
+
+it("refuses a trim once it writes no more", async () => {
+  running = await start(RocksEngine.layer({ directory: temporary() }))
+  const shard = await running.open("a")
+  await append(shard, [{ key: "k", value: "v" }])
+  await running.close()
+  await expect(run(shard.trim(1))).rejects.toMatchObject({ reason: "closed" })
+})
+
+it("loads more shards than a call can have arguments", async () => {
+  const rows = Array.from({ length: 130_000 }, (_, index) => [
+    shardKey(index + 1),
+    encodeShard({ startOffset: 0, cleanEnd: 0, name: `default/t${index}/0` })
+  ])
+  const iterator = ({ gte }: typeof shardKeys) => ({
+    nextv: () => (gte === shardKeys.gte ? rows.splice(0) : []),
+    close: () => {}
+  })
+  const options = { ...small, gatheredBytesMax: 4096, syncIntervalMs: 100 }
+  const log = new RocksLog({ iterator } as unknown as Rocks, {} as RocksWriter, options, () => 0)
+  await loadShards(log)
+  expect(log.nextShardNumber).toBe(130_001)
 })

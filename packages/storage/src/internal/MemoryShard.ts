@@ -194,11 +194,15 @@ export class MemoryShard implements Shard {
   }
 
   /** Leaves only the newest committed record of every key. */
-  async compact(tombstonesBeforeMs: number): Promise<void> {
-    const limit = this.#committed
+  async compact(tombstonesBeforeMs: number, nowMs: number): Promise<void> {
+    const { compactionLagMs = 0 } = this.options
+    let limit = this.#committed
     const sources: Array<Uint8Array> = []
     for (let index = 0; index < this.#tail.count && batchEndOffset(this.#tail.at(index)) <= limit; index++) {
-      sources.push(this.#tail.at(index))
+      const batch = this.#tail.at(index)
+      const isYoung = compactionLagMs > 0 && batchMaxTimestampMs(batch) > nowMs - compactionLagMs
+      if (isYoung && batchEndOffset(batch) > this.#cleanEnd) limit = batchBaseOffset(batch)
+      else sources.push(batch)
     }
     const live = new LiveRecords()
     await inSlices(sources, (batch) => live.note(bufferOf(batch), 0, batchEndOffset(batch) <= this.#cleanEnd))

@@ -5,6 +5,7 @@
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { compacts } from "../../Shard.js"
+import { compactableRuns } from "../compactableRuns.js"
 import { LiveRecords } from "../LiveRecords.js"
 import { batchKey } from "./RocksKeys.js"
 import type { RocksLog } from "./RocksLog.js"
@@ -16,22 +17,27 @@ const chunkBytes = 4 * 1024 * 1024
 /** Newest offsets held in memory for one pass; what more there is waits for the next. */
 const keysMax = 1_000_000
 
-const dirtyBytes = ({ cleanEnd, runs }: RocksShard): number =>
-  runs.reduce((sum, { endOffset, sizeBytes }) => (endOffset > cleanEnd ? sum + sizeBytes : sum), 0)
+const oldEnough = ({ cleanEnd, options, runs }: RocksShard, nowMs: number) =>
+  compactableRuns(runs, { cleanEnd, lagMs: options.compactionLagMs, nowMs })
 
 /** True where a pass would be worth reading everything once; `all`: where there is anything to look at. */
-export const wantsCompaction = (shard: RocksShard, which: "due" | "all"): boolean => {
+export const wantsCompaction = (shard: RocksShard, which: "due" | "all", nowMs: number): boolean => {
   if (!compacts(shard.options.cleanup) || shard.removed) return false
-  const dirty = dirtyBytes(shard)
-  return dirty > 0 && (which === "all" || dirty * 2 >= shard.bytes - dirty)
+  let clean = 0
+  let dirty = 0
+  for (const { endOffset, sizeBytes } of oldEnough(shard, nowMs)) {
+    if (endOffset > shard.cleanEnd) dirty += sizeBytes
+    else clean += sizeBytes
+  }
+  return dirty > 0 && (which === "all" || dirty * 2 >= clean)
 }
 
 export const compact = async (log: RocksLog, shard: RocksShard, tombstonesBeforeMs: number): Promise<void> => {
   const { database } = log
-  const { committed, number } = shard
+  const { number } = shard
   const live = new LiveRecords()
-  let noted = committed
-  const dirty = { gte: batchKey(number, Math.max(shard.start, shard.cleanEnd)), lt: batchKey(number, committed) }
+  let noted = oldEnough(shard, log.now()).at(-1)?.endOffset ?? 0
+  const dirty = { gte: batchKey(number, Math.max(shard.start, shard.cleanEnd)), lt: batchKey(number, noted) }
   await scan(database, dirty, (_, batch) => {
     live.note(batch, 0)
     if (live.keyCount <= keysMax) return !shard.removed

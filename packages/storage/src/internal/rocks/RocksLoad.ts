@@ -45,6 +45,6 @@ export const loadShards = async (log: RocksLog): Promise<void> => {
     // A crash may have come before what lies there was cleared.
     if (shard.runs.length > 0 && shard.runs[0].endOffset <= shard.start) log.moved(shard, undefined)
   }
-  log.nextShardNumber = Math.max(0, ...shardsByNumber.keys(), ...ownerless) + 1
+  log.nextShardNumber = [...shardsByNumber.keys(), ...ownerless].reduce((max, number) => Math.max(max, number), 0) + 1
   for (const number of ownerless) log.sweep(number)
 }

@@ -139,6 +139,10 @@ export class RocksLog implements RocksHost {
   }
 
   moved(shard: RocksShard, done: Told | undefined): void {
+    if (this.error !== undefined) {
+      done?.(this.error)
+      return
+    }
     this.#changed.add(shard)
     if (done !== undefined) this.#told.push(done)
     this.#begin()
@@ -286,6 +290,11 @@ export class RocksLog implements RocksHost {
       writes.put(runKey(shard.number, run.firstOffset), encodeRun(smaller))
       return smaller
     })
+    // The last run stays even if it is empty: it says where the shard ends.
+    const last = shard.runs.at(-1)
+    const stays = (run: Run) => run.sizeBytes > 0 || run === last
+    for (const run of shard.runs) if (!stays(run)) writes.delete(runKey(shard.number, run.firstOffset))
+    shard.runs = shard.runs.filter(stays)
     shard.cleanEnd = cleanEnd
     this.#changed.add(shard)
   }
