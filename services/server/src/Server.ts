@@ -27,6 +27,7 @@ import * as ClusterAlarms from "./ClusterAlarms.js"
 import * as ClusterSettings from "./ClusterSettings.js"
 import * as Amqp from "./Amqp.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
+import * as IdlePartitions from "./IdlePartitions.js"
 import { joinedTogether } from "./joinedTogether.js"
 import * as Kafka from "./Kafka.js"
 import * as Mqtt from "./Mqtt.js"
@@ -93,6 +94,7 @@ export const layer = (serverSettings: ServerSettingsService, replaced: Replaced 
         StorageFault.layer,
         TenantRemoval.layer,
         TopicMoves.layer,
+        IdlePartitions.layer(settings["node.id"]),
         TopicKeeper.layer(settings["node.id"])
       )
     ),
