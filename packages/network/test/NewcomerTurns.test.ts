@@ -5,20 +5,23 @@ import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import { listen } from "@effectmq/network/Listener"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { tcpClient } from "./support/Clients.js"
+import { tcpClient, webSocketClient } from "./support/Clients.js"
 import { makePeers } from "./support/Peer.js"
 import { until } from "./support/until.js"
 
-it.scopedLive("serves a connected client before most of a fleet, and loses no byte of those who wait", () =>
+const kinds = ["tcp", "ws"] as const
+
+it.scopedLive.each(kinds)("%s: serves a connected client before most of a fleet, and loses no byte", (kind) =>
   Effect.gen(function* () {
     const heard: Array<string> = []
     const { acceptor, peers } = makePeers((peer) => {
       peer.onChunk = (chunk) => heard.push(String(chunk))
     })
-    const { port } = yield* listen({ kind: "tcp", host: "127.0.0.1", port: 0 }, acceptor)
-    const connected = yield* Effect.promise(() => tcpClient(port))
+    const { port } = yield* listen({ kind, host: "127.0.0.1", port: 0 }, acceptor)
+    const connect = Effect.promise(() => (kind === "tcp" ? tcpClient(port) : webSocketClient(`ws://127.0.0.1:${port}/mqtt`)))
+    const connected = yield* connect
     const names = Array.from({ length: 300 }, (_, index) => `device ${index}`)
-    const fleet = yield* Effect.forEach(names, () => Effect.promise(() => tcpClient(port)))
+    const fleet = yield* Effect.forEach(names, () => connect)
     yield* until("all are accepted", () => peers.length === names.length + 1)
     peers[0].connection.established()
     for (const [index, client] of fleet.entries()) {

@@ -9,6 +9,7 @@ import type { CloseReason, ConnectionAcceptor, PeerCertificate, TransportKind } 
 import type { ConnectionOptions } from "../ConnectionOptions.js"
 import type { ListenerLimits } from "../ListenOptions.js"
 import type { Carrier } from "./Carrier.js"
+import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
 import { closing, fromNextScan, open, type PeerAddress, StreamConnection } from "./StreamConnection.js"
 import type { TickFlush } from "./TickFlush.js"
 
@@ -40,6 +41,7 @@ export class ConnectionHome {
   readonly sentBytes: Counter
   readonly connections = new Set<StreamConnection>()
   shuttingDown = false
+  private readonly newcomers = new NewcomerTurns((run) => this.flush.later(run))
   private readonly accepted: Counter
   private readonly closedByReason = new Map<CloseReason, Counter>()
   private whenEmpty: (() => void) | undefined = undefined
@@ -79,6 +81,11 @@ export class ConnectionHome {
     return connection
   }
 
+  /** Whether a chunk is handled now. If not, the connection is paused, and the carrier keeps the chunk. */
+  hasTurn(connection: StreamConnection): boolean {
+    return connection.isEstablished || connection.state >= closing || this.newcomers.admits(connection)
+  }
+
   onConnectionClosed(connection: StreamConnection, reason: CloseReason): void {
     this.connections.delete(connection)
     const counter = this.closedByReason.get(reason)
@@ -100,7 +107,8 @@ export class ConnectionHome {
       if (connection.state >= closing) {
         if (silentMs >= closeTimeoutMs) connection.destroy(connection.reasonGiven())
       } else if (!connection.isEstablished) {
-        if (silentMs >= (connection.isAnswering ? answerTimeoutMs : connectTimeoutMs)) connection.close("connect-timeout")
+        const isWaiting = connection.isAnswering || (connection.pauseBits & waitsInLine) !== 0
+        if (silentMs >= (isWaiting ? answerTimeoutMs : connectTimeoutMs)) connection.close("connect-timeout")
       } else if (connection.heard || connection.pauseBits !== 0) {
         connection.heard = false
         connection.sinceMs = nowMs

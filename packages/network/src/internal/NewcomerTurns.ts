@@ -2,14 +2,14 @@
  * Shares the process between clients that are connected and a fleet that logs in.
  *
  * Thousands of first packets can be readable in one turn of the event loop. A turn handles some of them; the other connections are not read
- * from until their turn, in the order in which they came.
+ * from until their turn, in the order in which they came. Each listener has its own line, so that other nodes do not wait behind clients.
  */
 import type { HeldBack } from "./LargeTurns.js"
 
 const chunksPerTurn = 64
 
 /** The reason to pause; `ReadTurns` has the bit below. */
-const waitsInLine = 1 << 18
+export const waitsInLine = 1 << 18
 
 export class NewcomerTurns {
   private count = 0
@@ -40,8 +40,3 @@ export class NewcomerTurns {
     if (this.waiting.length > 0) this.plan()
   }
 }
-
-/** The one of all sockets of the process. */
-export const socketNewcomers = new NewcomerTurns((run) => {
-  setImmediate(run)
-})

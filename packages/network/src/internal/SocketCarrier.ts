@@ -5,9 +5,8 @@ import type { Socket } from "node:net"
 import type { CloseReason, PeerCertificate } from "../Connection.js"
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
-import { socketNewcomers } from "./NewcomerTurns.js"
 import { socketTurns } from "./ReadTurns.js"
-import { open, type PeerAddress, type StreamConnection } from "./StreamConnection.js"
+import type { PeerAddress, StreamConnection } from "./StreamConnection.js"
 
 const connectionOf = Symbol("connection")
 
@@ -52,7 +51,7 @@ export const socketCarrier: Carrier = {
 
 function onData(this: CarryingSocket, chunk: Buffer): void {
   const connection = this[connectionOf]
-  if (!connection.isEstablished && connection.state === open && !socketNewcomers.admits(connection)) {
+  if (!connection.home.hasTurn(connection)) {
     this.unshift(chunk)
     return
   }

@@ -128,7 +128,9 @@ const webSocketCarrier: Carrier = {
 }
 
 function onData(this: CarryingSocket, chunk: Buffer): void {
-  this[linkOf].reader.push(chunk)
+  const { connection, reader } = this[linkOf]
+  if (connection.home.hasTurn(connection)) reader.push(chunk)
+  else this.unshift(chunk)
 }
 
 function onEnd(this: CarryingSocket): void {
