@@ -26,6 +26,8 @@ export interface Properties {
   readonly userId?: string | undefined
   readonly appId?: string | undefined
   readonly clusterId?: string | undefined
+  /** The bytes of those that are no UTF-8, such as a binary correlation id: they are written again as they came. */
+  readonly bytesByName?: Readonly<Record<string, Buffer>> | undefined
 }
 
 /** From the highest flag (bit 15) down. */
@@ -50,6 +52,22 @@ export const flagOf = (property: keyof Properties): number => 0x8000 >> layout.f
 
 const noProperties: Properties = {}
 
+/**
+ * Headers are not decoded when a message is accepted. Those that turn out to be unreadable count as none: by then there is no publisher to
+ * refuse, and the message must not stop its queue.
+ */
+const readHeaders = (reader: ByteReader): FieldTable | undefined => {
+  const start = reader.position
+  try {
+    return readTable(reader)
+  } catch (error) {
+    if (!(error instanceof BytesError)) throw error
+    reader.position = start
+    reader.skip(reader.uint32())
+    return undefined
+  }
+}
+
 /** @param bytes flags and values. @throws BytesError */
 export const readProperties = (bytes: Buffer): Properties => {
   const reader = new ByteReader(bytes)
@@ -59,9 +77,14 @@ export const readProperties = (bytes: Buffer): Properties => {
   const properties: Record<string, unknown> = {}
   layout.forEach(([name, type], index) => {
     if ((flags & (0x8000 >> index)) === 0) return
-    if (type === "text") properties[name] = reader.utf8(reader.uint8())
-    else if (type === "octet") properties[name] = reader.uint8()
-    else if (type === "table") properties[name] = readTable(reader)
+    if (type === "text") {
+      const start = reader.position + 1
+      const value = reader.utf8(reader.uint8())
+      properties[name] = value
+      if (!value.includes("\ufffd")) return
+      properties["bytesByName"] = { ...(properties as Properties).bytesByName, [name]: bytes.subarray(start, reader.position) }
+    } else if (type === "octet") properties[name] = reader.uint8()
+    else if (type === "table") properties[name] = readHeaders(reader)
     else properties[name] = Number(BigInt.asUintN(64, reader.bigint64()))
   })
   return properties
@@ -76,7 +99,11 @@ export const writeProperties = (properties: Properties): Buffer => {
     const value = properties[name]
     if (value === undefined) return
     flags |= 0x8000 >> index
-    if (type === "text") writeShortText(writer, value as string)
+    const original = properties.bytesByName?.[name]
+    if (original !== undefined && original.toString("utf8") === value) {
+      writer.uint8(original.length)
+      writer.bytes(original)
+    } else if (type === "text") writeShortText(writer, value as string)
     else if (type === "octet") writer.uint8(value as number)
     else if (type === "table") writeTable(writer, value as FieldTable)
     else writer.bigint64(BigInt.asIntN(64, BigInt(value as number)))

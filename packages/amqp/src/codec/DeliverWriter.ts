@@ -8,6 +8,7 @@ import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import { utf8SizeBytes, writeUtf8 } from "@effectmq/bytes/Utf8"
 import { frameEnd } from "../AmqpMessage.js"
 import { frameHeadBytes, FrameType } from "./Frames.js"
+import { shortened } from "./FieldTable.js"
 
 /** Where bytes go: a connection's output. */
 export interface Output {
@@ -51,7 +52,9 @@ export class DeliverWriter {
     output.length = at + length
   }
 
-  private prepare(exchange: string, routingKey: string): void {
+  private prepare(exchange: string, wholeKey: string): void {
+    // An MQTT topic or a key for dead letters can be longer.
+    const routingKey = shortened(wholeKey)
     const exchangeSize = utf8SizeBytes(exchange)
     const keySize = utf8SizeBytes(routingKey)
     const exchangeAt = this.tagAt + 9
@@ -73,6 +76,6 @@ export class DeliverWriter {
     this.frame = frame
     this.length = length
     this.exchange = exchange
-    this.routingKey = routingKey
+    this.routingKey = wholeKey
   }
 }

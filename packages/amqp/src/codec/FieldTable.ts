@@ -114,12 +114,21 @@ const readArray = (reader: ByteReader, depth: number): ReadonlyArray<Field> => {
   return fields
 }
 
+/** As much of a text as a short string holds: 255 bytes, in whole characters. */
+export const shortened = (text: string): string => {
+  if (text.length <= 85 || Buffer.byteLength(text) <= 255) return text
+  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(255)).read)
+}
+
+/** Bytes that are no UTF-8 grow as they are decoded, and the name must fit when it is written again. */
+const readName = (reader: ByteReader): string => shortened(reader.utf8(reader.uint8()))
+
 /** @throws BytesError */
 export const readTable = (reader: ByteReader, depth = 0): FieldTable => {
   const end = endOf(reader, depth)
   if (reader.position === end) return emptyTable
   const fields = new Map<string, Field>()
-  while (within(reader, end)) fields.set(reader.utf8(reader.uint8()), readField(reader, depth))
+  while (within(reader, end)) fields.set(readName(reader), readField(reader, depth))
   return fields
 }
 

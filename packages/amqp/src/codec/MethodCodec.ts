@@ -5,7 +5,7 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { type FieldTable, readTable, writeShortText, writeTable } from "./FieldTable.js"
+import { type FieldTable, readTable, shortened, writeShortText, writeTable } from "./FieldTable.js"
 import { type FieldsOf, type FieldTypes, type Method, type MethodName, methodKey, methods, nameByKey } from "./Methods.js"
 
 /** A class and method that nobody knows. */
@@ -76,7 +76,7 @@ const writeValue = (writer: ByteWriter, type: Exclude<keyof FieldTypes, "bit">, 
     case "longlong":
       return writer.int64(value as number)
     case "shortstr":
-      return writeShortText(writer, value as string)
+      return writeShortText(writer, shortened(value as string))
     case "longstr":
       writer.uint32((value as Buffer).length)
       return writer.bytes(value as Buffer)

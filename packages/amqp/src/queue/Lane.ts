@@ -258,6 +258,8 @@ export class Lane implements LaneStoreOwner {
     entry.offset = offset
     entry.failures = failures
     if (wasGivenOut) entry.deliveryCount = Math.max(1, failures)
+    // It has waited, so it may have expired.
+    if (!this.isStoredFirst) this.freshFrom = this.nextOrder
     this.storedCount--
     this.storedBytes -= message.bodySize
     this.enter(entry, message)

@@ -25,6 +25,8 @@ const batchBytesMax = 128 * 1024
 const readRetryMs = 1000
 /** Settled messages at the beginning that are worth a trim. */
 const trimOffsets = 4096
+/** Bytes of settled bodies that are worth a trim, however few the messages. */
+const trimBytes = 4 * 1024 * 1024
 /** Settled messages behind one that stays that are worth a look at what can go. */
 const dropOffsets = 65_536
 
@@ -74,6 +76,8 @@ export class ShardLane implements LaneStore, TickWriter {
   passingTo = 0
   /** Settled messages behind one that stays, when the shard was last told. */
   private droppedCount = 0
+  /** Of bodies that were settled since the last trim. */
+  private settledBytes = 0
 
   constructor(
     readonly name: string,
@@ -178,6 +182,19 @@ export class ShardLane implements LaneStore, TickWriter {
     this.refuseOne(gathered)
   }
 
+  /** Its queue is deleted: what has gathered is accepted and never written, and no shard is made for it. */
+  discard(): void {
+    const { publishers, tags } = this.gathered
+    this.gathered = new Batch()
+    this.builder.clear()
+    if (publishers.length === 0) return
+    this.ports.flushLater({
+      flush: () => {
+        for (const [index, publisher] of publishers.entries()) publisher.settled(tags[index] as number, true)
+      }
+    })
+  }
+
   /** Its shard cannot be opened, or has refused a batch. */
   refuseAll(): void {
     this.refuse(new Batch())
@@ -241,6 +258,7 @@ export class ShardLane implements LaneStore, TickWriter {
   settle(offset: number, bodySize: number): void {
     this.settled.add(offset)
     this.unsettledBytes -= bodySize
+    this.settledBytes += bodySize
     if (this.failuresByOffset.size > 0) this.failuresByOffset.delete(offset)
     this.touch()
   }
@@ -249,6 +267,7 @@ export class ShardLane implements LaneStore, TickWriter {
     this.flush()
     this.settled.addRange(offset, this.endOffset())
     this.unsettledBytes -= bytes
+    this.settledBytes += bytes
     this.touch()
   }
 
@@ -270,7 +289,8 @@ export class ShardLane implements LaneStore, TickWriter {
 
   /** Whether enough is settled at the beginning to let go of it. */
   wantsTrim(): boolean {
-    return this.shard !== undefined && this.settled.lowest - this.shard.startOffset() >= trimOffsets
+    const count = this.shard === undefined ? 0 : this.settled.lowest - this.shard.startOffset()
+    return count >= trimOffsets || (count > 0 && this.settledBytes >= trimBytes)
   }
 
   /** Lets go of what is settled behind a message that stays. */
@@ -287,6 +307,7 @@ export class ShardLane implements LaneStore, TickWriter {
     return Effect.suspend(() => {
       const { shard } = this
       const to = Math.min(this.settled.lowest, shard?.committedOffset() ?? 0)
+      if (to === this.settled.lowest) this.settledBytes = 0
       return shard === undefined || to <= shard.startOffset() ? Effect.void : shard.trim(to)
     })
   }

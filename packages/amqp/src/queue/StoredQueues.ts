@@ -189,6 +189,8 @@ export class StoredQueues {
   ): QueueStorage {
     const { journal } = this
     const queue = queueOf(id)
+    // Each opening of a shard holds one permit. A removal takes all, and so waits for them.
+    const opening = Effect.unsafeMakeSemaphore(Number.MAX_SAFE_INTEGER)
     const open = (lane: ShardLane, partition: number) =>
       this.options.run(
         engine.open({ ...id, partition }, shardOptions).pipe(
@@ -198,7 +200,8 @@ export class StoredQueues {
               Effect.logError("a queue cannot store messages", { queue, error: error.message }),
               Effect.sync(() => lane.refuseAll())
             )
-          )
+          ),
+          opening.withPermits(1)
         )
       )
     return {
@@ -217,6 +220,7 @@ export class StoredQueues {
       whenSettled: (callback) => journal.whenDurable(callback),
       remove: Effect.suspend(() => {
         const lanes = [...lanesByPriority.values()].map(({ store }) => store as ShardLane)
+        for (const lane of lanes) lane.discard()
         if (!lanes.some((lane) => lane.isOpen)) return Effect.void
         return journal
           .markRemoved(queue)
@@ -224,7 +228,7 @@ export class StoredQueues {
             Effect.andThen(Effect.forEach(lanesByPriority.keys(), (partition) => engine.remove({ ...id, partition }))),
             Effect.andThen(journal.forget(queue, lanes))
           )
-      })
+      }).pipe(opening.withPermits(Number.MAX_SAFE_INTEGER))
     }
   }
 }
