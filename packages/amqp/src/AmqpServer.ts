@@ -122,6 +122,12 @@ const make = (given: AmqpServerOptions) =>
     yield* openOwn
     const stopMoving = homes.onChange(() => void runFork(openOwn))
     yield* Effect.addFinalizer(() => Effect.sync(stopMoving))
+    // An import on another node can give a virtual host its first queues.
+    const stopOpening = definitions.onChange((tenant, changes) => {
+      if (hosts.get(tenant) !== undefined || homes.of(tenant).is !== "here") return
+      if (changes.some(({ change }) => change === "put")) runFork(Effect.zipRight(Effect.yieldNow(), hosts.open(tenant)))
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stopOpening))
 
     const { login, onChange, relayed } = makeLogin(
       {

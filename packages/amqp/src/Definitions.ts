@@ -22,7 +22,7 @@ export interface DefinitionsService {
   connectionsMax(tenant: string): number | undefined
   /** Answers when the changes are durable, and `onChange` has told them. */
   submit(tenant: string, changes: ReadonlyArray<DefinitionChange>): Effect.Effect<void, DefinitionsError>
-  /** Called inside the change; must be quick and not throw. Returns how to stop that. */
+  /** Called inside the change, also when a tenant is deleted; must be quick and not throw. Returns how to stop that. */
   onChange(listener: (tenant: string, changes: ReadonlyArray<DefinitionChange>) => void): () => void
 }
 

@@ -105,7 +105,7 @@ export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Lay
           yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put, deleted })
         }).pipe(Effect.mapError((error) => new DefinitionsError({ message: error.message }))),
       onChange: (listener) =>
-        metadata.onChange(({ amqp }) => {
+        metadata.onChange(({ amqp, tenants }) => {
           const changesByTenant = new Map<string, Array<DefinitionChange>>()
           const add = (change: DefinitionChange["change"], entries: Iterable<readonly [string, AmqpDefinition]>) => {
             const sorted = [...entries].sort(([, left], [, right]) => order.indexOf(left.kind) - order.indexOf(right.kind))
@@ -116,6 +116,7 @@ export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Lay
               changes.push({ change, definition: fromStored(definition) })
             }
           }
+          for (const tenant of tenants.removed.keys()) changesByTenant.set(tenant, [])
           add("deleted", amqp.removed)
           add("put", amqp.added)
           add(

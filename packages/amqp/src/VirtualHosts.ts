@@ -9,7 +9,7 @@ import type { DefinitionsService } from "./Definitions.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
 import { VirtualHost } from "./exchanges/VirtualHost.js"
 import type { Publisher } from "./queue/Queue.js"
-import type { QueuesService } from "./Queues.js"
+import { layerMemory, Queues, type QueuesService } from "./Queues.js"
 import { hostOfTenant } from "./VirtualHostName.js"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -34,6 +34,8 @@ export interface VirtualHostsParts {
   readonly topics: (tenant: string) => Effect.Effect<SharedTopics>
 }
 
+const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
+
 export class VirtualHosts {
   private readonly hostsByTenant = new Map<string, VirtualHost>()
   private readonly openingByTenant = new Map<string, Deferred.Deferred<VirtualHost>>()
@@ -53,17 +55,25 @@ export class VirtualHosts {
     const host = this.hostsByTenant.get(tenant)
     if (host === undefined) return
     for (const change of changes) host.apply(change)
+    if (changes.every(({ change }) => change === "deleted") && !this.parts.definitions.tenants().includes(tenant)) host.clear()
   }
 
   open(tenant: string): Effect.Effect<VirtualHost> {
     return Effect.suspend(() => {
-      const open = this.hostsByTenant.get(tenant)
-      if (open !== undefined) return Effect.succeed(open)
       const opening = this.openingByTenant.get(tenant)
       if (opening !== undefined) return Deferred.await(opening)
+      const open = this.hostsByTenant.get(tenant)
+      if (open !== undefined) return Effect.succeed(open)
       return Effect.flatMap(Deferred.make<VirtualHost>(), (deferred) => {
         this.openingByTenant.set(tenant, deferred)
-        return Effect.tap(this.make(tenant), (host) => Deferred.succeed(deferred, host))
+        // Others wait for it, so it goes on when the first who asked has gone.
+        return this.make(tenant).pipe(
+          Effect.onExit((exit) => {
+            this.openingByTenant.delete(tenant)
+            return Deferred.done(deferred, exit)
+          }),
+          Effect.uninterruptible
+        )
       })
     })
   }
@@ -72,20 +82,46 @@ export class VirtualHosts {
     return Effect.gen(this, function* () {
       const topics = yield* this.parts.topics(tenant)
       const host = this.hostOf(tenant, topics)
-      const definitions = this.parts.definitions.of(tenant) ?? []
       // From here on changes are taken as they come; what was read before is made in its order.
       this.hostsByTenant.set(tenant, host)
-      for (const definition of definitions) {
-        yield* Effect.async<void>((resume) => host.apply({ change: "put", definition }, () => resume(Effect.void)))
-      }
+      yield* this.restore(tenant, host)
       topics.follow(host)
-      this.openingByTenant.delete(tenant)
+      host.restored()
       return host
     })
   }
 
-  private hostOf(tenant: string, topics: SharedTopics): VirtualHost {
-    const { definitions, defaultTenant, queues, random, run } = this.parts
+  /**
+   * For changing the durable definitions of a virtual host that is not on this node. Its queues store nothing, get no messages and never
+   * expire: a second live copy of a queue would gather MQTT messages, and with `x-expires` delete the real one.
+   */
+  detached(tenant: string): Effect.Effect<VirtualHost> {
+    return Effect.gen(this, function* () {
+      const { queues } = this.parts
+      const host = this.hostOf(tenant, noTopics, {
+        ...(yield* Effect.provide(Queues, layerMemory)),
+        declaration: (definition, policy) => queues.declaration(definition, policy),
+        check: (_, declaration) => {
+          if (!declaration.durable) throw new AmqpError("resourceError", "a transient queue needs the node of its virtual host")
+          queues.check?.(tenant, declaration)
+        }
+      })
+      yield* this.restore(tenant, host)
+      return host
+    })
+  }
+
+  private restore(tenant: string, host: VirtualHost): Effect.Effect<void> {
+    host.isRestoring = true
+    return Effect.forEach(
+      this.parts.definitions.of(tenant) ?? [],
+      (definition) => Effect.async<void>((resume) => host.apply({ change: "put", definition }, () => resume(Effect.void))),
+      { discard: true }
+    )
+  }
+
+  private hostOf(tenant: string, topics: SharedTopics, queues = this.parts.queues): VirtualHost {
+    const { definitions, defaultTenant, random, run } = this.parts
     const host: VirtualHost = new VirtualHost(hostOfTenant(tenant, defaultTenant), {
       random,
       openQueue: (definition, policy, queueHost, done) => {

@@ -110,6 +110,26 @@ describe("AMQP in a cluster", () => {
     for (const client of clients) await client.endAsync()
   })
 
+  it("opens imported queues on the node of their virtual host, and on no other", async () => {
+    const names = ["a", "b", "c", "d"]
+    const queues = names.map((vhost) => ({ vhost, name: "imported", durable: true }))
+    const counted = async () => {
+      let sum = 0
+      for (const nodeId of cluster.nodeIds) {
+        const { adminHeaders: headers, adminUrl } = cluster.node(nodeId)
+        const metrics = await (await fetch(`${adminUrl}/metrics`, { headers })).text()
+        sum += Number(/^effectmq_amqp_queues\S* (\d+)/m.exec(metrics)?.[1])
+      }
+      return sum
+    }
+    const before = await counted()
+    const { body } = await cluster.call(1, "POST", "amqp/definitions", { vhosts: names.map((name) => ({ name })), queues })
+    expect(body).toEqual({ imported: { vhosts: 4, queues: 4 }, skipped: [] })
+    await until(async () => (await counted()) >= before + 4, "the queues are open before anybody asks")
+    for (const name of names) expect((await cluster.call(1, "GET", `amqp/queues/imported?tenant=${name}`)).status).toBe(200)
+    expect(await counted()).toBe(before + 4)
+  })
+
   describe("through a node that owns nothing", () => {
     it.each(Object.entries(rules))("%s", async (_, rule) =>
       obey(`amqp://guest:guest@127.0.0.1:${ports.get((await places()).other)}`, rule)

@@ -303,6 +303,13 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
         undefined
       )
     }
+    for (const channel of this.channelsById.values()) {
+      for (const { queue } of channel.consumersByTag.values()) {
+        const refusal = channel.refusalToConsume(queue)
+        // That ends all consumers of the channel.
+        if (refusal !== undefined) this.fail(channel, refusal, "basic.consume")
+      }
+    }
   }
 
   /** Somebody who looks after the broker wants it; the client may come back. */
@@ -330,7 +337,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     // Many clients ask in this way whether something is there.
     this.logError(error, error.codeName === "notFound" ? "debug" : "info", "an AMQP channel is closed for an error")
     const { classId, methodId } = idsOf(error.culprit ?? culprit)
-    channel.send("channel.close", { replyCode: error.code, replyText: error.message.slice(0, 255), classId, methodId })
+    channel.send("channel.close", { replyCode: error.code, replyText: error.message, classId, methodId })
   }
 
   removeChannel(channel: Channel): void {
@@ -357,7 +364,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.end(false)
     this.isClosing = true
     const { classId, methodId } = idsOf(culprit)
-    this.send(0, "connection.close", { replyCode: error.code, replyText: error.message.slice(0, 255), classId, methodId })
+    this.send(0, "connection.close", { replyCode: error.code, replyText: error.message, classId, methodId })
     const level = error.codeName === "connectionForced" ? "debug" : "info"
     this.logError(error, level, "an AMQP connection is closed for an error")
     this.output.flush()

@@ -4,7 +4,10 @@
 import { DeliverWriter } from "../codec/DeliverWriter.js"
 import type { FieldsOf, MethodName } from "../codec/Methods.js"
 import { AmqpError } from "../codec/ReplyCode.js"
+import { sharedExchange } from "../exchanges/Route.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
+import type { Queue } from "../queue/Queue.js"
+import { patternOfFilter } from "../TopicMessage.js"
 import type { AmqpConnection } from "./AmqpConnection.js"
 import type { ChannelConsumer } from "./ChannelConsumer.js"
 import { Confirms } from "./Confirms.js"
@@ -72,6 +75,15 @@ export class Channel {
       connection.release()
       throw error
     }
+  }
+
+  /** Why the client may not consume from the queue; undefined: it may. */
+  refusalToConsume(queue: Queue): AmqpError | undefined {
+    const { connection, rights } = this
+    if (!rights.read(queue.name)) return connection.refused("read", `queue '${queue.name}'`)
+    const filter = queue.mqttFilter?.()
+    if (filter === undefined || rights.readTopic(sharedExchange, patternOfFilter(filter))) return undefined
+    return connection.refused("read", `topic '${filter}'`)
   }
 
   hasRoom(): boolean {

@@ -2,6 +2,7 @@
  * Which policy an object follows: of those whose pattern finds its name and that are for its kind, the one of the highest priority. Beside it
  * there may be one of who runs the broker: of each number the lower counts then, and what else that one says.
  */
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { Policy, QueueDefinition } from "./Definitions.js"
 import type { ExchangeDeclaration } from "./Exchange.js"
 
@@ -16,6 +17,15 @@ const finds = (pattern: string, name: string): boolean => {
     return new RegExp(pattern).test(name)
   } catch {
     return false
+  }
+}
+
+/** @throws AmqpError where the policy could never match */
+export const checkPolicy = ({ name, pattern }: Policy): void => {
+  try {
+    new RegExp(pattern)
+  } catch {
+    throw new AmqpError("preconditionFailed", `pattern '${pattern}' of policy '${name}' is not a regular expression`)
   }
 }
 

@@ -5,14 +5,14 @@
  * Whoever asks is answered by a callback, perhaps before the call returns. Callers have checked rights.
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
-import { sameField, type FieldTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, Publisher, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
-import type { Binding } from "./Binding.js"
+import { type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
+import { checkSameExchange, checkSameQueue } from "./Equivalence.js"
 import { checkExchange, type Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import { Gathering } from "./Gathering.js"
-import { isSamePolicy, policyFor } from "./Policies.js"
+import { checkPolicy, isSamePolicy, policyFor } from "./Policies.js"
 import { findRoute, mergeRoutes, type Route, sharedExchange } from "./Route.js"
 import { RoutedMessage } from "./RoutedMessage.js"
 import { type HostedQueue, Topology } from "./Topology.js"
@@ -49,6 +49,7 @@ export interface HostPorts {
 export class VirtualHost implements QueueHost {
   readonly topology: Topology
   readonly policies: Array<Policy> = []
+  isRestoring = false
   /** Queues that are being opened, with who waits for them. */
   private readonly openingByName = new Map<string, Array<Done<HostedQueue>>>()
 
@@ -62,6 +63,20 @@ export class VirtualHost implements QueueHost {
 
   get epoch(): number {
     return this.topology.epoch
+  }
+
+  /** All stored definitions are applied: queues may expire messages, and themselves. */
+  restored(): void {
+    this.isRestoring = false
+    for (const { queue } of this.topology.queuesByName.values()) if (queue.kind !== "stream") queue.configure(queue.settings)
+  }
+
+  /** Its tenant is deleted, and with it what was durable. The rest goes too. */
+  clear(): void {
+    const { exchangesByName, queuesByName } = this.topology
+    for (const hosted of queuesByName.values()) if (!hosted.definition.durable) this.deleteQueue(hosted, () => {})
+    for (const { declaration, name } of exchangesByName.values())
+      if (!declaration.durable) this.deleteExchange(name, false, () => {})
   }
 
   exchangeNamed(name: string): Exchange {
@@ -145,7 +160,7 @@ export class VirtualHost implements QueueHost {
   declareExchange(declaration: ExchangeDeclaration, done: Done): void {
     const known = this.topology.exchange(declaration.name)
     if (known !== undefined) {
-      this.checkSameExchange(known, declaration)
+      checkSameExchange(this.name, known.declaration, declaration)
       done(undefined)
       return
     }
@@ -168,7 +183,13 @@ export class VirtualHost implements QueueHost {
     this.changeAll(deletionOf({ kind: "exchange", exchange: declaration }, bindings), declaration.durable, done)
   }
 
-  bind(binding: Binding, done: Done): void {
+  /** An equal binding may be stored with its arguments in another order, and so under another key. */
+  private asKnown(binding: Binding): Binding {
+    return this.topology.exchange(binding.source)?.bindingsByKey.get(bindingKey(binding)) ?? binding
+  }
+
+  bind(given: Binding, done: Done): void {
+    const binding = this.asKnown(given)
     this.exchangeNamed(binding.source).matcher.check(binding)
     const { whenRouted } = this.ports
     const isShared = binding.source === sharedExchange && whenRouted !== undefined
@@ -176,12 +197,14 @@ export class VirtualHost implements QueueHost {
     this.change({ change: "put", definition: { kind: "binding", binding } }, this.isDurable(binding), bound)
   }
 
-  unbind(binding: Binding, done: Done): void {
+  unbind(given: Binding, done: Done): void {
+    const binding = this.asKnown(given)
     this.change({ change: "deleted", definition: { kind: "binding", binding } }, this.isDurable(binding), done)
   }
 
   /** Makes the policy or replaces it. */
   putPolicy(policy: Policy, done: Done): void {
+    checkPolicy(policy)
     this.change({ change: "put", definition: { kind: "policy", policy } }, true, done)
   }
 
@@ -199,7 +222,7 @@ export class VirtualHost implements QueueHost {
       if ((known.owner !== undefined && known.owner !== connection) || (known.owner === undefined) !== (owner === undefined)) {
         throw this.locked(name)
       }
-      this.checkSameQueue(known.definition, definition)
+      checkSameQueue(this.name, known.definition, definition)
       known.queue.touch()
       done(undefined, known)
       return
@@ -282,7 +305,8 @@ export class VirtualHost implements QueueHost {
     const { topology } = this
     switch (definition.kind) {
       case "exchange":
-        if (topology.exchange(definition.exchange.name) === undefined) topology.addExchange(definition.exchange)
+        if (topology.exchange(definition.exchange.name) === undefined)
+          this.followPolicy(topology.addExchange(definition.exchange))
         break
       case "queue":
         this.openQueue(definition.queue, undefined, (error) => done(error))
@@ -387,11 +411,13 @@ export class VirtualHost implements QueueHost {
     for (const { definition, queue } of this.topology.queuesByName.values()) {
       queue.configure(this.ports.settingsOf(definition, policyFor(this.policies, definition)))
     }
-    for (const exchange of this.topology.exchangesByName.values()) {
-      const alternate = policyFor(this.policies, exchange.declaration)?.definition.get("alternate-exchange")
-      exchange.policyAlternate = alternate?.type === "S" ? alternate.value : undefined
-    }
+    for (const exchange of this.topology.exchangesByName.values()) this.followPolicy(exchange)
     this.topology.epoch++
+  }
+
+  private followPolicy(exchange: Exchange): void {
+    const alternate = policyFor(this.policies, exchange.declaration)?.definition.get("alternate-exchange")
+    exchange.policyAlternate = alternate?.type === "S" ? alternate.value : undefined
   }
 
   private isDurable({ source, destination, destinationKind }: Binding): boolean {
@@ -407,22 +433,6 @@ export class VirtualHost implements QueueHost {
       `cannot obtain exclusive access to locked queue '${name}' in vhost '${this.name}'. It could be originally declared on ` +
         "another connection or the exclusive property value does not match that of the original declaration."
     )
-  }
-
-  private checkSameExchange({ declaration: known }: Exchange, asked: ExchangeDeclaration): void {
-    const what = `exchange '${known.name}' in vhost '${this.name}'`
-    checkEqual("type", what, asked.type, known.type)
-    checkEqual("durable", what, asked.durable, known.durable)
-    checkEqual("auto_delete", what, asked.autoDelete, known.autoDelete)
-    checkEqual("internal", what, asked.internal, known.internal)
-    checkArgument("alternate-exchange", what, asked.arguments, known.arguments)
-  }
-
-  private checkSameQueue(known: QueueDefinition, asked: QueueDefinition): void {
-    const what = `queue '${known.name}' in vhost '${this.name}'`
-    checkEqual("durable", what, asked.durable, known.durable)
-    checkEqual("auto_delete", what, asked.autoDelete, known.autoDelete)
-    for (const name of comparedArguments) checkArgument(name, what, asked.arguments, known.arguments)
   }
 }
 
@@ -440,42 +450,3 @@ const deletionOf = (definition: Definition, bindings: ReadonlyArray<Binding>): R
   { change: "deleted", definition },
   ...bindings.map((binding) => ({ change: "deleted", definition: { kind: "binding", binding } }) as const)
 ]
-
-/** Others may differ: nobody acts on them. */
-const comparedArguments = [
-  "x-queue-type",
-  "x-message-ttl",
-  "x-expires",
-  "x-max-length",
-  "x-max-length-bytes",
-  "x-overflow",
-  "x-dead-letter-exchange",
-  "x-dead-letter-routing-key",
-  "x-dead-letter-strategy",
-  "x-max-priority",
-  "x-single-active-consumer",
-  "x-delivery-limit",
-  "x-delayed-retry-type",
-  "x-delayed-retry-min",
-  "x-delayed-retry-max",
-  "x-consumer-timeout",
-  "x-max-age",
-  "x-stream-max-segment-size-bytes",
-  "x-effectmq-engine"
-]
-
-const unequal = (argument: string, what: string, asked: string, known: string): AmqpError =>
-  new AmqpError("preconditionFailed", `inequivalent arg '${argument}' for ${what}: received ${asked} but current is ${known}`)
-
-const checkEqual = (argument: string, what: string, asked: string | boolean, known: string | boolean): void => {
-  if (asked !== known) throw unequal(argument, what, `'${asked}'`, `'${known}'`)
-}
-
-const checkArgument = (name: string, what: string, asked: FieldTable, known: FieldTable): void => {
-  const left = asked.get(name)
-  const right = known.get(name)
-  if (left === right || (left !== undefined && right !== undefined && sameField(left, right))) return
-  const shown = (field: typeof left) =>
-    field === undefined ? "none" : `the value '${String(field.value)}' of type '${field.type}'`
-  throw unequal(name, what, shown(left), shown(right))
-}

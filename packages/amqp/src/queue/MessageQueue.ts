@@ -170,7 +170,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   takeTurn(nowMs: number): void {
     this.isMarked = false
-    if (!this.isRemoved) {
+    if (!this.isRemoved && this.host.isRestoring !== true) {
       this.resting.takeDue(nowMs, this.giveBackRested)
       this.serve(nowMs)
       while (this.late.length > 0) this.admit(this.late.shift() as Late, nowMs)

@@ -135,6 +135,8 @@ export interface DeadLetter {
 
 /** What a queue needs of the virtual host that it is in. Called at the end of a tick. */
 export interface QueueHost {
+  /** Its queues and bindings are not all there yet, so nothing may expire. The host calls `Queue.configure` when they are. */
+  readonly isRestoring?: boolean
   /**
    * Routes a dead letter. The publisher, where there is one, is told once all queues that it came to have it: true, or false where one
    * refused, or there was no exchange or no queue. Without one, what has nowhere to go is dropped.

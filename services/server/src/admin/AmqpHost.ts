@@ -1,7 +1,7 @@
 /**
  * A virtual host as requests of the admin API use it: its calls as effects, its refusals as theirs.
  */
-import { AmqpServer } from "@effectmq/amqp/AmqpServer"
+import { AmqpServer, type AmqpServerService } from "@effectmq/amqp/AmqpServer"
 import { AmqpError } from "@effectmq/amqp/codec/ReplyCode"
 import type { Done, VirtualHost } from "@effectmq/amqp/exchanges/VirtualHost"
 import * as Effect from "effect/Effect"
@@ -13,11 +13,16 @@ const statusByCode: Readonly<Record<number, number>> = { 403: 403, 404: 404, 405
 const ofAmqp = (error: AmqpError): AdminError =>
   new AdminError({ status: statusByCode[error.code] ?? 503, error: error.codeName, message: error.message })
 
-/** The tenant's virtual host, opened where it was not. */
+const hostAt = (server: AmqpServerService, tenant: string): Effect.Effect<VirtualHost> => {
+  const isHere = server.hosts.get(tenant) !== undefined || (server.home?.(tenant).is ?? "here") === "here"
+  return isHere ? server.hosts.open(tenant) : server.hosts.detached(tenant)
+}
+
+/** The tenant's virtual host, opened where it was not. Of one that is not on this node, only its durable definitions. */
 export const hostOf = (tenant: string): Effect.Effect<VirtualHost, AdminError> =>
   Effect.flatMap(Effect.serviceOption(AmqpServer), (server) =>
     Option.isSome(server)
-      ? server.value.hosts.open(tenant)
+      ? hostAt(server.value, tenant)
       : Effect.fail(new AdminError({ status: 503, error: "NotServed", message: "this node does not serve AMQP" }))
   )
 

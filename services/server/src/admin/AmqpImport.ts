@@ -8,6 +8,7 @@
 import { tableFromJson } from "@effectmq/amqp/codec/JsonTable"
 import { tenantOfHost } from "@effectmq/amqp/VirtualHostName"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { aclRulesOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
@@ -83,7 +84,8 @@ const importTenants = (given: RabbitDefinitions, report: Report, tenantOf: (vhos
       const limits = component === "vhost-limits" && typeof value === "object" && value !== null ? (value as Table) : undefined
       const connectionsMax = limits?.["max-connections"]
       if (typeof connectionsMax === "number" && connectionsMax >= 0) {
-        const command = { _tag: "ConfigureTenant", tenant: tenantOf(vhost), quota: { connectionsMax } } as const
+        const quota = { ...known.get(tenantOf(vhost))?.quota, connectionsMax }
+        const command = { _tag: "ConfigureTenant", tenant: tenantOf(vhost), quota } as const
         yield* report.try("limits", vhost ?? name, submit(command))
       }
       for (const limit of Object.keys(limits ?? {})) {
@@ -143,25 +145,35 @@ const importPermission = (permission: RabbitDefinitions["permissions"][number], 
         submit({ _tag: "PutAcl", tenant, position, who: { user }, id: `amqp-${user}-${id}`, ...rule })
       )
     }
+    const known = aclRulesOf((yield* Metadata).image(), tenant)
+    /** Removes what an earlier import allowed. */
+    const revoke = (id: string) => {
+      const rule = known.find((one) => one.id === `amqp-${user}-${id}`)
+      if (rule === undefined) return Effect.void
+      return report.try("permissions", `${user}: ${id}`, submit({ _tag: "DeleteAcl", tenant, id: rule.id }))
+    }
     const patterns: ReadonlyArray<readonly [AclAction, string]> = [
       ["configure", permission.configure],
       ["publish", permission.write],
       ["subscribe", permission.read]
     ]
     for (const [action, names] of patterns) {
-      if (names === "" || names === "^$") continue
-      yield* put(action, { effect: "allow", action, filter: "#", names })
+      const isNone = names === "" || names === "^$"
+      yield* isNone ? revoke(action) : put(action, { effect: "allow", action, filter: "#", names: withDefaultExchange(names) })
       // Who may use amq.topic may use the topics that it shares with MQTT.
-      if (action !== "configure" && findsSharedTopics(names)) {
+      if (!isNone && action !== "configure" && finds(names, "amq.topic")) {
         yield* put(`${action}-topics`, { effect: "allow", action, filter: "+/#" })
-      }
+      } else yield* revoke(`${action}-topics`)
     }
     yield* put("others", { effect: "deny", action: "all", filter: "#", names: "" })
   })
 
-const findsSharedTopics = (names: string): boolean => {
+/** RabbitMQ's permissions call the default exchange `amq.default`; our rules see its empty name. */
+const withDefaultExchange = (names: string): string => (finds(names, "amq.default") && !finds(names, "") ? `${names}|^$` : names)
+
+const finds = (names: string, name: string): boolean => {
   try {
-    return new RegExp(names).test("amq.topic")
+    return new RegExp(names).test(name)
   } catch {
     return false
   }
@@ -172,7 +184,7 @@ const importPolicies = (
   policies: RabbitDefinitions["policies"],
   isOperator: boolean,
   report: Report,
-  tenantOf: (vhost: string | undefined) => string
+  hostNamed: (vhost: string | undefined) => ReturnType<typeof hostOf>
 ) =>
   Effect.gen(function* () {
     const kind = isOperator ? "operator_policies" : "policies"
@@ -183,7 +195,7 @@ const importPolicies = (
         report.skipped.push(`${kind} ${name}: mirroring (ha-*) has no counterpart here`)
       if (Object.keys(definition).length === 0) continue
       const appliesTo = (policy["apply-to"] || "all") as "all"
-      const host = yield* hostOf(tenantOf(policy.vhost))
+      const host = yield* hostNamed(policy.vhost)
       const put = { name, pattern, priority, appliesTo, definition: tableFromJson(definition), isOperator }
       yield* report.try(
         kind,
@@ -195,12 +207,14 @@ const importPolicies = (
 
 const importHost = (given: RabbitDefinitions, report: Report, tenantOf: (vhost: string | undefined) => string) =>
   Effect.gen(function* () {
-    yield* importPolicies(given.operator_policies, true, report, tenantOf)
-    yield* importPolicies(given.policies, false, report, tenantOf)
+    const hostOfTenant = yield* Effect.cachedFunction(hostOf)
+    const hostNamed = (vhost: string | undefined) => hostOfTenant(tenantOf(vhost))
+    yield* importPolicies(given.operator_policies, true, report, hostNamed)
+    yield* importPolicies(given.policies, false, report, hostNamed)
     for (const exchange of given.exchanges) {
       const { auto_delete: autoDelete, durable, internal, name, type } = exchange
       if (name === "" || name.startsWith("amq.")) continue
-      const host = yield* hostOf(tenantOf(exchange.vhost))
+      const host = yield* hostNamed(exchange.vhost)
       const declaration = { name, type, durable, autoDelete, internal, arguments: tableFromJson(exchange.arguments) }
       yield* report.try(
         "exchanges",
@@ -210,7 +224,7 @@ const importHost = (given: RabbitDefinitions, report: Report, tenantOf: (vhost: 
     }
     for (const queue of given.queues) {
       const { auto_delete: autoDelete, durable, name } = queue
-      const host = yield* hostOf(tenantOf(queue.vhost))
+      const host = yield* hostNamed(queue.vhost)
       const definition = { name, durable, autoDelete, arguments: tableFromJson(queue.arguments) }
       yield* report.try(
         "queues",
@@ -220,7 +234,7 @@ const importHost = (given: RabbitDefinitions, report: Report, tenantOf: (vhost: 
     }
     for (const binding of given.bindings) {
       const { destination, destination_type: destinationKind, routing_key: routingKey, source } = binding
-      const host = yield* hostOf(tenantOf(binding.vhost))
+      const host = yield* hostNamed(binding.vhost)
       const put = { source, destination, destinationKind, routingKey, arguments: tableFromJson(binding.arguments) }
       const bound = asked((done) => {
         if (destinationKind === "exchange") host.exchangeNamed(destination)

@@ -7,9 +7,7 @@
 import type { FieldTable } from "../../codec/FieldTable.js"
 import type { MethodOf } from "../../codec/Methods.js"
 import { AmqpError } from "../../codec/ReplyCode.js"
-import { sharedExchange } from "../../exchanges/Route.js"
 import type { StreamFilter, StreamStart } from "../../queue/Queue.js"
-import { patternOfFilter } from "../../TopicMessage.js"
 import type { Channel } from "../Channel.js"
 import { ChannelConsumer } from "../ChannelConsumer.js"
 import type { Handler } from "../methodHandlers.js"
@@ -17,7 +15,7 @@ import { queueNameOf } from "../names.js"
 import { replyAddress } from "../publish.js"
 
 export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
-  const { connection, host, rights } = channel
+  const { connection, host } = channel
   const name = queueNameOf(channel, method.queue)
   const tag = method.consumerTag === "" ? `amq.ctag-${connection.context.randomName()}` : method.consumerTag
   if (channel.consumersByTag.has(tag) || channel.replyTag === tag) {
@@ -28,10 +26,8 @@ export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
     return
   }
   const { queue } = host.queueNamed(name, connection)
-  if (!rights.read(name)) throw connection.refused("read", `queue '${name}'`)
-  const filter = queue.mqttFilter?.()
-  if (filter !== undefined && !rights.readTopic(sharedExchange, patternOfFilter(filter)))
-    throw connection.refused("read", `topic '${filter}'`)
+  const refusal = channel.refusalToConsume(queue)
+  if (refusal !== undefined) throw refusal
   const { noAck, exclusive, nowait, arguments: given } = method
   if (queue.kind === "stream") {
     if (noAck)
