@@ -235,6 +235,39 @@ describe.runIf(canRun)("the dashboard", () => {
     await page.getByRole("cell", { name: "warn" }).waitFor()
   })
 
+  const api = (path: string, method = "GET", body?: object) =>
+    fetch(`${broker.adminUrl}/api/v1/${path}`, { method, ...(body && { body: JSON.stringify(body) }) })
+
+  it("keeps the role of a user who gets a new password", async () => {
+    await api("users/otto", "PUT", { password: "old", role: "operator" })
+    await open("access")
+    const row = page.getByRole("row", { name: /^otto / })
+    await row.getByRole("button", { name: "Change" }).click()
+    await row.getByLabel("New password").fill("new")
+    await row.getByRole("button", { name: "Save" }).click()
+    await row.getByRole("button", { name: "Change" }).waitFor()
+    expect(await (await api("users/otto")).json()).toMatchObject({ role: "operator" })
+  })
+
+  it("keeps the other quotas of a tenant when one is changed", async () => {
+    await api("tenants/shop", "PUT", { connectionsMax: 5 })
+    await open("tenants")
+    await page.getByRole("cell", { name: "shop" }).waitFor()
+    await page.getByText("Create or change a tenant").click()
+    await page.getByLabel("Name", { exact: true }).fill("shop")
+    await page.getByLabel("Subscriptions").fill("777")
+    await page.getByRole("button", { name: "Save" }).click()
+    await page.getByRole("cell", { name: "777" }).waitFor()
+    expect(await (await api("tenants/shop")).json()).toMatchObject({ connectionsMax: 5 })
+  })
+
+  it("keeps working when the tenant that it shows is deleted", async () => {
+    await page.getByRole("combobox", { name: /^Tenant/ }).selectOption("shop")
+    await open("access")
+    await api("tenants/shop", "DELETE")
+    await page.getByRole("cell", { name: "otto" }).waitFor()
+  })
+
   it("goes on by itself when the broker was away, and lets people in as the users that they are", async () => {
     await open("access")
     await page.getByText("Add a user").click()

@@ -21,6 +21,10 @@ addEventListener("hashchange", () => {
 
 const Tenants = () => {
   const tenants = useLive<ReadonlyArray<{ readonly name: string }>>(["tenants"])
+  const isDeleted = tenants.data?.every(({ name }) => name !== tenant.value)
+  useEffect(() => {
+    if (isDeleted) tenant.value = "default"
+  }, [isDeleted])
   if ((tenants.data?.length ?? 0) < 2) return null
   return (
     <label class="tenant">

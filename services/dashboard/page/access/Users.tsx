@@ -14,11 +14,13 @@ import { Field, Form, More, Name, pageOf, Pages, Problem, SearchField, Table, us
 const Role = ({ now }: { readonly now: UserSummary["role"] }) =>
   tenant.value !== "default" ? null : (
     <Field label="Role in this page">
-      <select name="role" defaultValue={now ?? ""}>
+      <select name="role">
         <option value="">no role</option>
-        <option>viewer</option>
-        <option>operator</option>
-        <option>administrator</option>
+        {["viewer", "operator", "administrator"].map((role) => (
+          <option key={role} selected={role === now}>
+            {role}
+          </option>
+        ))}
       </select>
     </Field>
   )

@@ -2,6 +2,7 @@
  * Tenants: the namespaces of all other names, and what may be used within each.
  */
 import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
+import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
@@ -19,6 +20,9 @@ const shown = (limit: number | undefined) => (limit === undefined ? "no limit" :
 
 export const Tenants = () => {
   const tenants = useLive<ReadonlyArray<TenantSummary>>(["tenants"])
+  const [name, setName] = useState("")
+  // An empty field removes a limit, so the fields begin with what the tenant has.
+  const known = tenants.data?.find((each) => each.name === name)
   return (
     <>
       <Problem of={tenants} />
@@ -52,15 +56,22 @@ export const Tenants = () => {
           send={async (field) => {
             const body = Object.fromEntries(limits.map(([key]) => [key, field(key) === "" ? null : Number(field(key))]))
             await call(["tenants", field("name")], { method: "PUT", body })
+            setName("")
             tenants.reload()
           }}
         >
           <Field label="Name">
-            <input name="name" required maxLength={128} autocomplete="off" />
+            <input
+              name="name"
+              required
+              maxLength={128}
+              autocomplete="off"
+              onInput={(event) => setName(event.currentTarget.value)}
+            />
           </Field>
           {limits.map(([key, label]) => (
             <Field label={label} key={key}>
-              <input name={key} type="number" min="0" placeholder="no limit" />
+              <input name={key} type="number" min="0" placeholder="no limit" defaultValue={String(known?.[key] ?? "")} />
             </Field>
           ))}
         </Form>
