@@ -9,6 +9,8 @@ interface Reason {
 
 const reasonByCode: Readonly<Record<number, Reason>> = {
   0: { words: "the broker closed it", passes: true },
+  // In a CONNACK of MQTT 3.1.1.
+  3: { words: "the broker is not available", passes: true },
   128: { words: "the broker gave no reason", passes: true },
   129: { words: "it could not read a packet", passes: false },
   130: { words: "a packet was against the protocol", passes: false },

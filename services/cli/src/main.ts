@@ -109,5 +109,9 @@ process.on("SIGTERM", stop)
 if (found.path[1] !== "start") process.on("SIGHUP", stop)
 
 fiber.addObserver((exit) => {
-  process.exit(exitCodeOf(exit))
+  const code = exitCodeOf(exit)
+  if (stoppingSinceMs !== undefined || found.path[1] === "start" || process.stdout.writableLength === 0) process.exit(code)
+  // A pipe takes 64 KiB at once, and `exit` would drop the rest. A signal ends the wait for its reader.
+  stoppingSinceMs = Number.NEGATIVE_INFINITY
+  process.stdout.write("", () => process.exit(code))
 })

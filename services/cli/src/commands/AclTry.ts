@@ -93,7 +93,9 @@ export const tryAcl = Command.make(
       }
       const { clients, more } = yield* call(options, { method: "POST", path: ["acl", "try", "rule"], body }, ShutOut)
       if (clients.length === 0 && !options.json) {
-        return yield* line("Nobody who is there now, or has a session, would lose anything by this rule.")
+        return yield* line(
+          "Nobody who is there now, or has a session, would lose anything by this rule. Kafka and AMQP clients are not checked."
+        )
       }
       yield* list(options.json, clients, ["client id", "user", "connected", "would lose"], (client) => [
         client.clientId,

@@ -66,7 +66,7 @@ const unpack = (content: ReadableStream<Uint8Array>, folder: string) =>
           }
         }
       })
-    const cutOff = failed("the broker ended before the backup did: there is no backup")
+    const cutOff = failed("the broker stopped sending, see its log: there is no backup")
     yield* Stream.fromReadableStream(
       () => content,
       () => cutOff

@@ -55,11 +55,15 @@ const connectionLost = (client: MqttClient) =>
     if (!client.connected) fail(0)
   })
 
+// In Latin-1 each byte is one character, so lines in any encoding pass unchanged.
 const standardInput: AsyncIterable<string> = {
-  [Symbol.asyncIterator]: () => createInterface({ input: process.stdin })[Symbol.asyncIterator]()
+  [Symbol.asyncIterator]: () =>
+    createInterface({ input: process.stdin.setEncoding("latin1"), crlfDelay: Number.POSITIVE_INFINITY })[Symbol.asyncIterator]()
 }
 
-const lines = Stream.fromAsyncIterable(standardInput, (error) => failed(`standard input cannot be read: ${String(error)}`))
+const lines = Stream.fromAsyncIterable(standardInput, (error) => failed(`standard input cannot be read: ${String(error)}`)).pipe(
+  Stream.map((line) => Buffer.from(line, "latin1"))
+)
 
 const wholeInput = Effect.tryPromise({
   try: async () => {

@@ -7,7 +7,7 @@ import * as Options from "@effect/cli/Options"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { IPublishPacket } from "mqtt"
+import type { IPublishPacket, MqttClient } from "mqtt"
 import type { CliFailure } from "../CliFailure.js"
 import { failed, usage } from "../CliFailure.js"
 import { disconnectReason } from "../DisconnectReason.js"
@@ -44,6 +44,25 @@ const isFilter = (text: string): boolean =>
   text.split("/").every((level, at, levels) => level === "+" || (level === "#" ? at === levels.length - 1 : !/[+#]/.test(level)))
 
 const reconnectMs = 1000
+
+/** Acknowledges only the messages that `take` accepts. The others stay in the session. */
+const receive = (client: MqttClient, take: (topic: string, payload: Buffer, packet: IPublishPacket) => boolean): void => {
+  /** Packet ids at QoS 2 that were taken and may be sent again [MQTT-4.3.3-10]. */
+  const unreleased = new Set<number | undefined>()
+  client.on("packetreceive", (packet) => {
+    if (packet.cmd === "pubrel") unreleased.delete(packet.messageId)
+    if (packet.cmd === "connack" && !(packet.sessionPresent || packet.reasonCode || packet.returnCode)) unreleased.clear()
+  })
+  client.on("message", (topic, payload, packet) => {
+    if (packet.qos === 0) take(topic, payload, packet)
+  })
+  // As an option of `connect` it would hold for MQTT 5 only.
+  client.options.customHandleAcks = (topic, payload, packet: IPublishPacket, answer) => {
+    if (!unreleased.has(packet.messageId) && !take(topic, payload, packet)) return answer(new Error("not taken"))
+    if (packet.qos === 2) unreleased.add(packet.messageId)
+    answer(0)
+  }
+}
 
 export const sub = Command.make(
   "sub",
@@ -94,13 +113,15 @@ export const sub = Command.make(
       const ended = yield* Deferred.make<void, CliFailure>()
       const end = (outcome: Effect.Effect<void, CliFailure>) => Deferred.unsafeDone(ended, outcome)
       let count = 0
+      const reconnecting = { reconnectPeriod: reconnectMs, reconnectOnConnackError: true }
       // Listening begins before the connection does: a session that goes on may bring messages at once.
-      const client = yield* connect(options, { ...session, reconnectPeriod: reconnectMs }, (unconnected) => {
-        unconnected.on("message", (topic, payload, packet) => {
-          if (count >= wanted) return
+      const client = yield* connect(options, { ...session, ...reconnecting }, (unconnected) => {
+        receive(unconnected, (topic, payload, packet) => {
+          if (count >= wanted) return false
           process.stdout.write(printed(topic, payload, packet, options))
           count++
           if (count >= wanted) end(Effect.void)
+          return true
         })
       })
       let reason = disconnectReason(0)
@@ -130,6 +151,12 @@ export const sub = Command.make(
       if (refused.length > 0) {
         return yield* Effect.fail(failed(`the broker refused ${refused.map((grant) => grant.topic).join(", ")}`))
       }
+      // After a reconnection the library subscribes again, and ignores a refusal.
+      client.on("packetreceive", (packet) => {
+        if (packet.cmd === "suback" && packet.granted.some((code) => Number(code) > 2)) {
+          end(Effect.fail(failed("the broker refused a subscription that it had granted before")))
+        }
+      })
       const all = Deferred.await(ended)
       yield* Option.match(options.timeout, {
         onNone: () => all,
