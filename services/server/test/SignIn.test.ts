@@ -92,6 +92,16 @@ describe("signing in", () => {
     }).pipe(Effect.provide(layer()))
   )
 
+  it.scoped("does not take pages whose sign-ins have ended for guessers", () =>
+    Effect.gen(function* () {
+      for (let page = 0; page < 6; page++) {
+        const ofEarlierStart = new SignIns().open({ caller: () => undefined, endsAtMs: 0 })
+        expect((yield* api("/status", { headers: bearer(ofEarlierStart) })).status).toBe(401)
+      }
+      expect((yield* api("/status", { headers: admin })).status).toBe(200)
+    }).pipe(Effect.provide(withToken))
+  )
+
   it.scoped("waits after five wrong guesses, whatever comes then", () =>
     Effect.gen(function* () {
       for (const guess of ["a", "b", "c", "d", "e"]) expect((yield* post({ token: guess })).status).toBe(401)
@@ -141,6 +151,18 @@ describe("wrong guesses", () => {
     expect(guesses.waitMs("10.0.0.1", 122_000)).toBe(0)
     guesses.add("10.0.0.1", "h", 10_000_000)
     expect(guesses.waitMs("10.0.0.1", 10_000_000)).toBe(0)
+  })
+
+  it("start no new wait after a right one, and are forgotten although right ones follow", () => {
+    const guesses = new WrongGuesses()
+    for (const guess of ["a", "b", "c", "d", "e"]) guesses.add("10.0.0.1", guess, 0)
+    for (const nowMs of [31_000, 3_000_000]) {
+      guesses.add("10.0.0.1", "right", nowMs)
+      guesses.takeBack("10.0.0.1", "right")
+      expect(guesses.waitMs("10.0.0.1", nowMs)).toBe(0)
+    }
+    guesses.add("10.0.0.1", "f", 4_000_000)
+    expect(guesses.waitMs("10.0.0.1", 4_000_000)).toBe(0)
   })
 
   it("count one that is made again once, and those of an IPv6 network together", () => {

@@ -13,7 +13,7 @@ import * as Option from "effect/Option"
 import { isLoopback } from "../Loopback.js"
 import { type AdminCallerService, administrator, nobody } from "./AdminCaller.js"
 import { AdminError } from "./AdminRequest.js"
-import type { SignIns } from "./SignIns.js"
+import { isSignInToken, type SignIns } from "./SignIns.js"
 import type { WrongGuesses } from "./WrongGuesses.js"
 
 export interface SignInOptions {
@@ -69,6 +69,9 @@ export const tooManyGuesses = (waitMs: number) =>
   })
 
 const byToken = (request: Request, given: string, { guesses, token }: Gate): Effect.Effect<AdminCallerService, AdminError> => {
+  // After a restart every open page brings its old token. That is no guess at an admin token of another form.
+  if (isSignInToken(given) && !isSignInToken(token ?? ""))
+    return Effect.fail(unauthorized("the sign-in has ended: sign in again"))
   const address = addressOf(request)
   const waitMs = guesses.waitMs(address, Date.now())
   if (waitMs > 0) return Effect.fail(tooManyGuesses(waitMs))

@@ -15,6 +15,9 @@ export interface SignedIn {
 
 const keyOf = (token: string): string => createHash("sha256").update(token).digest("base64")
 
+/** Whether it has the form of the tokens that `open` makes. */
+export const isSignInToken = (token: string): boolean => /^emq_[\w-]{43}$/.test(token)
+
 export class SignIns {
   private readonly byKey = new Map<string, SignedIn>()
 

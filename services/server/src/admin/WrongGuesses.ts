@@ -18,6 +18,8 @@ interface Guesser {
   guesses: ReadonlyArray<string>
   count: number
   lastMs: number
+  /** `lastMs` before the latest guess, which may turn out to be right. */
+  previousMs: number
   untilMs: number
 }
 
@@ -44,10 +46,11 @@ export class WrongGuesses {
     const network = networkOf(address)
     const known = this.byNetwork.get(network)
     const isFresh = known === undefined || nowMs - known.lastMs > forgottenAfterMs
-    const guesser: Guesser = isFresh ? { guesses: [], count: 0, lastMs: nowMs, untilMs: 0 } : known
+    const guesser: Guesser = isFresh ? { guesses: [], count: 0, lastMs: nowMs, previousMs: nowMs, untilMs: 0 } : known
     const digest = this.digest(guess)
     this.byNetwork.delete(network)
     this.byNetwork.set(network, guesser)
+    guesser.previousMs = guesser.lastMs
     guesser.lastMs = nowMs
     if (!guesser.guesses.includes(digest)) {
       guesser.guesses = [digest, ...guesser.guesses].slice(0, freeMax)
@@ -70,6 +73,8 @@ export class WrongGuesses {
     if (guesser === undefined || !guesser.guesses.includes(digest)) return
     guesser.guesses = guesser.guesses.filter((each) => each !== digest)
     guesser.count--
-    if (guesser.count < freeMax) guesser.untilMs = 0
+    guesser.lastMs = guesser.previousMs
+    // No guess is looked at during a wait, so any wait has come from counting this one.
+    guesser.untilMs = 0
   }
 }
