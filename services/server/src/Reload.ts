@@ -89,7 +89,6 @@ const hasTerminal = Effect.flatMap(FileSystem.FileSystem, (files) =>
 export const onHangup = (task: Effect.Effect<void>): Effect.Effect<void, never, Scope> =>
   Effect.gen(function* () {
     const signals = yield* Queue.sliding<"SIGHUP">(1)
-    const isInTerminal = process.stdout.isTTY || process.stdin.isTTY
     yield* Effect.acquireRelease(
       Effect.sync(() => {
         const take = () => void signals.unsafeOffer("SIGHUP")
@@ -98,6 +97,8 @@ export const onHangup = (task: Effect.Effect<void>): Effect.Effect<void, never, 
       }),
       (take) => Effect.sync(() => process.off("SIGHUP", take))
     )
+    // Under `setsid` or `su -c` a process may use a terminal that was never its own.
+    const isInTerminal = (process.stdout.isTTY || process.stdin.isTTY) && (yield* hasTerminal)
     const next = Effect.gen(function* () {
       yield* Queue.take(signals)
       if (isInTerminal && !(yield* hasTerminal)) process.kill(process.pid, "SIGTERM")
