@@ -40,6 +40,10 @@ export class TestTime implements Time {
   advance(ms: number): void {
     this.aheadMs += ms
     const nowMs = this.uptimeMs()
+    for (const timer of this.timers) {
+      timer.stop()
+      timer.stop = systemTime.after(timer.dueMs - nowMs, () => this.fire(timer))
+    }
     const due = [...this.timers].filter((timer) => timer.dueMs <= nowMs).sort((left, right) => left.dueMs - right.dueMs)
     for (const timer of due) if (this.timers.has(timer)) this.fire(timer)
   }

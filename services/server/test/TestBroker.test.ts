@@ -50,6 +50,15 @@ describe("a broker in a test", () => {
     await again.endAsync()
   })
 
+  it("waits only for the rest of a delay after its clock has moved", async () => {
+    const broker = await start()
+    const client = await mqtt.connectAsync(broker.url)
+    await client.publishAsync("$delayed/1800/later", "now", { qos: 1 })
+    await client.endAsync()
+    await broker.advance(1799_800)
+    expect(await broker.waitFor("later")).toHaveLength(1)
+  })
+
   it("lets in whom it is told to", async () => {
     const broker = await start({ users: { alice: "secret" } })
     await expect(mqtt.connectAsync(broker.url, { reconnectPeriod: 0 }, false)).rejects.toThrow()
