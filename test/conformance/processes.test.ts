@@ -19,8 +19,8 @@ describe("several processes", () => {
     clients.push(client)
     return client
   }
-  const ask = async (path: string) => {
-    const response = await fetch(`${broker.adminUrl}${path}`, { headers: broker.adminHeaders })
+  const ask = async (path: string, request: RequestInit = {}) => {
+    const response = await fetch(`${broker.adminUrl}${path}`, { ...request, headers: broker.adminHeaders })
     return response.text()
   }
 
@@ -28,6 +28,8 @@ describe("several processes", () => {
     const settings = { "cluster.rpc.port": await freePort(), "log.level": "warn" }
     broker = await BrokerProcess.prepare({ dataDir, settings, startArguments: ["--processes", "3"] })
     await broker.start()
+    // The first process is ready before the others, and would get all clients. A backup needs them all.
+    await until(async () => (await ask("/api/v1/backup")).includes("backup.json"), "all processes serve", 60_000)
   })
   afterAll(async () => {
     for (const client of clients) await client.endAsync(true)
@@ -49,6 +51,37 @@ describe("several processes", () => {
     }
     expect(sessions).toHaveLength(6)
     expect(/^effectmq_mqtt_sessions(\{[^}]*\})? (\d+)$/m.exec(await ask("/metrics"))?.[2]).toBe("6")
+  })
+
+  it("all say whom a rule would shut out", async () => {
+    const body = JSON.stringify({ effect: "deny", action: "subscribe", filter: "all/#", who: {} })
+    expect(JSON.parse(await ask("/api/v1/acl/try/rule", { method: "POST", body })).clients).toHaveLength(6)
+  })
+
+  const delayed = async (query = ""): Promise<ReadonlyArray<{ readonly id: string; readonly topic: string }>> =>
+    JSON.parse(await ask(`/api/v1/delayed${query}`)).messages
+
+  it("list the delayed messages that are due first, whichever has them", async () => {
+    for (const [at, client] of clients.entries()) await client.publishAsync(`$delayed/${at + 1}000/${at}`, "x", { qos: 1 })
+    expect((await delayed("?limit=4")).map(({ topic }) => topic)).toEqual(["0", "1", "2", "3"])
+  })
+
+  it("cancel the delayed message that is named, and no other", async () => {
+    const left = [...(await delayed())]
+    expect(left).toHaveLength(6)
+    for (let last = left.pop(); last !== undefined; last = left.pop()) {
+      await ask(`/api/v1/delayed/${encodeURIComponent(last.id)}`, { method: "DELETE" })
+      expect(await delayed()).toEqual(left)
+    }
+  })
+
+  it("answer an unknown path as one process does", async () => {
+    expect(JSON.parse(await ask("/api/v1/sessions/a/nothing")).error).toBe("NotFound")
+  })
+
+  it("are free for the next backup after one that was never read", async () => {
+    await ask("/api/v1/backup", { method: "HEAD" })
+    await until(async () => (await ask("/api/v1/backup")).includes("backup.json"), "a backup")
   })
 
   it("find a session whichever of them a client comes to, and all of it after a restart", async () => {

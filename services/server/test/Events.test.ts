@@ -52,6 +52,17 @@ describe("/events", () => {
     }).pipe(Effect.provide(layer()), Effect.scoped)
   )
 
+  it.live("keeps no watches for a stream that is never read", () =>
+    Effect.gen(function* () {
+      const { port } = yield* AdminServer
+      for (let round = 0; round < 35; round++) {
+        const query = Array.from({ length: 30 }, (_, at) => `watch=/backup?${round}-${at}`).join("&")
+        const answer = yield* Effect.promise(() => fetch(`http://127.0.0.1:${port}/api/v1/events?${query}`, { method: "HEAD" }))
+        expect(answer.status).toBe(200)
+      }
+    }).pipe(Effect.provide(layer()))
+  )
+
   it.live("ends with the sign-in, and with the node", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()

@@ -1,5 +1,6 @@
 /** Several processes told as one. */
 import { expect, it } from "vitest"
+import { listOrders } from "../src/admin/ListOrder.js"
 import { together } from "../src/admin/OtherNodes.js"
 import { sumHistory, sumMetrics } from "../src/admin/sumFigures.js"
 
@@ -11,6 +12,11 @@ it("adds up what counts and keeps the largest of what takes time", () => {
     '# HELP a_total Things\n# TYPE a_total counter\na_total{kind="x"} 2\na_total 5\na_total{kind="y"} 3\n\n' +
       "# HELP up_seconds Time\n# TYPE up_seconds gauge\nup_seconds 9\n"
   )
+})
+
+it("counts retained messages once, since each process has all of them", () => {
+  const text = "# TYPE effectmq_messaging_retained_messages gauge\neffectmq_messaging_retained_messages 7\n"
+  expect(sumMetrics([text, text])).toBe(text)
 })
 
 it("adds up the newest samples of each", () => {
@@ -34,6 +40,11 @@ it("puts lists together up to their limit", () => {
   expect(together(lists, 3)).toEqual({ sessions: [1, 2, 3], more: false })
   expect(together(lists, 2)).toEqual({ sessions: [1, 2], more: true })
   expect(together([[1, 2], [3]], 2)).toEqual([1, 2, 3])
+})
+
+it("skips no consumer group between two pages", () => {
+  const groups = (...names: ReadonlyArray<string>) => names.map((group) => ({ group }))
+  expect(together([groups("a", "d"), groups("b", "c")], 2, listOrders["groups"])).toEqual(groups("a", "b"))
 })
 
 it("puts pages together in the order of client ids", () => {

@@ -153,10 +153,15 @@ const ofNode = (scope: Scope.CloseableScope, bytesPerSecond: number) =>
 
 const backup = Effect.gen(function* () {
   const { bytesPerSecond, process } = yield* query(BackupQuery)
-  const scope = yield* Scope.make()
+  // It ends with the request at the latest: the stream never starts for HEAD, or for a caller who has gone.
+  const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
   const begin: ReturnType<typeof ofNode> = process === undefined ? ofNode(scope, bytesPerSecond) : ofProcess(process)
   const content = yield* Effect.onError(Scope.extend(begin, scope), () => Scope.close(scope, Exit.void))
-  return HttpServerResponse.stream(Stream.ensuring(content, Scope.close(scope, Exit.void)), { contentType: "application/x-tar" })
+  // The status is sent by then: the reader only sees that the archive ends early.
+  const logged = Stream.tapError(content, ({ message }) =>
+    Effect.annotateLogs(Effect.logError("a backup failed"), { problem: message })
+  )
+  return HttpServerResponse.stream(Stream.ensuring(logged, Scope.close(scope, Exit.void)), { contentType: "application/x-tar" })
 })
 
 export const router = HttpRouter.empty.pipe(HttpRouter.get("/backup", backup))

@@ -48,6 +48,8 @@ const events = Effect.gen(function* () {
   const stop = Effect.sync(() => {
     for (const each of stops.splice(0)) each()
   })
+  // With the request, not with the stream: that never starts for HEAD, or for a caller who has gone.
+  yield* Effect.addFinalizer(() => stop)
   stops.push(
     watches.onEnd(() => {
       isOver = true
@@ -59,7 +61,7 @@ const events = Effect.gen(function* () {
       waiting.set(path, answer)
       wake.unsafeOffer(undefined)
     })
-    if (ends === undefined) return yield* Effect.zipRight(stop, Effect.fail(tooMany()))
+    if (ends === undefined) return yield* Effect.fail(tooMany())
     stops.push(ends)
   }
   const next = Effect.gen(function* () {
@@ -69,7 +71,7 @@ const events = Effect.gen(function* () {
     waiting.clear()
     return Buffer.from(lines === "" ? ":\n\n" : lines)
   })
-  return HttpServerResponse.stream(Stream.ensuring(Stream.repeatEffectOption(next), stop), {
+  return HttpServerResponse.stream(Stream.repeatEffectOption(next), {
     contentType: "text/event-stream",
     headers: { "cache-control": "no-store", "x-accel-buffering": "no" }
   })

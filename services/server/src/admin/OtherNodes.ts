@@ -3,7 +3,7 @@
  *
  * | request | asked |
  * | --- | --- |
- * | lists of sessions, connections, subscriptions, slow subscribers, consumer groups, delayed messages, errors of clients, backlog and changes | all nodes, and put together |
+ * | lists of sessions, connections, subscriptions, slow subscribers, consumer groups, delayed messages, errors of clients, backlog and changes; whom a rule would shut out | all nodes, and put together |
  * | one session, one connection, one group, one delayed message | this node, then the others until one has it |
  * | AMQP | the node that has the tenant's virtual host |
  *
@@ -28,6 +28,8 @@ import { NodeState } from "../NodeState.js"
 import { processStep } from "../ProcessPart.js"
 import { AdminCaller, type AdminCallerService, administrator } from "./AdminCaller.js"
 import { AdminError, errorResponse } from "./AdminRequest.js"
+import { withErrors } from "./AdminServer.js"
+import { byClientId, type ListOrder, listOrders } from "./ListOrder.js"
 
 const channel = "admin/1"
 
@@ -62,6 +64,13 @@ const lists: ReadonlySet<string> = new Set([
   "client-errors"
 ])
 
+/** Where it is not 100. */
+const defaultLimits: Readonly<Record<string, number>> = {
+  backlog: 10,
+  groups: Number.POSITIVE_INFINITY,
+  "slow-subscribers": Number.POSITIVE_INFINITY
+}
+
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
 
 const answerMsMax = 10_000
@@ -76,7 +85,7 @@ const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked
     })
   )
   return app.pipe(
-    Effect.catchTag("AdminError", (error) => Effect.succeed(errorResponse(error))),
+    withErrors,
     Effect.catchAllCause((cause) =>
       Effect.as(
         Effect.logError("a request of another node to the admin API failed", cause),
@@ -105,25 +114,21 @@ const responseOf = ({ body, stale, status }: Answered) => {
 
 type Listed = ReadonlyArray<unknown> | Readonly<Record<string, unknown>>
 
-const clientIdOf = (item: unknown): string => (item as { readonly clientId?: string }).clientId ?? ""
-
-/** Pages follow each other in the order of names. */
-const byClientId = (left: unknown, right: unknown): number => {
-  const [one, other] = [clientIdOf(left), clientIdOf(right)]
-  return one < other ? -1 : one > other ? 1 : 0
-}
-
-/** Lists behind each other; where they say whether there are `more`, up to the limit. `isPage`: in the order of client ids. */
-export const together = (answers: ReadonlyArray<Listed>, limit: number, isPage = false): Listed => {
+/** Lists as one, in the order if there is one (`true`: by client id). Those that have an order or say `more` are cut to the limit. */
+export const together = (answers: ReadonlyArray<Listed>, limit: number, order: ListOrder | boolean = false): Listed => {
+  const compare = order === true ? byClientId : order
   const [first] = answers as readonly [Listed]
-  if (Array.isArray(first)) return answers.flatMap((answer) => answer as ReadonlyArray<unknown>)
+  if (Array.isArray(first)) {
+    const items = answers.flatMap((answer) => answer as ReadonlyArray<unknown>)
+    return compare ? items.sort(compare).slice(0, limit) : items
+  }
   const merged: Record<string, unknown> = { ...first }
   const all = answers as ReadonlyArray<Readonly<Record<string, unknown>>>
   let isCut = false
   for (const [key, value] of Object.entries(first)) {
     if (!Array.isArray(value)) continue
     const items = all.flatMap((answer) => answer[key] as ReadonlyArray<unknown>)
-    if (isPage) items.sort(byClientId)
+    if (compare) items.sort(compare)
     isCut ||= items.length > limit
     merged[key] = items.slice(0, limit)
   }
@@ -158,14 +163,14 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         }).pipe(Effect.map((answers) => answers.flatMap((answer) => (answer?.status === 200 ? [answer.body] : []))))
     }
 
-    const listed = (asked: Asked, limit: number, isPage: boolean) =>
+    const listed = (asked: Asked, limit: number, order: ListOrder | boolean) =>
       Effect.gen(function* () {
         const own = yield* answerOf(app, asked)
         if (own.status !== 200) return responseOf(own)
         const answers = yield* Effect.forEach(others(), (target) => ask(target, asked), { concurrency: "unbounded" })
         const good = answers.filter((answer) => answer?.status === 200) as ReadonlyArray<Answered>
         const all = [own, ...good].map(({ body }) => JSON.parse(body) as Listed)
-        return responseOf({ ...own, body: JSON.stringify(together(all, limit, isPage)) })
+        return responseOf({ ...own, body: JSON.stringify(together(all, limit, order)) })
       })
 
     const found = (asked: Asked) =>
@@ -183,7 +188,8 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
       const request = yield* HttpServerRequest.HttpServerRequest
       const { pathname, searchParams } = new URL(request.url, "http://localhost")
       const [resource = "", ...rest] = pathname.split("/").slice(3)
-      const isList = lists.has(resource)
+      const isTrial = pathname === "/api/v1/acl/try/rule"
+      const isList = isTrial || lists.has(resource)
       const home = resource === "amqp" ? amqp?.home?.(searchParams.get("tenant") ?? defaultTenant) : undefined
       if (!isList && (home === undefined || home.is === "here" || home.is === "undecided")) return yield* app
       if (home?.is === "lost") {
@@ -196,9 +202,9 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the virtual host, does not answer`))
       }
-      if (rest.length > 0) return yield* found(asked)
-      const limit = Number(searchParams.get("limit") ?? 100)
+      if (rest.length > 0 && !isTrial) return yield* found(asked)
+      const limit = Number(searchParams.get("limit") ?? defaultLimits[resource] ?? 100)
       const isPage = resource === "sessions" && (searchParams.has("contains") || searchParams.has("after"))
-      return yield* listed(asked, limit > 0 ? limit : 100, isPage)
+      return yield* listed(asked, limit > 0 ? limit : 100, listOrders[resource] ?? isPage)
     })
   })
