@@ -2,6 +2,8 @@
  * Lets clients in: tenant, bans, authenticator, permissions; one Effect for each login. Who may not stay any more, because its user, its
  * password or its tenant is gone, or it was banned, has its connection ended.
  */
+import { userOf } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import { AuthenticationFailed, Authenticator, type Credentials, type Principal } from "@effectmq/security/Authenticator"
 import { Authorizer, type Subject } from "@effectmq/security/Authorizer"
@@ -61,6 +63,11 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
     const quotas = Option.getOrUndefined(yield* Effect.serviceOption(TenantQuotas))
     const errors = Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors))
     const admitted = new Map<Session, Subject>()
+    const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
+
+    /** As with ACL rules: a right that was taken away is gone at once, one that was given holds from the next login. */
+    const isSuperuser = ({ superuser, tenant, user }: Principal): boolean =>
+      superuser && (metadata === undefined || user === undefined || userOf(metadata.image(), tenant, user)?.superuser !== false)
 
     /** Whether the tenant has as many connections as it may, this one apart. */
     const isCrowded = (session: Session, tenant: string): boolean => {
@@ -128,7 +135,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
             topics: tenantTopics,
             groups: tenantGroups,
             coordinates: (groupId) => broker.coordinatorOf(principal.tenant, groupId) === broker.nodeId,
-            isManager: () => principal.superuser || authenticator.open()
+            isManager: () => isSuperuser(principal) || authenticator.open()
           }
           // It may have changed while the password was checked.
           if (!mayStay(subject)) return Effect.fail(noLonger)

@@ -2,7 +2,7 @@
  * Scenarios of whole requests: what clients get, in which order, and with which errors.
  */
 import { fixed } from "@effectmq/security/TenantQuotas"
-import { afterEach, describe, expect, it } from "vitest"
+import { afterEach, describe, expect, it, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { batchOf, type Fields, KafkaWorld, produceOf, type TestClient, until, type WorldOptions } from "./support/KafkaWorld.js"
 
@@ -281,5 +281,34 @@ describe("rights", () => {
     await login(admin, "admin", "a")
     expect((await admin.call("DeleteTopics", 4, { topicNames: ["kitchen"] })).responses[0].errorCode).toBe(0)
     expect(await read("kitchen")).toBe(ErrorCode.unknownTopicOrPartition)
+  })
+
+  it("hold for a bound topic also while there are no users, and keep $SYS to the broker", async () => {
+    const client = await open({ permissions: () => ({ publish: (topic) => topic !== "doors/vault", subscribe: () => true }) })
+    await world?.createTopic("doors", { mqttFilter: "doors/#" })
+    await world?.createTopic("sys", { mqttFilter: "$SYS/#" })
+    expect((await client.produce("doors", ["open"], { key: "hall" })).errorCode).toBe(0)
+    expect((await client.produce("doors", ["open"], { key: "vault" })).errorCode).toBe(ErrorCode.topicAuthorizationFailed)
+    expect((await client.produce("sys", ["0"], { key: "$SYS/broker/uptime" })).errorCode).toBe(ErrorCode.topicAuthorizationFailed)
+  })
+
+  it("let a client that may only publish find its partitions, and record no denial", async () => {
+    const quietly = { publish: (topic: string) => topic === "sensors/ann" || topic === "plain", subscribe: () => false }
+    const subscribe = vi.fn(quietly.subscribe)
+    const client = await open({ permissions: () => ({ ...quietly, subscribe, quietly }) })
+    await world?.createTopic("sensors", { mqttFilter: "sensors/#" })
+    await world?.createTopic("plain")
+    const { topics } = await client.call("Metadata", 9, { topics: [{ name: "sensors" }, { name: "plain" }] })
+    expect(topics).toMatchObject([{ errorCode: 0 }, { errorCode: 0 }])
+    expect(subscribe).not.toHaveBeenCalled()
+  })
+
+  it("of a superuser end at once when they are taken away", async () => {
+    const admin = await open({ users })
+    await world?.createTopic("t")
+    await login(admin, "admin", "a")
+    await world?.submit({ _tag: "PutUser", tenant: "default", name: "admin", superuser: false })
+    const { responses } = await admin.call("DeleteTopics", 4, { topicNames: ["t"] })
+    expect(responses[0].errorCode).toBe(ErrorCode.topicAuthorizationFailed)
   })
 })

@@ -23,7 +23,7 @@ import {
   zeroUuid
 } from "../codec/Field.js"
 import { authorizedOperations, clusterOperations, notAsked } from "../topics/authorizedOperations.js"
-import { mayCreate, maySee, quietly } from "../topics/rights.js"
+import { mayCreate, mayLocate, maySee, quietly } from "../topics/rights.js"
 import { errorCodeOf, TopicMaker, topicNameProblem } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
@@ -112,7 +112,7 @@ export const metadata = api(
       const { client } = call
       const topic = client.topics.get(name)
       if (topic !== undefined) {
-        return maySee(call.client, topic) ? describe(topic, call, request) : missing(name, ErrorCode.topicAuthorizationFailed)
+        return mayLocate(client, topic) ? describe(topic, call, request) : missing(name, ErrorCode.topicAuthorizationFailed)
       }
       if (!request.allowAutoTopicCreation || !broker.options.current.autoCreateTopics) {
         return missing(name, ErrorCode.unknownTopicOrPartition)

@@ -11,6 +11,7 @@ import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { compacts } from "@effectmq/storage/Shard"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import type { Client } from "../Session.js"
+import { mayPublish } from "./rights.js"
 
 export interface RecordsProblem {
   readonly errorCode: number
@@ -28,7 +29,7 @@ const unreadable: RecordsProblem = {
 export const checkRecords = (client: Client, topic: Topic, batch: Buffer): RecordsProblem | undefined => {
   const { mqttFilter } = topic
   const needsKeys = compacts(topic.cleanup)
-  const needsRights = mqttFilter !== undefined && !client.isManager()
+  const needsRights = mqttFilter !== undefined
   if (!needsKeys && !needsRights) return undefined
   const keyless: Array<number> = []
   const denied: Array<number> = []
@@ -36,7 +37,7 @@ export const checkRecords = (client: Client, topic: Topic, batch: Buffer): Recor
   try {
     forEachRecord(decompressBatch(batch), (record) => {
       if (needsKeys && record.key === undefined) keyless.push(index)
-      if (needsRights && !client.permissions.publish(streamTopicOf(mqttFilter, topic.name, streamKeyOf(record)), false)) {
+      if (needsRights && !mayPublish(client, streamTopicOf(mqttFilter, topic.name, streamKeyOf(record)))) {
         denied.push(index)
       }
       index++

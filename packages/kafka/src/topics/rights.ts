@@ -14,9 +14,13 @@ export const managersOnly = "only superusers may do this"
 export const mayRead = ({ permissions }: Client, { mqttFilter, name }: Topic): boolean =>
   permissions.subscribe(mqttFilter ?? name)
 
-/** For a bound topic this is only the first question: see `mayAppend`. */
+/** For a bound topic this is only the first question: see `mayPublish`. */
 export const mayWrite = ({ permissions }: Client, { mqttFilter, name }: Topic): boolean =>
   mqttFilter !== undefined || permissions.publish(name, false)
+
+/** For each record of a bound topic. Only the broker publishes under `$SYS`. */
+export const mayPublish = ({ permissions }: Client, mqttTopic: string): boolean =>
+  mqttTopic !== "$SYS" && !mqttTopic.startsWith("$SYS/") && permissions.publish(mqttTopic, false)
 
 /** The client as lists are made for it: what is left out of them it has not tried to use, and so it was refused nothing. */
 export const quietly = (client: Client): Client => {
@@ -27,6 +31,9 @@ export const quietly = (client: Client): Client => {
 /** A client that may do nothing with a topic is not told of it. */
 export const maySee = (client: Client, topic: Topic): boolean =>
   mayRead(client, topic) || (topic.mqttFilter === undefined && mayWrite(client, topic))
+
+/** A producer must find the partitions of a topic that it names. Whether it may write to a bound one only its records tell. */
+export const mayLocate = (client: Client, topic: Topic): boolean => mayWrite(quietly(client), topic) || mayRead(client, topic)
 
 /** Binding a filter lets its maker read what is published there. */
 export const mayCreate = ({ permissions }: Client, name: string, mqttFilter?: string | undefined): boolean =>
