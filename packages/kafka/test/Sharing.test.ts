@@ -1,9 +1,11 @@
 /**
  * A node among others: what its clients are told of theirs, and what it leaves to them.
  */
+import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { groupSlot, groupSlotCount } from "../src/groups/GroupSlots.js"
+import { KafkaServer } from "../src/KafkaServer.js"
 import { type Fields, KafkaWorld, type TestClient } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld | undefined
@@ -75,5 +77,8 @@ describe("a node among others", () => {
     const notHere = names[nodeIds.indexOf(2)] as string
     const heartbeat = await client.call("Heartbeat", 4, { groupId: notHere, generationId: 1, memberId: "m" })
     expect(heartbeat.errorCode).toBe(ErrorCode.notCoordinator)
+    const operations = await world.run(Effect.flatMap(KafkaServer, (server) => server.groups("default")))
+    await expect(world.run(operations.reset(notHere, "before", { to: "earliest" }))).rejects.toThrow("node 2 coordinates")
+    await world.run(operations.reset("mine", "before", { to: "earliest" }))
   })
 })

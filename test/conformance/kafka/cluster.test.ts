@@ -83,6 +83,17 @@ describe("Kafka in a cluster", () => {
     }
   })
 
+  it("resets a group at its coordinator, whichever node is asked", async () => {
+    const admin = client(1).admin()
+    await admin.connect()
+    for (const [at, nodeId] of cluster.nodeIds.entries()) {
+      expect((await cluster.call(nodeId, "POST", "groups/moved/reset", { topic: "spread", to: at % 2 })).status).toBe(200)
+      const [topic] = await admin.fetchOffsets({ groupId: "moved", topics: ["spread"] })
+      expect(topic?.partitions[0]?.offset).toBe(String(at % 2))
+    }
+    await admin.disconnect()
+  })
+
   it("shares out partitions among members, whichever node they ask first", async () => {
     expect(await kafkajsClient.share(access(2), "spread", "sharers", partitions, "round robin")).toEqual([3, 3])
   })

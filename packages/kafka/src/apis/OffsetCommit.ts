@@ -6,6 +6,7 @@ import { type Call, type Handler, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int64, nullable, optional, since, string, uuid } from "../codec/Field.js"
+import { commitTimeMs } from "../groups/core/GroupOffsets.js"
 import type { OffsetCommit } from "../groups/GroupCoordinator.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { PendingAnswer } from "../PendingAnswer.js"
@@ -64,7 +65,7 @@ const handler: Handler<typeof table> = (request, call) => {
   const { client, version } = call
   const { generationIdOrMemberEpoch, groupId, groupInstanceId, memberId } = request
   const commits: Array<OffsetCommit> = []
-  const committedMs = Date.now()
+  const nowMs = Date.now()
   const refusal = groupProblem(client, groupId)
   const checked = request.topics.map(({ name, partitions, topicId }) => {
     const topic = version >= byIdSince ? client.topics.byUuid(topicId) : client.topics.get(name)
@@ -76,7 +77,7 @@ const handler: Handler<typeof table> = (request, call) => {
           offset: committedOffset,
           leaderEpoch: committedLeaderEpoch,
           metadata: committedMetadata ?? "",
-          committedMs
+          committedMs: commitTimeMs(topic, nowMs)
         }
         commits.push({ topic: topic.name, partition: partitionIndex, committed })
       }

@@ -134,7 +134,12 @@ const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call:
 const handler: Handler<typeof table> = ({ groupId, groups, topics }, call) => {
   if (call.version >= 8) return { groups: groups.map((group) => fetchGroup(group.groupId, group.topics, call)) }
   const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
-  return fetchGroup(groupId, wanted, call)
+  const answer = fetchGroup(groupId, wanted, call)
+  const { errorCode } = answer
+  if (errorCode === undefined || call.version >= 2) return answer
+  // Version 1 has no field for the error of a group.
+  const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
+  return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
 }
 
 export const offsetFetch = plainApi(table, handler)

@@ -7,6 +7,7 @@
  * - One timer a group, and none for a group that waits for nothing.
  * - Groups are bounded in number. One that nobody is in goes when its offsets are too old, or were deleted.
  */
+import { BytesError } from "@effectmq/bytes/BytesError"
 import { forEachRecord, type RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { ShardWriter } from "@effectmq/messaging/ShardWriter"
 import type { Time } from "@effectmq/messaging/Time"
@@ -36,6 +37,7 @@ import {
   encodeGroup,
   encodeOffset,
   groupKey,
+  isStorable,
   offsetKey,
   readGroupKey,
   type StoredGroup
@@ -122,11 +124,22 @@ export class GroupCoordinator {
     return Effect.gen(function* () {
       const coordinator = new GroupCoordinator(shard, time, limits)
       const storedById = new Map<string, StoredGroup & { readonly sinceMs: number }>()
+      let unreadable = 0
       yield* replayShard(shard, shard.startOffset(), (batch, fromOffset) =>
         forEachRecord(batch, (record) => {
-          if (record.offset >= fromOffset) coordinator.take(record, storedById)
+          try {
+            if (record.offset >= fromOffset) coordinator.take(record, storedById)
+          } catch (error) {
+            // Earlier releases stored names that were too long for their field.
+            if (!(error instanceof BytesError)) throw error
+            unreadable++
+          }
         })
       )
+      if (unreadable > 0) {
+        const line = Effect.logWarning("records of consumer groups cannot be read, and are skipped")
+        yield* Effect.annotateLogs(line, { tenant: shard.id.tenant, count: unreadable })
+      }
       coordinator.restore(storedById)
       return coordinator
     })
@@ -156,7 +169,10 @@ export class GroupCoordinator {
   join(groupId: string, request: JoinRequest, answer: Answer<JoinResult>): void {
     const { sessionTimeoutMsMax, sessionTimeoutMsMin } = this.limits
     const { memberId, sessionTimeoutMs } = request
-    if (groupId === "") return answer(joinRefused("invalidGroupId", memberId))
+    if (groupId === "" || !isStorable(groupId)) return answer(joinRefused("invalidGroupId", memberId))
+    const { clientId, instanceId = "", newMemberId, protocols, protocolType } = request
+    const names = [clientId, instanceId, newMemberId, protocolType, ...protocols.map(({ name }) => name)]
+    if (!names.every(isStorable)) return answer(joinRefused("invalidRequest", memberId))
     if (sessionTimeoutMs < sessionTimeoutMsMin || sessionTimeoutMs > sessionTimeoutMsMax) {
       return answer(joinRefused("invalidSessionTimeout", memberId))
     }
@@ -204,6 +220,7 @@ export class GroupCoordinator {
     commits: ReadonlyArray<OffsetCommit>,
     done: Done
   ): GroupError | undefined {
+    if (!isStorable(groupId)) return "invalidGroupId"
     const known = this.groupsById.get(groupId)
     if (known === undefined && request.generation >= 0) return "illegalGeneration"
     const group = known ?? this.beginWithin(groupId)
@@ -247,10 +264,12 @@ export class GroupCoordinator {
   }
 
   /** The topic is gone: one that is made later under its name is another. */
-  forgetTopics(isGone: (topic: string) => boolean): void {
+  forgetTopics(isGone: (topic: string, committed: CommittedOffset) => boolean): void {
     for (const group of this.groupsById.values()) {
       const places = group.offsets.places(isGone)
       if (places.length > 0) this.removeOffsets(group, places, () => {})
+      // Nobody is given them meanwhile. If the removal is lost, the next start does it again.
+      for (const { partition, topic } of places) group.offsets.delete(topic, partition)
     }
   }
 

@@ -7,6 +7,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { timestampAt } from "../topics/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
+import { commitTimeMs } from "./core/GroupOffsets.js"
 import type { Group, GroupCoordinator, OffsetCommit } from "./GroupCoordinator.js"
 
 /** How far a group is in one partition. */
@@ -47,12 +48,14 @@ const nobody = { memberId: "", instanceId: undefined, generation: -1 }
 export class GroupOperations {
   constructor(
     readonly coordinator: GroupCoordinator,
-    private readonly topics: TenantTopics
+    private readonly topics: TenantTopics,
+    /** The node that looks after a group; undefined while there is none. */
+    private readonly coordinatorOf: (groupId: string) => number | undefined = () => topics.nodeId
   ) {}
 
   find(groupId: string): Effect.Effect<Group, GroupRefused> {
     return Effect.suspend(() => {
-      const group = this.coordinator.group(groupId)
+      const group = this.elsewhere(groupId) === undefined ? this.coordinator.group(groupId) : undefined
       const message = `there is no consumer group ${groupId}`
       return group === undefined ? Effect.fail(new GroupRefused({ reason: "unknownGroup", message })) : Effect.succeed(group)
     })
@@ -92,10 +95,13 @@ export class GroupOperations {
         }
         for (let partition = 0; partition < topic.partitions; partition++) {
           const offset = yield* this.locate(topic, partition, target)
-          const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: Date.now() }
+          const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: commitTimeMs(topic, Date.now()) }
           commits.push({ topic: name, partition, committed })
         }
       }
+      // The admin API takes a group that is not known here to the other nodes.
+      const message = this.elsewhere(groupId)
+      if (message !== undefined) return yield* Effect.fail(new GroupRefused({ reason: "unknownGroup", message }))
       yield* Effect.async<void, GroupRefused>((resume) => {
         const problem = this.coordinator.commit(groupId, nobody, commits, (error) => {
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
@@ -116,6 +122,15 @@ export class GroupOperations {
         if (problem !== undefined) resume(Effect.fail(inUse(groupId)))
       })
     )
+  }
+
+  /** Why the group is not this node's, if so: no consumer would be given an offset that is stored here. */
+  private elsewhere(groupId: string): string | undefined {
+    const nodeId = this.coordinatorOf(groupId)
+    if (nodeId === this.topics.nodeId) return undefined
+    return nodeId === undefined
+      ? `no node coordinates the consumer group ${groupId} yet`
+      : `node ${nodeId} coordinates the consumer group ${groupId}, not this one`
   }
 
   private locate(topic: Topic, partition: number, target: ResetTarget): Effect.Effect<number, GroupRefused> {

@@ -1,5 +1,5 @@
 /**
- * The consumer groups of every tenant, opened with the tenant's first client. Offsets of topics that are deleted go with them.
+ * The consumer groups of every tenant, opened at the start or with its first client. Offsets of topics that are deleted go with them.
  */
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -16,7 +16,7 @@ import * as Schedule from "effect/Schedule"
 import { Topics } from "../topics/Topics.js"
 import { GroupCoordinator, type GroupCoordinatorLimits } from "./GroupCoordinator.js"
 import { tellLag } from "./GroupLag.js"
-import { offsetsTopic } from "./GroupSlots.js"
+import { coordinatorOf, offsetsTopic } from "./GroupSlots.js"
 import { GroupOperations } from "./GroupOperations.js"
 
 const maintainIntervalMs = 5000
@@ -45,7 +45,12 @@ const make = (options: Live<GroupsOptions>) =>
 
     const forgetTopics = (tenant: string, coordinator: GroupCoordinator) => {
       const image = metadata.image()
-      coordinator.forgetTopics((topic) => topicOf(image, tenant, topic) === undefined)
+      // Metadata that were made anew over old data say nothing of the time before them.
+      const sinceMs = image.cluster?.createdAtMs ?? Number.POSITIVE_INFINITY
+      coordinator.forgetTopics((name, { committedMs }) => {
+        const topic = topicOf(image, tenant, name)
+        return topic === undefined || (committedMs > sinceMs && committedMs < topic.createdAtMs)
+      })
     }
 
     const open = (tenant: string) =>
@@ -54,9 +59,12 @@ const make = (options: Live<GroupsOptions>) =>
         const id = { tenant, topic: offsetsTopic, partition: 0 }
         const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
         const coordinator = yield* GroupCoordinator.open(shard, systemTime, options.current.groups)
-        // A topic may have been deleted while nobody looked.
+        // A topic may have been deleted, and made again, while nobody looked.
         forgetTopics(tenant, coordinator)
-        const operations = new GroupOperations(coordinator, yield* topics.of(tenant))
+        const tenantTopics = yield* topics.of(tenant)
+        const operations = new GroupOperations(coordinator, tenantTopics, (groupId) =>
+          coordinatorOf(metadata.image(), tenantTopics.nodeId, tenant, groupId)
+        )
         groupsByTenant.set(tenant, operations)
         return operations
       })
@@ -83,8 +91,6 @@ const make = (options: Live<GroupsOptions>) =>
       for (const { coordinator } of groupsByTenant.values()) coordinator.maintain()
     }).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
 
-    yield* Effect.forkScoped(tellLag(meters, () => groupsByTenant))
-
     const operations: GroupsService["operations"] = (tenant) =>
       opening.withPermits(1)(
         Effect.suspend(() => {
@@ -92,6 +98,22 @@ const make = (options: Live<GroupsOptions>) =>
           return opened === undefined ? open(tenant) : Effect.succeed(opened)
         })
       )
+
+    /** Lag matters most when no consumer comes. */
+    const openStored = Effect.gen(function* () {
+      const engine = yield* engines.engine(options.current.engine)
+      const stored = (yield* engine.list).filter(({ topic }) => topic === offsetsTopic)
+      // Old metadata would make new topics look deleted.
+      if (stored.length > 0) yield* Effect.retry(metadata.sync, Schedule.spaced(maintainIntervalMs))
+      for (const { tenant } of stored) yield* operations(tenant)
+    }).pipe(Effect.catchAll((error) => Effect.logError("stored consumer groups cannot be opened", error)))
+    yield* Effect.forkScoped(
+      Effect.zipRight(
+        openStored,
+        tellLag(meters, () => groupsByTenant)
+      )
+    )
+
     const service: GroupsService = {
       operations,
       of: (tenant) => Effect.map(operations(tenant), ({ coordinator }) => coordinator)

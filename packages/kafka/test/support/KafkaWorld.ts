@@ -12,6 +12,7 @@ import { AuthenticationFailed, Authenticator } from "@effectmq/security/Authenti
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
 import { fixed, TenantQuotas, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
+import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
@@ -173,7 +174,7 @@ export const produceOf = (name: string, batch: Uint8Array, { acks = -1, partitio
 export class KafkaWorld {
   private constructor(
     private readonly runtime: ManagedRuntime.ManagedRuntime<
-      MemoryNetwork.MemoryNetwork | Controller | Metadata | ShardEngines.ShardEngines,
+      MemoryNetwork.MemoryNetwork | KafkaServer.KafkaServer | Controller | Metadata | ShardEngines.ShardEngines,
       unknown
     >,
     readonly network: MemoryNetwork.MemoryNetworkService
@@ -202,6 +203,22 @@ export class KafkaWorld {
   /** One more node in the metadata; nobody is there. */
   registerNode(node: Fields): Promise<void> {
     return this.submit({ _tag: "RegisterNode", version: "0.4.0", addresses: [], roles: ["broker"], ...node })
+  }
+
+  run<A, E>(effect: Effect.Effect<A, E, KafkaServer.KafkaServer | Metadata | ShardEngines.ShardEngines>): Promise<A> {
+    return this.runtime.runPromise(effect)
+  }
+
+  /** A shard of the default tenant, past the server. */
+  shard(topic: string): Promise<Shard> {
+    return this.run(
+      ShardEngines.ShardEngines.pipe(
+        Effect.flatMap((engines) => engines.engine("memory")),
+        Effect.flatMap((engine) =>
+          engine.open({ tenant: "default", topic, partition: 0 }, { durability: "fsync", cleanup: "delete" })
+        )
+      )
+    )
   }
 
   /** Retention and compaction, now. */

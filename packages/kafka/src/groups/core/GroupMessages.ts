@@ -10,6 +10,7 @@ export type GroupError =
   | "illegalGeneration"
   | "inconsistentGroupProtocol"
   | "invalidGroupId"
+  | "invalidRequest"
   | "invalidSessionTimeout"
   | "memberIdRequired"
   | "rebalanceInProgress"

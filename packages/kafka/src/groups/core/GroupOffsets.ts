@@ -8,6 +8,9 @@ export interface OffsetPlace {
   readonly partition: number
 }
 
+/** Never before the topic was made, whichever clock said when that was: an older offset is of an earlier topic of that name. */
+export const commitTimeMs = (topic: { readonly createdAtMs: number }, nowMs: number): number => Math.max(nowMs, topic.createdAtMs)
+
 export class GroupOffsets {
   private readonly byTopic = new Map<string, Map<number, CommittedOffset>>()
 

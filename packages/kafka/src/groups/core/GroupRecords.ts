@@ -52,6 +52,9 @@ const groupKind = 2
 /** The newest of the layout above; each has all fields of those before. */
 const version = 3
 
+/** Whether its length fits an int16. */
+export const isStorable = (text: string): boolean => Buffer.byteLength(text) <= 0x7fff
+
 const putString = (writer: ByteWriter, text: string | undefined): void => {
   const at = writer.position
   writer.uint16(-1)
