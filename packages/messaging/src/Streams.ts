@@ -3,6 +3,7 @@
  * MQTT topic (key: MQTT topic), and what others append to it reaches MQTT subscribers. Follows the metadata: a binding that is made,
  * changed or removed takes effect at once.
  */
+import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
@@ -40,6 +41,8 @@ export class Streams {
   private lastAppended: StreamPartition | undefined
   /** Messages of other nodes that a queue refused, since the log last said so. */
   private refusedCount = 0
+  /** `failedCount` and `unreadableCount` together, when they were last looked at. */
+  private droppedCount = 0
 
   constructor(
     readonly tenant: string,
@@ -99,6 +102,12 @@ export class Streams {
       following.run(Effect.annotateLogs(line, { tenant: this.tenant, count: this.refusedCount }))
       this.refusedCount = 0
     }
+    const { failedCount, tenant, unreadableCount } = this
+    if (failedCount + unreadableCount > this.droppedCount) {
+      const line = Effect.logWarning("messages between MQTT and a bound topic were dropped")
+      following.run(Effect.annotateLogs(line, { tenant, qos0NotStored: failedCount, unreadableBatches: unreadableCount }))
+    }
+    this.droppedCount = failedCount + unreadableCount
     for (const { partitions, topic } of this.boundByTopic.values()) {
       partitions.forEach(({ settled }, index) => {
         if (settled !== undefined) following.positions.set(topic.topicId, index, settled)
@@ -117,7 +126,7 @@ export class Streams {
     this.following?.positions.flush()
   }
 
-  /** Makes the bindings what the image says. */
+  /** Makes the bindings what the image says. One that fails holds up no other. */
   follow(image: Image): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
       const topicIds = new Set<number>()
@@ -131,11 +140,17 @@ export class Streams {
         // One that is moved to another engine stays bound: its shards stay the same.
         if (wanted.get(name)?.topicId !== topic.topicId) this.unbind(name)
       }
-      for (const topic of wanted.values()) {
-        if (this.boundByTopic.get(topic.name)?.topic !== topic) yield* this.bind(topic)
+      const changed = [...wanted.values()].filter((topic) => this.boundByTopic.get(topic.name)?.topic !== topic)
+      const [errors] = yield* Effect.partition(changed, (topic) => this.bind(topic))
+      // A new topic that could not be bound is still new at the next try.
+      for (const { name, topicId } of changed) {
+        if (!this.boundByTopic.has(name) && this.knownTopicIds?.has(topicId) === false) topicIds.delete(topicId)
       }
       this.following?.positions.keepOnly(new Set([...wanted.values()].map(({ topicId }) => topicId)))
       this.knownTopicIds = topicIds
+      // The caller tries again after an I/O error.
+      const error = errors.find(({ reason }) => reason === "io") ?? errors[0]
+      if (error !== undefined) yield* Effect.fail(error)
     })
   }
 
@@ -174,12 +189,17 @@ export class Streams {
       const before = this.boundByTopic.get(topic.name)
       const partitions = before?.partitions ?? []
       const beginning = this.beginning(topic)
+      // All are opened before any is followed: a failure must leave no follower behind.
+      const opened: Array<{ readonly shard: Shard; readonly isRemote: boolean }> = []
       for (let index = 0; index < topic.partitions; index++) {
         const isRemote = this.elsewhere?.has(topic, index) === false
         const shard =
           isRemote && this.elsewhere !== undefined
             ? this.elsewhere.appender(topic, index)
             : yield* engine.open({ tenant: topic.tenant, topic: topic.name, partition: index }, shardOptionsOf(topic))
+        opened.push({ shard, isRemote })
+      }
+      for (const [index, { isRemote, shard }] of opened.entries()) {
         const known = partitions[index]
         if (known?.isRemote === isRemote) {
           known.place = place

@@ -1,9 +1,15 @@
 /**
  * Subscribers get what a shard has committed, whoever appended it: in the MQTT log, and in stored topics that are bound to a filter.
  */
+import { Message } from "@effectmq/messaging/Message"
+import { StreamPositions } from "@effectmq/messaging/StreamPositions"
+import { Streams } from "@effectmq/messaging/Streams"
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import { StorageError } from "@effectmq/storage/StorageError"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import { describe, expect, it } from "vitest"
 import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"
 
@@ -133,5 +139,45 @@ describe("a record that a producer puts into a bound topic", () => {
     append(world.shard("sensors/1"), ["a", "3"])
     world.settle()
     expect(received(world.connect("stays", persistent)).sort()).toEqual(["sensors/a 1", "sensors/a 2", "sensors/a 3"])
+  })
+
+  it("reaches subscribers once after a partition could not be opened, which holds up no other topic", async () => {
+    const world = await MqttWorld.make({ sources: 1 })
+    const { routes } = world.tenant.space
+    let isBroken = true
+    const open = ({ partition, topic }: ShardId) =>
+      isBroken && topic === "a" && partition === 1
+        ? Effect.fail(new StorageError({ reason: "io", message: "the store is away" }))
+        : Effect.succeed(world.shard(`${topic}/${partition}`))
+    const positions = await Effect.runPromise(StreamPositions.open(world.shard("positions/0"), world.time))
+    const engines = { engine: () => Effect.succeed({ open }) } as never
+    const logged: Array<string> = []
+    const logger = Logger.replace(
+      Logger.defaultLogger,
+      Logger.make(({ message }) => logged.push(String(message)))
+    )
+    const run = (effect: Effect.Effect<void>) => Effect.runSync(Effect.provide(effect, logger))
+    const streams = new Streams("default", engines, routes, world.time, { positions, run })
+    const relayed: Array<string> = []
+    streams.start({ wants: () => true, relay: ({ topic }) => relayed.push(topic) < 0 })
+    const topics = ["a", "b"].map((name, topicId) => ({ tenant: "default", name, topicId, partitions: 2, mqttFilter: name }))
+    const follow = streams.follow({ topicsByName: new Map(topics.map((topic) => [topic.name, topic])) } as never)
+    await expect(Effect.runPromise(follow)).rejects.toThrow("away")
+    append(world.shard("b/0"), [undefined, "1"])
+    world.settle()
+    isBroken = false
+    await Effect.runPromise(follow)
+    append(world.shard("a/0"), [undefined, "2"])
+    world.settle()
+    expect(relayed).toEqual(["b", "a"])
+
+    world.shard("a/0").broken = true
+    world.shard("a/1").broken = true
+    const message = new Message("a", Buffer.alloc(0), 0, 0, 0, false, undefined, 0, 0, "", undefined)
+    streams.append({ topic: "a", filter: "a" }, message, undefined)
+    world.settle()
+    streams.save()
+    streams.save()
+    expect(logged).toEqual(["messages between MQTT and a bound topic were dropped"])
   })
 })
