@@ -25,6 +25,8 @@ export interface Call {
   readonly session: Session
   /** Whose connection it is; not there yet for what may be asked before the login. */
   readonly client: Client
+  /** A line about this client, at most once a minute for each message. */
+  log(level: "info" | "warn", message: string, fields: Record<string, unknown>): void
 }
 
 /**

@@ -6,7 +6,7 @@ import type { AnswerListener, PendingAnswer } from "./PendingAnswer.js"
 import type { ServedApi } from "./ServerContext.js"
 import type { Client, Session } from "./Session.js"
 
-export interface ExchangeHost {
+export interface ExchangeHost extends Pick<Call, "log"> {
   readonly session: Session
   /** An exchange of this host has its answer. */
   answered(): void
@@ -41,6 +41,10 @@ export class Exchange implements Call, AnswerListener<unknown> {
     const { client } = this.host.session
     if (client === undefined) throw new Error("a request before the login has no client")
     return client
+  }
+
+  log(...line: Parameters<Call["log"]>): void {
+    this.host.log(...line)
   }
 
   follow(pending: PendingAnswer<unknown>): void {

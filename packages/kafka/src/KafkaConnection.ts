@@ -4,12 +4,14 @@
  * Invariants
  * - A request begins when all before it are answered, or when all of them are of its own API and that `overlaps`.
  * - While more than a few requests wait, or the client does not read its answers, nothing more is read from it.
+ * - Produce requests that came whole are handled even if their client has left: with acks=0 it does not wait.
  * - What breaks the protocol ends the connection: no answer would be understood.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import * as Effect from "effect/Effect"
 import { unsupportedApiVersions } from "./apis/ApiVersions.js"
+import { produce } from "./apis/Produce.js"
 import { apiVersionsKey, type ApiTable } from "./codec/ApiTable.js"
 import { RequestFrames } from "./codec/RequestFrames.js"
 import { readRequestHeader } from "./codec/RequestHeader.js"
@@ -21,11 +23,14 @@ import { Session } from "./Session.js"
 
 /** Requests that wait before reading stops. */
 const waitingMax = 64
+const waitingBytesMax = 16 * 1024 * 1024
 /** Longest request of a client that has not shown who it is. */
 const strangerBytesMax = 64 * 1024
 
 const pausedForRequests = 1
 const pausedForAnswers = 2
+
+const isProduce = (frame: Buffer): boolean => frame.length >= 2 && frame.readInt16BE(0) === produce.table.key
 
 export class KafkaConnection implements ConnectionHandler {
   readonly session: Session
@@ -35,6 +40,7 @@ export class KafkaConnection implements ConnectionHandler {
   /** Begun and not answered, oldest first. */
   private begun: Array<Exchange> = []
   private isAdvancing = false
+  /** The connection is gone; records may still wait. */
   private isClosed = false
   private stopLogin: (() => void) | undefined = undefined
   private readonly onFrame = (frame: Buffer): void => void this.waiting.push(frame)
@@ -56,7 +62,7 @@ export class KafkaConnection implements ConnectionHandler {
       return
     }
     this.advance()
-    if (this.waiting.length > waitingMax) this.connection.pause(pausedForRequests)
+    if (this.isBacklogOver(waitingMax)) this.connection.pause(pausedForRequests)
   }
 
   onDrain(): void {
@@ -64,20 +70,44 @@ export class KafkaConnection implements ConnectionHandler {
     this.advance()
   }
 
-  onClose(_reason: CloseReason): void {
+  onClose(reason: CloseReason): void {
     this.isClosed = true
-    this.stopLogin?.()
-    for (const exchange of this.begun) exchange.cancel()
-    this.begun = []
-    this.waiting = []
     this.frames.clear()
-    this.session.endFetches()
-    this.context.login.left(this.session)
+    const hasLeft = reason === "peer-closed" || reason === "peer-reset"
+    if (!hasLeft || this.session.sasl !== undefined) return this.release()
+    this.waiting = this.waiting.filter(isProduce)
+    if (this.begun[0]?.served.table !== produce.table) this.cancelBegun()
+    this.advance()
   }
 
   /** Clients take a closed connection as a broker that goes away, and look for another. */
   onShutdown(): void {
     this.connection.close("drain")
+  }
+
+  log(level: "info" | "warn", message: string, fields: Record<string, unknown>): void {
+    this.context.log(level, message, { address: this.connection.remoteAddress, ...fields })
+  }
+
+  private close(reason: CloseReason): void {
+    if (this.isClosed) this.release()
+    else this.connection.close(reason)
+  }
+
+  private release(): void {
+    this.waiting = []
+    this.stopLogin?.()
+    this.cancelBegun()
+    this.session.endFetches()
+    this.context.login.left(this.session)
+  }
+
+  private cancelBegun(): void {
+    for (const exchange of this.begun.splice(0)) exchange.cancel()
+  }
+
+  private isBacklogOver(count: number): boolean {
+    return this.waiting.length > count || this.waiting.reduce((sum, { length }) => sum + length, 0) > waitingBytesMax
   }
 
   private allows(length: number): boolean {
@@ -96,7 +126,7 @@ export class KafkaConnection implements ConnectionHandler {
     if (this.isAdvancing) return
     this.isAdvancing = true
     try {
-      while (this.waiting.length > 0 && !this.isClosed && this.stopLogin === undefined && !this.connection.saturated) {
+      while (this.waiting.length > 0 && this.stopLogin === undefined && (this.isClosed || !this.connection.saturated)) {
         if (!this.begin(this.waiting[0] as Buffer)) break
         this.waiting.shift()
       }
@@ -104,7 +134,9 @@ export class KafkaConnection implements ConnectionHandler {
       this.broken(error)
     }
     this.isAdvancing = false
-    if (this.waiting.length <= waitingMax / 2) this.connection.resume(pausedForRequests)
+    // Batches that are with their shard need the connection no more.
+    if (this.isClosed && this.waiting.length === 0 && this.begun.every(({ isOverlapping }) => isOverlapping)) this.release()
+    if (!this.isBacklogOver(waitingMax / 2)) this.connection.resume(pausedForRequests)
     if (this.connection.saturated) this.connection.pause(pausedForAnswers)
   }
 
@@ -145,7 +177,7 @@ export class KafkaConnection implements ConnectionHandler {
     } else if (Effect.isEffect(answer)) {
       this.begun.push(exchange)
       exchange.stop = this.context.run(answer as Effect.Effect<unknown>, (result, died) => {
-        if (died) this.connection.close("handler-fault")
+        if (died) this.close("handler-fault")
         else exchange.answered(result)
       })
     } else if (this.begun.length > 0) {
@@ -172,6 +204,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   private write(table: ApiTable, version: number, correlationId: number, answer: unknown): void {
+    if (this.isClosed) return
     const { connection, context } = this
     const { writer } = context
     writer.reset(64 * 1024)
@@ -200,7 +233,7 @@ export class KafkaConnection implements ConnectionHandler {
       if (result?._tag !== "Right") {
         const reason = result?._tag === "Left" ? result.left.message : "the login failed"
         context.log("debug", "a Kafka client without SASL is not let in", { address: this.connection.remoteAddress, reason })
-        this.connection.close("closed-by-broker")
+        this.close("closed-by-broker")
         return
       }
       this.advance()
@@ -232,8 +265,7 @@ export class KafkaConnection implements ConnectionHandler {
 
   private broken(error: unknown): void {
     if (!(error instanceof BytesError)) throw error
-    const { remoteAddress } = this.connection
-    this.context.log("info", "a Kafka client broke the protocol", { address: remoteAddress, problem: error.message })
-    this.connection.close("protocol-error")
+    this.log("info", "a Kafka client broke the protocol", { problem: error.message })
+    this.close("protocol-error")
   }
 }

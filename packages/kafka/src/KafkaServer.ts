@@ -123,7 +123,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
         return () => fiber.unsafeInterruptAsFork(FiberId.none)
       },
       log: (level, message, fields) => {
-        const count = level === "info" ? clientLines.take(message, String(fields["address"])) : 1
+        const count = level !== "debug" ? clientLines.take(message, String(fields["address"])) : 1
         if (count === 0) return
         const line = { debug: Effect.logDebug, info: Effect.logInfo, warn: Effect.logWarning }[level](message)
         runFork(Effect.annotateLogs(line, count === 1 ? fields : { ...fields, count }))

@@ -30,6 +30,6 @@ export interface ServerContext {
   readonly writer: WireWriter
   /** Runs an Effect that answers all its errors; returns how to stop it. `done` is not called for one that was stopped. */
   run<A>(effect: Effect.Effect<A>, done: (result: A | undefined, died: boolean) => void): () => void
-  /** Level info is for what clients cause, and bounded for each `address`. */
+  /** Levels info and warn are bounded for each `address`. */
   log(level: "debug" | "info" | "warn", message: string, fields: Record<string, unknown>): void
 }

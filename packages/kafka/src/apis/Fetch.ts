@@ -145,7 +145,7 @@ const collect = Effect.fnUntraced(function* (set: FetchSet, call: Call, bytesMax
   let isDue = false
   for (const entry of [...set.ready]) {
     if (sizeBytes >= bytesMax) break
-    const read = yield* readEntry(entry, call.client, Math.min(entry.bytesMax, bytesMax - sizeBytes))
+    const read = yield* readEntry(entry, call, Math.min(entry.bytesMax, bytesMax - sizeBytes))
     readByEntry.set(entry, read)
     sizeBytes += read.sizeBytes
     if (read.errorCode !== ErrorCode.none || read.hasMore === true) isDue = true

@@ -159,6 +159,7 @@ class Production {
     const refuse = (errorCode: number, message?: string, recordIndexes?: ReadonlyArray<number>) => {
       answers[at] = refused(index, errorCode, message, recordIndexes)
       this.hasFailed = true
+      this.call.log("info", "records of a Kafka client are refused", { topic: topic?.name, index, errorCode, problem: message })
     }
     const { acks } = this.request
     if (acks !== acksAll && acks !== acksLeader && acks !== acksNone) return refuse(ErrorCode.invalidRequiredAcks)

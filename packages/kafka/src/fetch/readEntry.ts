@@ -2,6 +2,7 @@
  * Reads one partition for a fetch: whole batches as they are stored, or the error that the client is to hear.
  */
 import * as Effect from "effect/Effect"
+import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import type { Client } from "../Session.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
@@ -44,10 +45,10 @@ const open = (entry: FetchEntry, { topics }: Client): Effect.Effect<number> => {
   })
 }
 
-const read = (entry: FetchEntry, client: Client, bytesMax: number): Effect.Effect<EntryRead> => {
+const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<EntryRead> => {
   const { offset, partition } = entry
   if (partition === undefined || partition.isClosed) return Effect.succeed(failed(ErrorCode.unknownTopicOrPartition))
-  if (!mayRead(client, partition.topic)) return Effect.succeed(failed(ErrorCode.topicAuthorizationFailed))
+  if (!mayRead(call.client, partition.topic)) return Effect.succeed(failed(ErrorCode.topicAuthorizationFailed))
   const { shard } = partition
   const startOffset = shard.startOffset()
   const endOffset = shard.committedOffset()
@@ -62,14 +63,21 @@ const read = (entry: FetchEntry, client: Client, bytesMax: number): Effect.Effec
       for (const batch of batches) sizeBytes += batch.length
       return { errorCode: ErrorCode.none, startOffset, endOffset, batches, sizeBytes, hasMore: nextOffset < endOffset }
     },
-    onFailure: (error) =>
-      failed(error._tag === "OffsetOutOfRange" ? ErrorCode.offsetOutOfRange : storageErrorCode(error), startOffset, endOffset)
+    onFailure: (error) => {
+      if (error._tag === "OffsetOutOfRange") return failed(ErrorCode.offsetOutOfRange, startOffset, endOffset)
+      const errorCode = storageErrorCode(error)
+      // Consumers try again without a word.
+      if (errorCode !== ErrorCode.notLeaderOrFollower) {
+        call.log("warn", "a partition cannot be read", { ...shard.id, offset, error: error.message })
+      }
+      return failed(errorCode, startOffset, endOffset)
+    }
   })
 }
 
-export const readEntry = (entry: FetchEntry, client: Client, bytesMax: number): Effect.Effect<EntryRead> =>
+export const readEntry = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<EntryRead> =>
   entry.partition !== undefined && !entry.partition.isClosed
-    ? read(entry, client, bytesMax)
-    : Effect.flatMap(open(entry, client), (errorCode) =>
-        errorCode === ErrorCode.none ? read(entry, client, bytesMax) : Effect.succeed(failed(errorCode))
+    ? read(entry, call, bytesMax)
+    : Effect.flatMap(open(entry, call.client), (errorCode) =>
+        errorCode === ErrorCode.none ? read(entry, call, bytesMax) : Effect.succeed(failed(errorCode))
       )

@@ -1,5 +1,6 @@
 /**
- * Whether the records of a produce request are one batch that may be stored. Nothing is decoded: its checksum is looked at by the shard.
+ * Whether the records of a produce request are one batch that may be stored. Its checksum is looked at by the shard. It is decoded,
+ * and changed, only if its greatest timestamp is missing.
  */
 import {
   batchBaseTimestampMs,
@@ -13,6 +14,7 @@ import {
   batchSizeBytes
 } from "@effectmq/schemas/record/RecordBatch"
 import { ErrorCode } from "../codec/ErrorCode.js"
+import { repairTimestamp } from "./repairTimestamp.js"
 import type { TopicLimits } from "./topicConfigs.js"
 
 export interface BatchProblem {
@@ -34,6 +36,7 @@ const zstdTooEarly = problem(ErrorCode.unsupportedCompressionType, "zstd needs v
 const reserved = problem(ErrorCode.invalidRecord, "the batch has attributes that nobody has given a meaning")
 const future = problem(ErrorCode.invalidTimestamp, "a record is further ahead of the broker's clock than the topic allows")
 const past = problem(ErrorCode.invalidTimestamp, "a record is further behind the broker's clock than the topic allows")
+const strangeProducer = problem(ErrorCode.invalidRecord, "the producer id is none that this broker gives")
 const tooLarge = problem(ErrorCode.messageTooLarge, "the batch is larger than the topic takes")
 
 const transactionalBit = 0x10
@@ -58,7 +61,12 @@ export const checkBatch = (
   const count = batchRecordCount(records)
   if (count < 1 || batchLastOffsetDelta(records) !== count - 1) return miscounted
   if (records[batchLayout.attributes] !== 0) return reserved
-  if (batchMaxTimestampMs(records) > nowMs + aheadMsMax) return future
+  // Snapshots and indexes hold no number above 2^53.
+  if (records.readInt32BE(batchLayout.producerId) >= 2 ** (53 - 32)) return strangeProducer
+  repairTimestamp(records, nowMs)
+  // Without a bound the timestamp is written over.
+  const latestMs = Number.isFinite(aheadMsMax) ? Math.min(nowMs + aheadMsMax, Number.MAX_SAFE_INTEGER) : aheadMsMax
+  if (batchMaxTimestampMs(records) > latestMs) return future
   if (behindMsMax !== Number.POSITIVE_INFINITY && batchBaseTimestampMs(records) < nowMs - behindMsMax) return past
   const attributes = records[batchLayout.attributes + 1] as number
   if ((attributes & controlBit) !== 0) return control

@@ -1,0 +1,108 @@
+/**
+ * Records that were sent are kept, and the log tells of those that are refused or cannot be read.
+ */
+import { batchLayout, sealBatch, setMaxTimestamp } from "@effectmq/schemas/record/RecordBatch"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
+import { ErrorCode } from "../src/codec/ErrorCode.js"
+import { batchOf, KafkaWorld, produceOf, type TestClient, until } from "./support/KafkaWorld.js"
+
+let world: KafkaWorld
+let client: TestClient
+let logged: Array<string>
+
+beforeEach(async () => {
+  logged = []
+  world = await KafkaWorld.make({ onLog: (line) => logged.push(line) })
+  await world.createTopic("t", { retentionMs: 3_600_000 })
+  client = world.connect()
+})
+afterEach(() => world.close())
+
+const produce = async (batch: Buffer, topic = "t") =>
+  (await client.call("Produce", 9, produceOf(topic, batch))).responses[0].partitionResponses[0].errorCode
+
+const offsetAt = async (timestamp: number) => {
+  const { topics } = await client.call("ListOffsets", 7, { topics: [{ name: "t", partitions: [{ timestamp }] }] })
+  return topics[0].partitions[0].offset
+}
+
+const longPoll = { maxWaitMs: 60_000, minBytes: 1, topics: [{ topic: "t", partitions: [{ partitionMaxBytes: 1000 }] }] }
+
+describe("a batch without its greatest timestamp, as Sarama sends it", () => {
+  const batchAt = (...timestampsMs: ReadonlyArray<number>) => {
+    const builder = new RecordBatchBuilder()
+    for (const timestampMs of timestampsMs) builder.append(timestampMs, undefined, Buffer.from("v"))
+    const batch = builder.finish()
+    setMaxTimestamp(batch, -1)
+    sealBatch(batch, 0, batch.length, timestampsMs.length)
+    return batch
+  }
+
+  it("outlives retention, and is found by time", async () => {
+    const nowMs = Date.now()
+    expect(await produce(batchAt(nowMs - 20, nowMs, nowMs - 10))).toBe(0)
+    await world.clean()
+    expect([await offsetAt(-2), await offsetAt(nowMs - 5), await offsetAt(nowMs + 1)]).toEqual([0, 1, -1])
+  })
+
+  it("is kept from its arrival if its records have no time either", async () => {
+    expect(await produce(batchAt(-1))).toBe(0)
+    await world.clean()
+    expect(await offsetAt(-2)).toBe(0)
+  })
+
+  it("is refused if it is damaged or from the future", async () => {
+    const damaged = batchAt(Date.now())
+    damaged[damaged.length - 2] = 0
+    expect(await produce(damaged)).toBe(ErrorCode.corruptMessage)
+    expect(await produce(batchAt(Date.now(), Date.now() + 7_200_000))).toBe(ErrorCode.invalidTimestamp)
+  })
+})
+
+it.each([
+  ["producerId", ErrorCode.invalidRecord],
+  ["maxTimestamp", ErrorCode.invalidTimestamp]
+] as const)("a %s that could not be read back at the next start is refused, and logged", async (field, errorCode) => {
+  await world.createTopic("any", { settings: [{ key: "message.timestamp.after.max.ms", value: "9223372036854775807" }] })
+  const batch = batchOf(["v"], { producerId: 1, producerEpoch: 0, baseSequence: 0 })
+  batch.writeBigInt64BE(2n ** 60n, batchLayout[field])
+  sealBatch(batch, 0, batch.length, 1)
+  expect(await produce(batch, "any")).toBe(errorCode)
+  await until(() => logged.includes("records of a Kafka client are refused"))
+})
+
+it("records with acks=0 are stored although their producer has left before the partition was open", async () => {
+  const shard = await world.shard("t")
+  const engine = await world.run(Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")))
+  const disk = Effect.unsafeMakeLatch()
+  const open = engine.open.bind(engine)
+  vi.spyOn(engine, "open").mockImplementation((...given) => disk.whenOpen(open(...given)))
+  for (const value of ["a", "b", "c"]) client.send("Produce", 9, produceOf("t", batchOf([value]), { acks: 0 }))
+  client.socket.end()
+  await until(() => client.socket.closed())
+  disk.unsafeOpen()
+  await until(() => shard.committedOffset() === 3)
+})
+
+it("a partition that cannot be read is logged", async () => {
+  await client.produce("t", ["v"])
+  vi.spyOn(await world.shard("t"), "read").mockReturnValue(Effect.fail(new StorageError({ reason: "io", message: "EIO" })))
+  expect((await client.call("Fetch", 11, longPoll)).responses[0].partitions[0].errorCode).toBe(ErrorCode.kafkaStorageError)
+  await until(() => logged.includes("a partition cannot be read"))
+})
+
+it("large requests behind one that waits are left unread", async () => {
+  await client.call("Metadata", 9, { topics: [] })
+  client.send("Fetch", 11, longPoll)
+  const large = produceOf("t", Buffer.alloc(9 * 1024 * 1024))
+  for (let count = 0; count < 3; count++) client.send("Produce", 9, large)
+  const other = world.connect()
+  for (let count = 0; count < 10; count++) await other.call("ApiVersions", 3)
+  expect(client.socket.unreadBytes()).toBeGreaterThan(0)
+  await other.produce("t", ["ends the wait"])
+  await until(() => client.socket.unreadBytes() === 0)
+})
