@@ -1,7 +1,7 @@
 /**
  * `effectmq start --processes 3`: three processes that are one broker to everybody.
  */
-import { mkdtempSync, rmSync } from "node:fs"
+import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connectAsync, type MqttClient } from "mqtt"
@@ -28,7 +28,7 @@ describe("several processes", () => {
     const settings = { "cluster.rpc.port": await freePort(), "log.level": "warn" }
     broker = await BrokerProcess.prepare({ dataDir, settings, startArguments: ["--processes", "3"] })
     await broker.start()
-    // The first process is ready before the others, and would get all clients. A backup needs them all.
+    // The first process may listen a moment before the others, and get all clients. A backup needs them all.
     await until(async () => (await ask("/api/v1/backup")).includes("backup.json"), "all processes serve", 60_000)
   })
   afterAll(async () => {
@@ -104,6 +104,30 @@ describe("several processes", () => {
     await broker.stop()
     await broker.start()
     for (const text of ["five", "six", "seven"]) await hear(text)
+  })
+
+  it("let no client in before the slowest has restored its sessions", async () => {
+    await broker.stop()
+    const started = broker.start()
+    const third = () =>
+      readFileSync(`/proc/${broker.pid}/task/${broker.pid}/children`, "utf8")
+        .match(/\d+/g)
+        ?.find((pid) => readFileSync(`/proc/${pid}/environ`, "utf8").includes('"index":3'))
+    await until(() => third() !== undefined, "the third process")
+    const slowest = Number(third())
+    process.kill(slowest, "SIGSTOP")
+    try {
+      await until(
+        async () => /other processes|serving/.test(await ask("/health/ready").catch(() => "")),
+        "the first process",
+        60_000
+      )
+      await expect(come("lasting", false)).rejects.toThrow("ECONNREFUSED")
+    } finally {
+      process.kill(slowest, "SIGCONT")
+    }
+    await started
+    await come("lasting", false)
   })
 
   it("are not fewer than there were: the others' data would not be served", async () => {

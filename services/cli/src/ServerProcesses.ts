@@ -20,6 +20,16 @@ export const ownPart = (): ProcessPart | undefined => {
   return text === undefined ? undefined : (JSON.parse(text) as ProcessPart)
 }
 
+/** The only message between them: each sends it when it has restored its sessions, and gets it back when all have. */
+const restoredMessage = "restored"
+
+export const allRestored = Effect.async<void>((resume) => {
+  process.on("message", (message) => {
+    if (message === restoredMessage) resume(Effect.void)
+  })
+  process.send?.(restoredMessage)
+})
+
 const freePort = (): Promise<number> =>
   new Promise((resolve, reject) => {
     const server = createServer().once("error", reject)
@@ -57,6 +67,7 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
       parts.push({ index, rpcPort })
     }
     const workers = new Map<number, Worker>()
+    const restored = new Set<number>()
     let isStopping = false
     const passOn = () => {
       for (const worker of workers.values()) worker.process.kill("SIGHUP")
@@ -82,10 +93,18 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
         const beganMs = performance.now()
         const worker = cluster.fork({ [variable]: JSON.stringify(part) })
         workers.set(part.index, worker)
+        worker.on("message", (message) => {
+          if (message !== restoredMessage) return
+          restored.add(part.index)
+          // Sending fails for one that has just ended. It asks again after its restart.
+          if (restored.size === count) for (const each of workers.values()) each.send(restoredMessage, () => {})
+        })
         worker.once("exit", (code, signal) => {
           if (isStopping) return
           const how = signal === null || signal === "" ? `ended (exit code ${code})` : `was killed (${signal})`
-          if (performance.now() - beganMs < startMsMax && code !== null && code !== 0) {
+          const isAwaited = restored.size > 0 && restored.size < count
+          if (isAwaited) restored.delete(part.index)
+          if ((isAwaited || performance.now() - beganMs < startMsMax) && code !== null && code !== 0) {
             return resume(Effect.fail(failed(`process ${part.index} of ${count} ${how}; the others are stopped`)))
           }
           process.stderr.write(`process ${part.index} of ${count} ${how}: it is started again\n`)

@@ -5,7 +5,6 @@ import { Authenticator } from "@effectmq/security/Authenticator"
 import * as MqttServer from "@effectmq/mqtt/MqttServer"
 import * as SessionStore from "@effectmq/mqtt/SessionStore"
 import type { ListenerLimits } from "@effectmq/network/ListenOptions"
-import * as Network from "@effectmq/network/Network"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
@@ -16,6 +15,7 @@ import { furtherListeners } from "./FurtherListeners.js"
 import { listenerLimits, mqttListeners } from "./MqttListeners.js"
 import { mqttOptions, sessionStoreOptions } from "./MqttSettings.js"
 import { NodeState } from "./NodeState.js"
+import * as OtherProcesses from "./OtherProcesses.js"
 
 /** What the admin API sees of it. */
 const sessions = Layer.effect(
@@ -63,7 +63,7 @@ export const layer = (live: Live<Settings>, atStart: Resolved) =>
       return Layer.merge(sessions, told).pipe(
         Layer.provide(server),
         Layer.provide(SessionStore.layer(live.map(sessionStoreOptions))),
-        Layer.provide(Network.layer)
+        Layer.provide(OtherProcesses.layerNetwork)
       )
     })
   )

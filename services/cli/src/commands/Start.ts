@@ -6,7 +6,7 @@ import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import { failed, usage } from "../CliFailure.js"
-import { ownPart, runProcesses } from "../ServerProcesses.js"
+import { allRestored, ownPart, runProcesses } from "../ServerProcesses.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
 const processes = Options.integer("processes").pipe(
@@ -32,6 +32,9 @@ export const start = Command.make("start", { ...settingsOptions, processes }, (o
     const ownOf = (resolved: typeof settings) => (part === undefined ? resolved : settingsOfPart(resolved, part))
     const readAgain = Effect.provide(Effect.map(loadSettings(options), ownOf), yield* Effect.context<FileSystem.FileSystem>())
     const isQuiet = part !== undefined && part.index > 1
-    return yield* Effect.mapError(run(ownOf(settings), { isQuiet, readAgain }), (error) => failed(error.message))
+    const running = Effect.mapError(run(ownOf(settings), { isQuiet, readAgain }), (error) => failed(error.message))
+    if (part === undefined) return yield* running
+    const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
+    return yield* Effect.provideService(running, OtherProcesses, { restored: allRestored })
   })
 ).pipe(Command.withDescription("run a broker"))
