@@ -4,6 +4,7 @@
  *
  * An MQTT publish is acknowledged when the queues have it: to the tenant's routes the exchange is a store that takes what matches.
  */
+import { exchangeTopic as delayedTopic } from "@effectmq/messaging/Delayed"
 import type { Message } from "@effectmq/messaging/Message"
 import { Message as TopicMessage } from "@effectmq/messaging/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -21,8 +22,6 @@ import type { SharedTopics } from "./VirtualHosts.js"
 
 /** No client can have this id: it holds a null character [MQTT-1.5.4-2]. */
 const self = "\u0000amqp"
-/** Clients cannot publish below `$`. */
-const delayedTopic = "$amqp/delayed"
 
 type Pending = { done(error: StorageError | undefined): void } | undefined
 
@@ -71,6 +70,10 @@ class Joined implements SharedTopics {
     const waiting = new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, undefined, nowMs, 0, self, undefined)
     const id = this.space.delayed.schedule(waiting, nowMs + delayMs, acknowledgerOf(publisher), tag)
     if (id === undefined) publisher?.settled(tag, false)
+  }
+
+  start(): void {
+    this.space.delayed.startExchanges((message, acknowledger) => void this.space.publish(message, acknowledger))
   }
 
   follow(host: VirtualHost): void {

@@ -23,6 +23,8 @@ export interface SharedTopics {
   delay(exchange: string, message: AmqpMessage, delayMs: number, publisher: Publisher | undefined, tag: number): void
   /** Bindings may have changed. */
   follow(host: VirtualHost): void
+  /** The virtual host is whole: delayed messages may fall due. */
+  start?(): void
 }
 
 export interface VirtualHostsParts {
@@ -87,6 +89,7 @@ export class VirtualHosts {
       yield* this.restore(tenant, host)
       topics.follow(host)
       host.restored()
+      topics.start?.()
       return host
     })
   }

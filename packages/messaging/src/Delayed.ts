@@ -48,6 +48,9 @@ export interface DelayedEntry {
 /** What the ids of delayed messages begin with. */
 export const delayedPrefix = "d:"
 
+/** Of messages that wait for a delayed exchange of AMQP. Clients cannot publish below `$`. */
+export const exchangeTopic = "$amqp/delayed"
+
 /** How long a publish that failed waits for its next try. */
 const retryMs = 1000
 
@@ -61,6 +64,9 @@ export class Delayed {
   private readonly life: number
   private sequence = 0
   private publish: ((message: Message, acknowledger: Acknowledger) => void) | undefined
+  private publishToExchange: typeof this.publish
+  /** Fell due before their protocol had started. */
+  private readonly early: Array<DelayedEntry> = []
   /** Whether its publisher may publish it still, asked as it is due; what may not be goes. */
   mayPublish: ((message: Message, scheduling: Scheduling) => boolean) | undefined
 
@@ -89,6 +95,7 @@ export class Delayed {
           (key) => delayed.forget(key)
         )
       })
+      for (const { dueMs, id } of delayed.entriesById.values()) delayed.queue.push(dueMs, id)
       return delayed
     })
   }
@@ -96,8 +103,18 @@ export class Delayed {
   /** Begins to publish what is due; `done` are the origins that the log already has. */
   start(publish: (message: Message, acknowledger: Acknowledger) => void, done: ReadonlySet<string>): void {
     for (const id of done) this.cancel(id)
-    for (const entry of this.entriesById.values()) this.queue.push(entry.dueMs, entry.id)
     this.publish = publish
+    this.resume()
+  }
+
+  /** Begins to publish what is due for exchanges, once they and their queues are there. */
+  startExchanges(publish: (message: Message, acknowledger: Acknowledger) => void): void {
+    this.publishToExchange = publish
+    this.resume()
+  }
+
+  private resume(): void {
+    for (const { dueMs, id } of this.early.splice(0)) this.queue.push(dueMs, id)
     this.arm()
   }
 
@@ -105,6 +122,7 @@ export class Delayed {
     this.stopTimer?.()
     this.stopTimer = undefined
     this.publish = undefined
+    this.publishToExchange = undefined
   }
 
   get count(): number {
@@ -196,7 +214,7 @@ export class Delayed {
     this.stopTimer?.()
     this.stopTimer = undefined
     const nextMs = this.queue.nextMs()
-    if (this.publish === undefined || nextMs === undefined) return
+    if ((this.publish ?? this.publishToExchange) === undefined || nextMs === undefined) return
     this.stopTimer = this.time.after(nextMs - this.time.nowMs(), () => this.fire())
   }
 
@@ -206,11 +224,18 @@ export class Delayed {
       const entry = this.entriesById.get(id)
       if (entry === undefined) continue
       const { message, scheduling } = entry
-      if (scheduling !== undefined && this.mayPublish?.(message, scheduling) === false) {
+      const isForExchange = message.topic === exchangeTopic
+      const publish = isForExchange ? this.publishToExchange : this.publish
+      if (publish === undefined) {
+        this.early.push(entry)
+        continue
+      }
+      // Rules for topics do not apply to an exchange: the right to write to it was checked at the publish.
+      if (!isForExchange && scheduling !== undefined && this.mayPublish?.(message, scheduling) === false) {
         this.cancel(id)
         continue
       }
-      this.publish?.(entry.message, new Firing(this, entry))
+      publish(entry.message, new Firing(this, entry))
       // Nobody answers for QoS 0: it is taken over as it is published.
       if (entry.message.qos === 0) this.cancel(id)
     }

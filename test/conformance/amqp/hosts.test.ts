@@ -130,6 +130,39 @@ describe.skipIf(isStandIn || isGuest)("a virtual host", () => {
     await expect(channel.checkQueue("é".repeat(120))).rejects.toThrow("NOT_FOUND")
   })
 
+  describe("delivers a delayed message", () => {
+    const delay = async (queue: string, delayMs: number, vhost = "") => {
+      const channel = await open(vhost)
+      await channel.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "direct" } })
+      await channel.assertQueue(queue)
+      await channel.bindQueue(queue, "later", queue)
+      channel.publish("later", queue, Buffer.from("x"), { persistent: true, headers: { "x-delay": delayMs } })
+      await channel.waitForConfirms()
+      return channel
+    }
+    const arrives = (channel: Channel, queue: string) => until(async () => (await count(channel, queue)) > 0, "it arrives")
+
+    it("that fell due while the broker was down", async () => {
+      await delay("overdue", 400)
+      const dueMs = Date.now() + 400
+      await stop()
+      await until(() => Date.now() > dueMs, "it is due")
+      await start()
+      await arrives(await open(), "overdue")
+    })
+
+    it("where no MQTT client has ever connected", async () => {
+      await api("PUT", "tenants/plain", {})
+      await arrives(await delay("due", 1, "plain"), "due")
+    })
+
+    it("where the rules deny by default", async () => {
+      await api("POST", "acl/rules", { effect: "allow", action: "all", filter: "#", names: ".*" })
+      await api("PUT", "acl/default", { effect: "deny" })
+      await arrives(await delay("allowed", 1), "allowed")
+    })
+  })
+
   describe("that is imported", () => {
     const salt = Buffer.alloc(4)
     const hash = Buffer.concat([salt, createHash("sha256").update(salt).update("secret").digest()]).toString("base64")
