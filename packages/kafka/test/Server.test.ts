@@ -126,6 +126,14 @@ describe("produce and fetch", () => {
     expect((await other.call("Fetch", 11, next(3))).errorCode).toBe(ErrorCode.fetchSessionIdNotFound)
   })
 
+  it("ends a session that grows without end", async () => {
+    const client = await open()
+    const { sessionId } = await client.call("Fetch", 11, fetchOf("a", 0, { sessionEpoch: 0 }))
+    const partitions = Array.from({ length: 100_000 }, (_, partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1 }))
+    const grown = fetchOf("", 0, { topics: [{ topic: "b", partitions }], sessionId, sessionEpoch: 1 })
+    expect((await client.call("Fetch", 11, grown)).errorCode).toBe(ErrorCode.fetchSessionIdNotFound)
+  })
+
   it("refuses what may not be stored, with the error that clients act on", async () => {
     const client = await open({ kafka: { batchBytesMax: 1000 } })
     await client.call("Metadata", 9, { topics: [{ name: "t" }] })

@@ -104,6 +104,8 @@ const noSession = -1
 const newSession = 0
 
 const waitMsMax = 60_000
+/** A session that grows past this ends: its client names all partitions anew. */
+const sessionPartitionsMax = 100_000
 
 const refused = (errorCode: number): Response => ({ errorCode, sessionId: 0, responses: [] })
 
@@ -267,6 +269,10 @@ export const fetch = api(
       if (set.epoch !== sessionEpoch) return refused(ErrorCode.invalidFetchSessionEpoch)
       set.epoch = set.epoch === 0x7fffffff ? 1 : set.epoch + 1
       follow(set, request)
+      if (set.size > sessionPartitionsMax) {
+        session.endFetches()
+        return refused(ErrorCode.fetchSessionIdNotFound)
+      }
       return poll(set, request, call, { bytesMax, isFull: false }, sent)
     }
   })
