@@ -27,6 +27,7 @@ import * as ClusterAlarms from "./ClusterAlarms.js"
 import * as ClusterSettings from "./ClusterSettings.js"
 import * as Amqp from "./Amqp.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
+import * as DeletedTopics from "./DeletedTopics.js"
 import * as IdlePartitions from "./IdlePartitions.js"
 import { joinedTogether } from "./joinedTogether.js"
 import * as Kafka from "./Kafka.js"
@@ -102,6 +103,7 @@ export const layer = (serverSettings: ServerSettingsService, replaced: Replaced 
     Layer.provideMerge(joinedTogether(Mqtt.layer(live, serverSettings.atStart), Amqp.layer(live, serverSettings.atStart))),
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
     Layer.provideMerge(TopicPartitions.layer),
+    Layer.provideMerge(DeletedTopics.layer(settings["node.id"])),
     Layer.provideMerge(replaced),
     Layer.provideMerge(Security.layer(live)),
     Layer.provideMerge(shared.layer),

@@ -132,13 +132,25 @@ describe("Kafka in a cluster", () => {
     expect(ends.reduce((sum, end) => sum + end, 0)).toBe(topics.length + 1)
   })
 
-  it("goes on without a node, whose partitions are back with it", async () => {
+  /** Writes a record to each partition; answers their offsets. */
+  const fill = async (topic: string) => {
+    const producer = client(3).producer()
+    await producer.connect()
+    const written = await producer.send({ topic, messages: values.map((value, partition) => ({ value, partition })) })
+    await producer.disconnect()
+    return written.map(({ baseOffset }) => baseOffset)
+  }
+
+  it("goes on without a node, whose partitions are back with it, but for those deleted meanwhile", async () => {
     const before = await leaders(1, "spread")
+    await cluster.call(3, "PUT", "topics/deleted", { partitions })
+    await fill("deleted")
     await cluster.node(3).kill9()
     await until(async () => (await leaders(1, "spread")).includes(-1), "its partitions have no leader")
     const admin = client(1).admin()
     await admin.connect()
     expect((await admin.describeCluster()).brokers.map(({ nodeId }) => nodeId)).toEqual([1, 2])
+    await admin.deleteTopics({ topics: ["deleted"] })
     await admin.createTopics({ topics: [{ topic: "meanwhile", numPartitions: 4 }] })
     await admin.disconnect()
     expect(new Set(await leaders(2, "meanwhile"))).toEqual(new Set([1, 2]))
@@ -146,6 +158,8 @@ describe("Kafka in a cluster", () => {
     await look(3)
     await until(async () => String(await leaders(1, "spread")) === String(before), "all partitions have their leaders again")
     expect([...(await kafkajsClient.consume(access(3), "spread", "again", partitions))].sort()).toEqual(values)
+    await cluster.call(3, "PUT", "topics/deleted", { partitions })
+    expect(await fill("deleted")).toEqual(values.map(() => "0"))
   })
 
   describe.runIf(isFull)("through a node that owns nothing", () => {
