@@ -4,7 +4,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { connectAsync, type MqttClient } from "mqtt"
+import { connect, connectAsync, type MqttClient } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { until } from "../support/Until.js"
@@ -106,15 +106,42 @@ describe("several processes", () => {
     for (const text of ["five", "six", "seven"]) await hear(text)
   })
 
+  const pidOf = (index: number) =>
+    readFileSync(`/proc/${broker.pid}/task/${broker.pid}/children`, "utf8")
+      .match(/\d+/g)
+      ?.find((pid) => readFileSync(`/proc/${pid}/environ`, "utf8").includes(`"index":${index}`))
+
+  it.each([3, 1])("keep the sessions of process %i for clients that come while it is started again", async (index) => {
+    const names = Array.from({ length: 6 }, (_, at) => `away-${index}-${at}`)
+    for (const name of names) {
+      const client = await come(name, false)
+      await client.subscribeAsync(`backlog/${index}`, { qos: 1 })
+      await client.endAsync()
+    }
+    const publisher = await come("publisher")
+    await publisher.publishAsync(`backlog/${index}`, "x", { qos: 1 })
+    await publisher.endAsync()
+    process.kill(Number(pidOf(index)), "SIGKILL")
+    await until(() => broker.output.includes(`process ${index} of 3 was killed`), "it is missed")
+    const served = new Set<string>()
+    for (const clientId of names) {
+      const client = connect(`mqtt://127.0.0.1:${broker.port}`, { clientId, clean: false, reconnectPeriod: 100 })
+      clients.push(client)
+      client.on("message", () => served.add(clientId)).on("error", () => {})
+    }
+    await until(
+      () => served.size === names.length,
+      () => `all get their backlog, not only ${[...served]}`,
+      40_000
+    )
+    for (const client of clients.splice(0)) await client.endAsync(true)
+  })
+
   it("let no client in before the slowest has restored its sessions", async () => {
     await broker.stop()
     const started = broker.start()
-    const third = () =>
-      readFileSync(`/proc/${broker.pid}/task/${broker.pid}/children`, "utf8")
-        .match(/\d+/g)
-        ?.find((pid) => readFileSync(`/proc/${pid}/environ`, "utf8").includes('"index":3'))
-    await until(() => third() !== undefined, "the third process")
-    const slowest = Number(third())
+    await until(() => pidOf(3) !== undefined, "the third process")
+    const slowest = Number(pidOf(3))
     process.kill(slowest, "SIGSTOP")
     try {
       await until(

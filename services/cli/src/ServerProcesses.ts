@@ -10,6 +10,7 @@ import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "./CliFailure.js"
+import { restartMessage, restoredMessage } from "./ProcessMessages.js"
 
 /** No key of the configuration, as those with the prefix of the broker are. */
 const variable = "PROCESS_OF_EFFECTMQ"
@@ -19,16 +20,6 @@ export const ownPart = (): ProcessPart | undefined => {
   const text = cluster.isWorker ? process.env[variable] : undefined
   return text === undefined ? undefined : (JSON.parse(text) as ProcessPart)
 }
-
-/** The only message between them: each sends it when it has restored its sessions, and gets it back when all have. */
-const restoredMessage = "restored"
-
-export const allRestored = Effect.async<void>((resume) => {
-  process.on("message", (message) => {
-    if (message === restoredMessage) resume(Effect.void)
-  })
-  process.send?.(restoredMessage)
-})
 
 const freePort = (): Promise<number> =>
   new Promise((resolve, reject) => {
@@ -68,7 +59,12 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
     }
     const workers = new Map<number, Worker>()
     const restored = new Set<number>()
+    let hasServed = false
     let isStopping = false
+    // Sending fails for one that has just ended. It asks again after its restart.
+    const tellAll = (message: string) => {
+      for (const worker of workers.values()) worker.send(message, () => {})
+    }
     const passOn = () => {
       for (const worker of workers.values()) worker.process.kill("SIGHUP")
     }
@@ -96,18 +92,20 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
         worker.on("message", (message) => {
           if (message !== restoredMessage) return
           restored.add(part.index)
-          // Sending fails for one that has just ended. It asks again after its restart.
-          if (restored.size === count) for (const each of workers.values()) each.send(restoredMessage, () => {})
+          if (restored.size < count) return
+          hasServed = true
+          tellAll(restoredMessage)
         })
         worker.once("exit", (code, signal) => {
           if (isStopping) return
           const how = signal === null || signal === "" ? `ended (exit code ${code})` : `was killed (${signal})`
-          const isAwaited = restored.size > 0 && restored.size < count
-          if (isAwaited) restored.delete(part.index)
+          const isAwaited = restored.size > 0 && !hasServed
+          restored.delete(part.index)
           if ((isAwaited || performance.now() - beganMs < startMsMax) && code !== null && code !== 0) {
             return resume(Effect.fail(failed(`process ${part.index} of ${count} ${how}; the others are stopped`)))
           }
           process.stderr.write(`process ${part.index} of ${count} ${how}: it is started again\n`)
+          tellAll(restartMessage)
           setTimeout(() => begin(part), againMs)
         })
       }

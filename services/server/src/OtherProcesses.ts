@@ -8,6 +8,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NodeState } from "./NodeState.js"
 
+export { ProcessRestarts, type ProcessRestartsService } from "@effectmq/mqtt/cluster/ProcessRestarts"
+
 export interface OtherProcessesService {
   /** Says that this process has restored its sessions, and waits until all have. */
   readonly restored: Effect.Effect<void>

@@ -15,6 +15,7 @@ import type { SessionRegistry } from "../SessionRegistry.js"
 import { type ClaimWord, type Compared, clientsChannel, type Found, type Granted } from "./ClaimWords.js"
 import { ClientIdKeeper, silentMsMax } from "./ClientIdKeeper.js"
 import { OpenQuestions } from "./OpenQuestions.js"
+import { ProcessRestarts } from "./ProcessRestarts.js"
 
 export interface ClientClaimsParts {
   readonly nodes: BrokerNodes
@@ -36,6 +37,7 @@ const settledNowhere: ClaimedId = { home: undefined, settled: () => {} }
 export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, Scope> =>
   Effect.gen(function* () {
     const { nodes, time } = parts
+    const restarts = yield* ProcessRestarts
     const own = nodes.transport.nodeId
     const uptimeMs = () => time.uptimeMs?.() ?? time.nowMs()
 
@@ -141,17 +143,26 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
     ): void => {
       const target = nodes.keeperOf(`${tenant}\0${clientId}`)
       const settle = (answer: unknown) => ask(target, { is: "settled", number: (answer as Granted).number }, () => {})
+      const wasRestarting = restarts.isUnderWay()
+      const lacksSession = () => !isClean && parts.registry(tenant)?.get(clientId) === undefined
+      const mustWait = () => (wasRestarting || restarts.isUnderWay()) && lacksSession()
+      const wait = () => restarts.whenOver(() => claim(tenant, clientId, isClean, uptimeMs() + keeperMsMax, done))
       const answered = (answer: unknown) => {
         if (answer !== undefined) {
           const { home, isUncertain } = answer as Granted
           if (isUncertain) for (const nodeId of known) compareLater(nodeId)
           const there = home === own ? undefined : targetOf(home)
-          const isNew = there === undefined && !isClean && parts.registry(tenant)?.get(clientId) === undefined
-          if (isNew && nodes.lost().length > 0) {
+          if (there === undefined && mustWait()) {
+            settle(answer)
+            return wait()
+          }
+          if (there === undefined && lacksSession() && nodes.lost().length > 0) {
             const fields = { clientId, nodes: nodes.lost().join(" ") }
             parts.log("info", "nodes are lost: a client whose session lies there gets a new one", fields)
           }
           done({ home: there, settled: () => settle(answer) })
+        } else if (mustWait()) {
+          wait()
         } else if (uptimeMs() < untilMs) {
           time.after(againMs, () => claim(tenant, clientId, isClean, untilMs, done))
         } else {

@@ -6,7 +6,8 @@ import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import { failed, usage } from "../CliFailure.js"
-import { allRestored, ownPart, runProcesses } from "../ServerProcesses.js"
+import { allRestored, followRestarts } from "../ProcessMessages.js"
+import { ownPart, runProcesses } from "../ServerProcesses.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
 const processes = Options.integer("processes").pipe(
@@ -34,7 +35,10 @@ export const start = Command.make("start", { ...settingsOptions, processes }, (o
     const isQuiet = part !== undefined && part.index > 1
     const running = Effect.mapError(run(ownOf(settings), { isQuiet, readAgain }), (error) => failed(error.message))
     if (part === undefined) return yield* running
-    const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
-    return yield* Effect.provideService(running, OtherProcesses, { restored: allRestored })
+    const { OtherProcesses, ProcessRestarts } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
+    return yield* running.pipe(
+      Effect.provideService(OtherProcesses, { restored: allRestored }),
+      Effect.provideService(ProcessRestarts, followRestarts())
+    )
   })
 ).pipe(Command.withDescription("run a broker"))

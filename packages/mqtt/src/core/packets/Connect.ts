@@ -151,7 +151,9 @@ const claimId = (machine: ConnectionMachine, admission: Admission, data: Uint8Ar
     return
   }
   const { principal } = admission
+  machine.connection.answering?.(true)
   clientIds.claim(principal.tenant, clientId, connect?.cleanStart === true, ({ home, settled }) => {
+    machine.connection.answering?.(false)
     if (machine.state !== "authenticating") {
       settled()
     } else if (home === undefined || relay === undefined) {
