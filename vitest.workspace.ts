@@ -48,6 +48,7 @@ const project = ({ name, folders, testMs, alone = false }: Group) => ({
     root,
     include: folders.map((folder) => `${folder}/**/*.test.ts`),
     exclude: ["**/node_modules/**", "**/dist/**", ...(isFull || isChosen ? [] : longest)],
+    setupFiles: ["test/support/seedProperties.ts"],
     environment: "node" as const,
     pool: "forks" as const,
     poolOptions: { forks: { singleFork: alone, isolate: false } },
@@ -65,7 +66,7 @@ export default defineConfig({
     pool: "forks",
     // More than there are cores on a small machine: most tests wait for sockets and timers. No fewer at any time: the pool fails
     // where it ends an idle process while it replaces all of them.
-    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false } },
+    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false, execArgv: ["--max-semi-space-size=64"] } },
     projects: (isChosen ? groups.flatMap(apart) : groups).map(project)
   }
 })

@@ -136,7 +136,7 @@ test("a lamp says that it is on", async () => {
     }
   )
 
-  it("the libraries compose the broker of docs/composing.md, and a wrong version of effect is named", async () => {
+  it.runIf(isFull)("the libraries compose the broker of docs/composing.md, and a wrong version of effect is named", async () => {
     const files = readdirSync(tarballs).map((file) => join(tarballs, file))
     await expect(project.install(...files, "effect@3.10.0")).rejects.toThrow(
       /peer effect@"\^3[\s\S]*effect@"3\.10\.0"|effect@3\.10\.0[\s\S]*peer effect@/

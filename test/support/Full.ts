@@ -9,8 +9,9 @@ export const isFull = process.env.EFFECTMQ_TEST_FULL === "1"
 /** A size, a number of seeds or rounds: one for each of the two. */
 export const sized = ({ test, full }: { readonly test: number; readonly full: number }): number => (isFull ? full : test)
 
-/** Suites that have no small size. `npm test` leaves them to `npm run test:full`; `--project` runs them too. */
+/** Suites that take long at any size. `npm test` leaves them to `npm run test:full`; `--project` runs them too. */
 export const longest = [
+  "test/chaos/brokerCluster.test.ts",
   "test/chaos/clocks.test.ts",
   "test/chaos/cluster.test.ts",
   "test/chaos/clusterCommand.test.ts",

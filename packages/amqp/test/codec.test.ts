@@ -199,6 +199,10 @@ const anyProperties = fc.record(
 )
 
 describe("content headers", () => {
+  it("take the replacement character itself for text", () => {
+    expect(readProperties(writeProperties({ contentType: "\ufffd" }))).toEqual({ contentType: "\ufffd" })
+  })
+
   it("are read as they were written, and scanned as they are read", () => {
     const scanned = new ScannedHeader()
     fc.assert(

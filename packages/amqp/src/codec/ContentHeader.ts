@@ -81,7 +81,7 @@ export const readProperties = (bytes: Buffer): Properties => {
       const start = reader.position + 1
       const value = reader.utf8(reader.uint8())
       properties[name] = value
-      if (!value.includes("\ufffd")) return
+      if (!value.includes("\ufffd") || Buffer.from(value).equals(bytes.subarray(start, reader.position))) return
       properties["bytesByName"] = { ...(properties as Properties).bytesByName, [name]: bytes.subarray(start, reader.position) }
     } else if (type === "octet") properties[name] = reader.uint8()
     else if (type === "table") properties[name] = readHeaders(reader)
