@@ -66,7 +66,7 @@ export default defineConfig({
     pool: "forks",
     // More than there are cores on a small machine: most tests wait for sockets and timers. No fewer at any time: the pool fails
     // where it ends an idle process while it replaces all of them.
-    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false, execArgv: ["--max-semi-space-size=64"] } },
+    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false } },
     projects: (isChosen ? groups.flatMap(apart) : groups).map(project)
   }
 })

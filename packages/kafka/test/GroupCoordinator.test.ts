@@ -145,6 +145,20 @@ describe("consumer groups", () => {
     expect(world.heartbeat("m1", 2)).toBe("unknownMemberId")
   })
 
+  it.each([false, true])("bring members that left back after a crash only until they were told (told: %s)", async (isSettled) => {
+    const world = await World.start()
+    await world.pair()
+    for (const memberId of ["m1", "m2"]) world.coordinator.leave("g", [{ memberId, instanceId: undefined }])
+    let isTold = false
+    world.coordinator.whenWritten("g", () => {
+      isTold = true
+    })
+    if (isSettled) world.settle()
+    expect(isTold).toBe(isSettled)
+    await world.restart()
+    expect(world.heartbeat("m2", 1)).toBe(isSettled ? "unknownMemberId" : undefined)
+  })
+
   it("let go of who is silent, does not join again or does not ask for its part", async () => {
     const world = await World.start()
     await world.pair()

@@ -1,11 +1,14 @@
 /**
  * LeaveGroup: members go, or an operator takes them out.
+ *
+ * The last one is answered when the group is stored as empty. Else a crash would bring it back, and the next would wait out its session.
  */
 import { plainApi } from "../Api.js"
-import { ApiTable } from "../codec/ApiTable.js"
+import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { PendingAnswer } from "../PendingAnswer.js"
 
 const table = new ApiTable({
   key: 13,
@@ -37,9 +40,11 @@ export const leaveGroup = plainApi(table, ({ groupId, memberId, members }, { cli
   const leaving = version >= 3 ? members : [{ memberId, groupInstanceId: null }]
   const identities = leaving.map(({ groupInstanceId, memberId }) => ({ memberId, instanceId: groupInstanceId ?? undefined }))
   const codes = client.groups.leave(groupId, identities).map((error) => (error === undefined ? ErrorCode.none : ErrorCode[error]))
-  if (version < 3) return { errorCode: codes[0] ?? ErrorCode.none }
   const told = leaving.map(({ groupInstanceId, memberId }, at) => {
     return { memberId, groupInstanceId, errorCode: codes[at] ?? ErrorCode.none }
   })
-  return { errorCode: ErrorCode.none, members: told }
+  const response = version < 3 ? { errorCode: codes[0] ?? ErrorCode.none } : { errorCode: ErrorCode.none, members: told }
+  const answer = new PendingAnswer<ResponseOf<typeof table>>()
+  client.groups.whenWritten(groupId, () => answer.settle(response))
+  return answer
 })

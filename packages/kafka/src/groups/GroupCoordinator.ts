@@ -78,6 +78,8 @@ interface Kept extends Group {
   isStored: boolean
   /** Records on their way. */
   writes: number
+  /** Those who wait for the newest of them. */
+  waiting: Array<() => void>
   armedMs: number
   disarm: (() => void) | undefined
 }
@@ -205,6 +207,13 @@ export class GroupCoordinator {
     return errors
   }
 
+  /** Calls back when all that the group has written until now is durable, or was refused. */
+  whenWritten(groupId: string, callback: () => void): void {
+    const group = this.groupsById.get(groupId)
+    if (group === undefined || group.writes === 0) callback()
+    else group.waiting.push(callback)
+  }
+
   /** The client went away before its join was answered. */
   abandon(groupId: string, memberId: string): void {
     const group = this.groupsById.get(groupId)
@@ -325,6 +334,7 @@ export class GroupCoordinator {
       sinceMs: this.time.nowMs(),
       isStored: false,
       writes: 0,
+      waiting: [],
       armedMs: Number.POSITIVE_INFINITY,
       disarm: undefined
     }
@@ -360,12 +370,16 @@ export class GroupCoordinator {
 
   private write(group: Kept, records: Write["records"], done: Done): void {
     if (records.length === 0) return done(undefined)
+    const waiting: Array<() => void> = []
     group.writes++
+    group.waiting = waiting
     this.writer.append({
       records,
       done: (error) => {
         group.writes--
-        if (!this.isClosed) done(error)
+        if (this.isClosed) return
+        done(error)
+        for (const callback of waiting.splice(0)) callback()
       }
     })
   }
