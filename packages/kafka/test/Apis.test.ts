@@ -242,7 +242,18 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
     await call("OffsetCommit", { ...member, topics: [{ name: "t", topicId, partitions: both }] })
     expect(await committed()).toMatchObject({ committedOffset: 7, metadata: "m" })
     expect([await forget(), await remove()]).toEqual([ErrorCode.groupSubscribedToTopic, ErrorCode.nonEmptyGroup])
+    // On a slow disk, the last member is answered only when its leaving is stored.
+    const shard = await (world as KafkaWorld).shard("__consumer_offsets")
+    const append = shard.append.bind(shard)
+    let isStored = false
+    shard.append = (batch, done) =>
+      append(batch, async (error, baseOffset) => {
+        for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate)
+        isStored = true
+        done(error, baseOffset)
+      })
     await call("LeaveGroup", { ...member, members: [{ memberId }] })
+    expect(isStored).toBe(true)
     expect([await forget(), (await committed()).committedOffset]).toEqual([0, -1])
     expect([await remove(), await remove()]).toEqual([0, ErrorCode.groupIdNotFound])
   })

@@ -44,6 +44,8 @@ it.live("removes what was deleted while the node was down, and nothing else", ()
 it.live("keeps the records of topics that other metadata never had", () =>
   Effect.gen(function* () {
     yield* running(create("kept"))
-    expect(yield* Effect.provide(running(Effect.void), MetadataStore.layerMemory())).toEqual(["kept"])
+    // They have come as far as the version that made it.
+    const anew = Effect.zipRight(create("other"), running(Effect.void))
+    expect(yield* Effect.provide(anew, MetadataStore.layerMemory())).toEqual(["kept", "other"])
   }).pipe(Effect.provide(services))
 )
