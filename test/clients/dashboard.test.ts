@@ -173,6 +173,17 @@ describe.runIf(canRun)("the dashboard", () => {
     await narrow.close()
   })
 
+  it("fills a page that comes late to an answer which another part has already", async () => {
+    const late = await newPage()
+    // Without frames, a page starts to watch well after the one before has stopped.
+    await late.addInitScript("window.requestAnimationFrame = () => 0")
+    await late.goto(`${broker.adminUrl}/#/topics`)
+    await late.getByRole("link", { name: "orders" }).waitFor()
+    await late.goto(`${broker.adminUrl}/#/tenants`)
+    await late.getByRole("row", { name: /^default / }).waitFor()
+    await late.close()
+  })
+
   it("is used by the keyboard, and gives back what a question was asked from", async () => {
     await open("topics")
     await page.reload()

@@ -118,7 +118,8 @@ const watch = (path: string, listener: Listener): (() => void) => {
   const listeners = listenersByPath.get(path) ?? new Set()
   listeners.add(listener)
   listenersByPath.set(path, listeners)
-  if (listeners.size === 1) reopen()
+  // Also for a path that is watched already: only a new stream repeats an answer that has not changed.
+  reopen()
   return () => {
     listeners.delete(listener)
     if (listeners.size > 0) return
