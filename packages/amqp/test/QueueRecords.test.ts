@@ -16,7 +16,7 @@ const head = { lowest: 1000, givenOut: 1200, countedTo: 70_000, bytes: 5_000_000
 
 const pageOf = (settled: ReadonlyArray<number>): SettledPage => {
   const offsets = new SettledOffsets()
-  for (const offset of settled) offsets.add(offset)
+  for (const offset of settled) offsets.settle(offset)
   let found: SettledPage | undefined
   offsets.takeChanged((_, page) => {
     found = page
@@ -56,7 +56,7 @@ describe("what queues store", () => {
     expect(decodePage(encodePage(page, 5)).count).toBe(2)
     const all = pageOf(Array.from({ length: pageOffsets }, (_, index) => pageOffsets + index))
     const behindOne = new SettledOffsets()
-    for (let offset = 1; offset < pageOffsets * 4; offset++) if (offset !== pageOffsets * 2) behindOne.add(offset)
+    for (let offset = 1; offset < pageOffsets * 4; offset++) if (offset !== pageOffsets * 2) behindOne.settle(offset)
     expect(behindOne.wholeRuns()).toEqual([
       [pageOffsets, pageOffsets * 2],
       [pageOffsets * 3, pageOffsets * 4]

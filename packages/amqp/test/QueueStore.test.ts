@@ -15,7 +15,8 @@ const mebibyte = 1024 * 1024
 
 const make = (settings: Partial<QueueSettings> = {}) => {
   const world = new QueueWorld()
-  const shard = new ManualShard()
+  const dropped: Array<ReadonlyArray<number>> = []
+  const shard = Object.assign(new ManualShard(), { drop: (from: number, to: number) => void dropped.push([from, to]) })
   const store = new ShardLane("q", {
     pressure: new WritePressure(),
     flushLater: (writer) => world.turns.addWriter(writer),
@@ -40,7 +41,7 @@ const make = (settings: Partial<QueueSettings> = {}) => {
     shard.commit()
     world.time.endTick()
   }
-  return { world, store, queue, commit }
+  return { world, store, queue, commit, dropped }
 }
 
 describe("a queue with a shard", () => {
@@ -67,6 +68,17 @@ describe("a queue with a shard", () => {
     expect(store.wantsTrim()).toBe(true)
     Effect.runSync(store.trim)
     expect(store.wantsTrim()).toBe(false)
+  })
+
+  it("frees the space of a few large messages behind one that is not acknowledged", () => {
+    const { commit, dropped, queue, store, world } = make()
+    for (let id = 1; id <= 20; id++) queue.publish(messageOf(id, { bodySize: mebibyte }), world, id)
+    commit()
+    queue.get(false, () => {})
+    queue.consume(new TestConsumer(), { ...plainConsume, noAck: true })
+    commit()
+    store.takeDrop()?.()
+    expect(dropped).toEqual([[1, 20]])
   })
 
   const deadLetterOf = (properties: Buffer) => {

@@ -13,6 +13,7 @@ import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "./
 import type { GroupPlace, GroupSnapshot, Holder } from "./core/GroupRecords.js"
 import { Ledger } from "./core/Ledger.js"
 import { matchOf } from "./core/Match.js"
+import { Returned } from "./core/Returned.js"
 import { topicHash } from "./core/topicHash.js"
 
 export type SharedStrategy = "round-robin" | "random" | "sticky" | "hash-client" | "hash-topic"
@@ -48,8 +49,12 @@ interface Member {
 
 export class SharedGroup implements MessageGroup {
   private readonly members: Array<Member> = []
-  /** By source: what is outstanding, and what came back. */
-  private readonly ledgers: ReadonlyArray<Ledger<LogEntry>>
+  /** By source. */
+  private readonly ledgers: ReadonlyArray<Ledger>
+  /** By source: what is outstanding and waits for a member. */
+  private readonly returned: ReadonlyArray<Returned<LogEntry>>
+  /** Outstanding messages that are being read from the log: newer ones wait for them. */
+  private fetchingCount = 0
   /**
    * By source and offset: who has begun to get what is outstanding; after a restart also what the feed will come by that has been
    * begun or done.
@@ -73,6 +78,7 @@ export class SharedGroup implements MessageGroup {
     private readonly journal: HandOutJournal
   ) {
     this.ledgers = Array.from({ length: log.sourceCount }, () => new Ledger())
+    this.returned = this.ledgers.map(() => new Returned(({ offset }) => offset))
     this.begun = Array.from({ length: log.sourceCount }, () => new Map())
   }
 
@@ -89,6 +95,7 @@ export class SharedGroup implements MessageGroup {
   }
 
   get capacity(): number {
+    if (this.fetchingCount > 0) return 0
     let capacity = 0
     for (const member of this.members) if (member.subscriber.online) capacity += member.subscriber.capacity
     return capacity
@@ -145,19 +152,16 @@ export class SharedGroup implements MessageGroup {
     const { source, offset } = entry
     if (this.passes(source, offset)) return
     const member = this.pick(entry.message)
-    if (member === undefined) {
-      this.ledgers[source]?.giveBack(entry)
-      return
-    }
-    this.ledgers[source]?.hold(offset, entry)
-    member.subscriber.deliverLogged(entry, member.match)
+    this.ledgers[source]?.hold(offset)
+    if (member === undefined) this.giveBack(entry)
+    else member.subscriber.deliverLogged(entry, member.match)
   }
 
   /** Whether the message was begun before a restart: the feed comes by it once. */
   private passes(source: number, offset: number): boolean {
     const begun = this.begun[source]
     if (begun === undefined || begun.size === 0 || !begun.has(offset)) return false
-    if (this.ledgers[source]?.isHeld(offset) !== true) begun.delete(offset)
+    if (!this.isClaimed(source, offset)) begun.delete(offset)
     return true
   }
 
@@ -169,7 +173,7 @@ export class SharedGroup implements MessageGroup {
 
   /** A member has acknowledged the message, or its session has ended when it had begun. */
   settle(source: number, offset: number): void {
-    this.ledgers[source]?.settle(offset)
+    if (this.isClaimed(source, offset)) this.ledgers[source]?.settle(offset)
     const begun = this.begun[source]
     if (begun !== undefined && begun.size > 0 && offset < (this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY)) {
       begun.delete(offset)
@@ -178,17 +182,20 @@ export class SharedGroup implements MessageGroup {
   }
 
   /** A member left without having acknowledged the message: it goes to another, before newer ones. */
-  release(source: number, offset: number): void {
-    const ledger = this.ledgers[source]
-    if (ledger?.isHeld(offset) !== true) return
+  release(source: number, offset: number, message?: Message): void {
+    if (!this.isClaimed(source, offset)) return
     if (this.begun[source]?.delete(offset) === true) this.journal.handedOut(this, source, offset, undefined)
-    const entry = ledger.held(offset)
-    if (entry === undefined) {
+    if (message === undefined) {
       this.recover([{ source, offset }])
       return
     }
-    ledger.giveBack(entry)
+    this.giveBack({ message, source, offset })
     this.pump()
+  }
+
+  private giveBack(entry: LogEntry): void {
+    const returned = this.returned[entry.source]
+    if (returned?.has(entry.offset) === false) returned.giveBack(entry)
   }
 
   /** The same for a message that is not in the log; false where there is nobody left to take it. */
@@ -203,7 +210,7 @@ export class SharedGroup implements MessageGroup {
   }
 
   isClaimed(source: number, offset: number): boolean {
-    return this.ledgers[source]?.isHeld(offset) === true
+    return this.ledgers[source]?.isOutstanding(offset) === true
   }
 
   /** The feed will come by a message that was done before a restart. */
@@ -213,11 +220,13 @@ export class SharedGroup implements MessageGroup {
 
   /** Reads messages that nobody holds any more from the log, and gives them out. */
   recover(places: ReadonlyArray<{ readonly source: number; readonly offset: number }>): void {
+    this.fetchingCount += places.length
     for (const { source, offset } of places) {
       this.ledgers[source]?.hold(offset)
       this.log.fetch(source, offset, (message) => {
-        this.ledgers[source]?.settle(offset)
-        if (message !== undefined) this.ledgers[source]?.giveBack({ message, source, offset })
+        this.fetchingCount--
+        if (message === undefined) this.ledgers[source]?.settle(offset)
+        else this.giveBack({ message, source, offset })
         this.pump()
       })
     }
@@ -226,7 +235,8 @@ export class SharedGroup implements MessageGroup {
   /** The lowest offset of the log that the group still needs. */
   lowestHeld(source: number): number {
     const unread = this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY
-    return Math.min(unread, this.ledgers[source]?.lowest ?? unread)
+    const ledger = this.ledgers[source]
+    return ledger === undefined || ledger.outstandingCount === 0 ? unread : Math.min(unread, ledger.lowest)
   }
 
   /** What a restart must know. */
@@ -234,22 +244,21 @@ export class SharedGroup implements MessageGroup {
     const places: Array<GroupPlace> = []
     this.ledgers.forEach((ledger, source) => {
       const begun = this.begun[source] as Map<number, Holder>
-      for (const offset of ledger.heldOffsets()) places.push({ source, offset, holder: begun.get(offset) })
+      for (const offset of ledger.outstanding()) places.push({ source, offset, holder: begun.get(offset) })
       const position = feed.safePosition(source)
       for (const [offset, holder] of begun) {
-        if (ledger.isHeld(offset)) continue
+        if (ledger.isOutstanding(offset)) continue
         if (offset >= position) places.push({ source, offset, holder })
         // The feed has passed it without it: it is no longer in the log.
         else begun.delete(offset)
       }
-      for (const { offset } of ledger.returned.values()) places.push({ source, offset, holder: undefined })
     })
     return { positions: this.ledgers.map((_, source) => feed.safePosition(source)), places }
   }
 
   /** Takes up what was returned, then goes on with the feed. */
   pump(): void {
-    for (const { returned } of this.ledgers) {
+    for (const returned of this.returned) {
       while (returned.length > 0 && this.capacity > 0) this.accept(returned.shift() as LogEntry)
     }
     this.feed?.pump()

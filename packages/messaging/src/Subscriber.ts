@@ -29,8 +29,8 @@ export interface MessageGroup {
   begin(source: number, offset: number, holder: Holder, durable: () => void): void
   /** The member is done with the message. */
   settle(source: number, offset: number): void
-  /** The member gives the message back. */
-  release(source: number, offset: number): void
+  /** The member gives the message back. Without `message` it is read from the log again. */
+  release(source: number, offset: number, message?: Message): void
   /** The same for a message that is not in the log; false where there is nobody left to take it. */
   releaseLive(message: Message): boolean
 }

@@ -96,8 +96,9 @@ export class SettledJournal {
     const restored = this.restoredByShard.get(lane.name)
     this.restoredByShard.delete(lane.name)
     lane.settled = new SettledOffsets(Math.max(shard.startOffset(), restored?.head?.lowest ?? 0))
-    for (const [number, page] of restored?.pagesByNumber ?? []) lane.settled.restorePage(number, page)
-    // A page reaches beyond what is there.
+    const pages = [...(restored?.pagesByNumber ?? [])].sort(([left], [right]) => left - right)
+    for (const [number, page] of pages) lane.settled.restorePage(number, page)
+    // After a loss of power a page may reach beyond what is there.
     lane.settled.rollBack(shard.endOffset())
     lane.restoredGivenOut = restored?.head?.givenOut ?? 0
     lane.givenOutOffset = lane.restoredGivenOut
@@ -129,14 +130,16 @@ export class SettledJournal {
       }
       this.time.after(retryMs, this.task)
     }
+    const drops: Array<() => void> = []
     for (const lane of changed) {
       lane.isChanged = false
       this.add(lane, refused)
       if (lane.wantsTrim()) this.run(Effect.ignoreLogged(lane.trim))
-      lane.dropSettled()
+      const drop = lane.takeDrop()
+      if (drop !== undefined) drops.push(drop)
     }
     for (const lane of this.again.splice(0)) this.changed.add(lane)
-    this.append(refused)
+    this.append(refused, drops)
   }
 
   private add(lane: ShardLane, refused: () => void): void {
@@ -169,11 +172,12 @@ export class SettledJournal {
   }
 
   /** What is refused is written with the next change, or in a while. */
-  private append(refused: () => void): void {
+  private append(refused: () => void, drops: ReadonlyArray<() => void> = []): void {
     if (this.builder.count === 0) return
     this.shard.append(this.builder.finish(), (error) => {
-      if (error === undefined) this.isBehind = false
-      else refused()
+      if (error !== undefined) return refused()
+      this.isBehind = false
+      for (const drop of drops) drop()
     })
   }
 

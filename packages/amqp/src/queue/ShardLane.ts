@@ -29,6 +29,10 @@ const trimOffsets = 4096
 const trimBytes = 4 * 1024 * 1024
 /** Settled messages behind one that stays that are worth a look at what can go. */
 const dropOffsets = 65_536
+/** The same in bytes of their bodies. */
+const dropBytes = 16 * 1024 * 1024
+/** Where more messages stay, only whole pages of the ledger between them are looked at. */
+const stayingMax = 4096
 
 /** What a lane needs of the world. */
 export interface ShardLanePorts {
@@ -76,6 +80,8 @@ export class ShardLane implements LaneStore, TickWriter {
   passingTo = 0
   /** Settled messages behind one that stays, when the shard was last told. */
   private droppedCount = 0
+  /** Of bodies that were settled since then. */
+  private undroppedBytes = 0
   /** Of bodies that were settled since the last trim. */
   private settledBytes = 0
 
@@ -246,7 +252,7 @@ export class ShardLane implements LaneStore, TickWriter {
       cursor.reset(batch)
       while (cursor.next()) {
         const { offset } = cursor
-        if (offset < fromOffset || this.settled.has(offset)) continue
+        if (offset < fromOffset || this.settled.isSettled(offset)) continue
         const failures = this.failuresByOffset.size === 0 ? 0 : (this.failuresByOffset.get(offset) ?? 0)
         const wasGivenOut = offset < this.restoredGivenOut
         found.push({ message: this.reader.read(cursor), offset, arrivedAtMs: cursor.timestampMs, failures, wasGivenOut })
@@ -256,18 +262,20 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   settle(offset: number, bodySize: number): void {
-    this.settled.add(offset)
+    this.settled.settle(offset)
     this.unsettledBytes -= bodySize
     this.settledBytes += bodySize
+    this.undroppedBytes += bodySize
     if (this.failuresByOffset.size > 0) this.failuresByOffset.delete(offset)
     this.touch()
   }
 
   settleFrom(offset: number, bytes: number): void {
     this.flush()
-    this.settled.addRange(offset, this.endOffset())
+    this.settled.settle(offset, this.endOffset())
     this.unsettledBytes -= bytes
     this.settledBytes += bytes
+    this.undroppedBytes += bytes
     this.touch()
   }
 
@@ -293,13 +301,19 @@ export class ShardLane implements LaneStore, TickWriter {
     return count >= trimOffsets || (count > 0 && this.settledBytes >= trimBytes)
   }
 
-  /** Lets go of what is settled behind a message that stays. */
-  dropSettled(): void {
+  /** How to let go of what is settled behind a message that stays; undefined while it is too little. Call it once the ledger is stored. */
+  takeDrop(): (() => void) | undefined {
     const { settled, shard } = this
     if (settled.aboveCount < this.droppedCount) this.droppedCount = settled.aboveCount
-    if (shard?.drop === undefined || settled.aboveCount < this.droppedCount + dropOffsets) return
+    if (shard?.drop === undefined) return undefined
+    if (settled.aboveCount < this.droppedCount + dropOffsets && this.undroppedBytes < dropBytes) return undefined
     this.droppedCount = settled.aboveCount
-    for (const [from, to] of settled.wholeRuns()) shard.drop(from, to)
+    this.undroppedBytes = 0
+    const runs = settled.outstandingCount <= stayingMax ? settled.settledRuns() : settled.wholeRuns()
+    const committed = shard.committedOffset()
+    return () => {
+      for (const [from, to] of runs) shard.drop?.(from, Math.min(to, committed))
+    }
   }
 
   /** Lets go of what is settled at the beginning. */

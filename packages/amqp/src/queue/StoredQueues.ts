@@ -170,9 +170,9 @@ export class StoredQueues {
     const replay = replayShard(shard, from, (batch) =>
       forEachRecord(batch, (record) => {
         const { offset, valueEnd, valueStart } = record
-        if (offset < from || settled.has(offset)) return
+        if (offset < from || settled.isSettled(offset)) return
         const isKept = keepsAll || isPersistentRecord(record)
-        if (!isKept) settled.add(offset)
+        if (!isKept) settled.settle(offset)
         if (isKept && offset >= countedTo) bytes += valueEnd - valueStart
         else if (!isKept && offset < countedTo) bytes -= valueEnd - valueStart
       })

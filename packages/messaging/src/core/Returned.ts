@@ -9,7 +9,15 @@ export class Returned<T> extends Fifo<T> {
   }
 
   giveBack(item: T): void {
-    const order = this.orderOf(item)
+    this.insert(this.indexAfter(this.orderOf(item)), item)
+  }
+
+  has(order: number): boolean {
+    const index = this.indexAfter(order)
+    return index > 0 && this.orderOf(this.at(index - 1) as T) === order
+  }
+
+  private indexAfter(order: number): number {
     let low = 0
     let high = this.length
     // Most come in order: look at the end first.
@@ -19,6 +27,6 @@ export class Returned<T> extends Fifo<T> {
       if (this.orderOf(this.at(middle) as T) <= order) low = middle + 1
       else high = middle
     }
-    this.insert(low, item)
+    return low
   }
 }

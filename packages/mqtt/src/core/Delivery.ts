@@ -67,6 +67,6 @@ export const wasSent = (delivery: Delivery): boolean =>
 /** Another member of its shared group may have it. */
 export const release = (delivery: Delivery): void => {
   if (delivery.group === undefined) return
-  if (delivery.source >= 0) delivery.group.release(delivery.source, delivery.offset)
+  if (delivery.source >= 0) delivery.group.release(delivery.source, delivery.offset, delivery.message)
   else if (delivery.message !== undefined) delivery.group.releaseLive(delivery.message)
 }
