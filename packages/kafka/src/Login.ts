@@ -2,6 +2,7 @@
  * Lets clients in: tenant, bans, authenticator, permissions; one Effect for each login. Who may not stay any more, because its user, its
  * password or its tenant is gone, or it was banned, has its connection ended.
  */
+import { Messaging } from "@effectmq/messaging/Messaging"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
@@ -62,6 +63,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
     const rights = rightsOf({ authenticator, authorizer, bans, tenancy })
     const quotas = Option.getOrUndefined(yield* Effect.serviceOption(TenantQuotas))
     const errors = Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors))
+    const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
     const admitted = new Map<Session, Subject>()
     const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
 
@@ -132,6 +134,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
             principal,
             permissions: authorizer.permissions(subject),
             rate: quotas?.rate(principal.tenant),
+            recordRules: messaging?.recordRules?.bind(messaging),
             topics: tenantTopics,
             groups: tenantGroups,
             coordinates: (groupId) => broker.coordinatorOf(principal.tenant, groupId) === broker.nodeId,

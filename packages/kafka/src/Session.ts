@@ -1,6 +1,7 @@
 /**
  * What a connection is to its requests: where it comes from and, once it has shown that, whose it is.
  */
+import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
 import type { AuthenticationExchange, Principal } from "@effectmq/security/Authenticator"
@@ -16,6 +17,8 @@ export interface Client {
   readonly permissions: Permissions
   /** What all clients of its tenant may publish together. */
   readonly rate?: RateLimiter | undefined
+  /** By which its records on bound topics reach subscribers. */
+  readonly recordRules?: (() => PublishRules) | undefined
   /** The topics of its tenant. */
   readonly topics: TenantTopics
   /** The consumer groups of its tenant. */

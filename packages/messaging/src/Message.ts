@@ -92,6 +92,10 @@ export class Message {
     return changed
   }
 
+  isExpired(nowMs: number): boolean {
+    return this.expiresAtMs !== 0 && this.expiresAtMs <= nowMs
+  }
+
   get payload(): Buffer {
     return this.bytes.subarray(this.payloadStart, this.payloadEnd)
   }

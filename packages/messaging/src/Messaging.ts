@@ -26,7 +26,7 @@ import * as PeerLinks from "./cluster/PeerLinks.js"
 import type { Peers } from "./cluster/Peers.js"
 import { PeerStore } from "./cluster/PeerStore.js"
 import { RouteTable } from "./core/RouteTable.js"
-import type { RewriteRule } from "./core/TopicRewrite.js"
+import { type PublishRuleOptions, PublishRules } from "./core/PublishRules.js"
 import { Delayed, type DelayedLimits } from "./Delayed.js"
 import { GroupStore } from "./GroupStore.js"
 import { FeedQueues } from "./LogFeed.js"
@@ -34,12 +34,13 @@ import { MessageLog } from "./MessageLog.js"
 import { Retained, type RetainedLimits } from "./Retained.js"
 import type { SharedStrategy } from "./SharedGroup.js"
 import { StreamPositions } from "./StreamPositions.js"
-import { Streams } from "./Streams.js"
+import { isWorthRetry, Streams } from "./Streams.js"
 import { TenantSpace } from "./TenantSpace.js"
 import { systemTime, type Time } from "./Time.js"
 import { TopicPartitions } from "./TopicPartitions.js"
 
-export interface MessagingOptions {
+/** The rules among them are for what other protocols than MQTT publish: `MqttOptions` has the same. */
+export interface MessagingOptions extends PublishRuleOptions {
   /** Engine of the broker's own topics. */
   readonly engine: EngineName
   readonly durability: Durability
@@ -55,8 +56,6 @@ export interface MessagingOptions {
   readonly retained: RetainedLimits
   readonly delayed: DelayedLimits
   readonly sharedStrategy: SharedStrategy
-  /** Rewrite the topics of what other protocols than MQTT publish; MQTT does that itself. */
-  readonly rewrite?: ReadonlyArray<RewriteRule>
   /** Messages held in memory for one slow durable subscriber before it reads them from the log. */
   readonly feedQueueMax: number
   /** The same in bytes. */
@@ -84,6 +83,8 @@ export const defaultMessagingOptions: MessagingOptions = {
 export interface MessagingService {
   /** To be told of each connection that a listener accepts. */
   readonly arrivals?: Arrivals
+  /** By which the records of bound topics reach subscribers now. */
+  recordRules?(): PublishRules
   /** The tenant's space; opened on first use. */
   space(tenant: string): Effect.Effect<TenantSpace, StorageError>
   /** Those opened so far. */
@@ -106,6 +107,7 @@ export const layer = (
 const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
   Effect.gen(function* () {
     let options: MessagingOptions = { ...defaultMessagingOptions, ...live.current }
+    let recordRules = PublishRules.ofRecords(options)
     const engines = yield* ShardEngines
     const metadata = yield* Metadata
     const meters = yield* Meters
@@ -177,7 +179,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
     const unbound = new Set<TenantSpace>()
     const followStreams = (space: TenantSpace) =>
       space.streams.follow(metadata.image()).pipe(
-        Effect.tapError(({ reason }) => Effect.sync(() => reason === "io" && unbound.add(space))),
+        Effect.tapError((error) => Effect.sync(() => isWorthRetry(error) && unbound.add(space))),
         Effect.catchAll((error) =>
           Effect.logError("a stream binding cannot be opened").pipe(
             Effect.annotateLogs({ tenant: space.tenant, reason: error.reason, error: error.message })
@@ -209,6 +211,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
       const before = options
       const { engine, logShards, ...now } = { ...defaultMessagingOptions, ...changed }
       options = { ...now, engine: before.engine, logShards: before.logShards }
+      recordRules = PublishRules.ofRecords(options)
       for (const space of spacesByTenant.values()) configure(space)
       if (sameData(shardOptions(logTopic, before), shardOptions(logTopic, options))) return
       // A tenant that is being opened may have been given the old ones.
@@ -281,6 +284,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
           })
         ),
       arrivals,
+      recordRules: () => recordRules,
       spaces: () => [...spacesByTenant.values()],
       ...(peers === undefined ? {} : { join: joined(peers) })
     }

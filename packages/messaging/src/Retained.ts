@@ -102,7 +102,7 @@ export class Retained {
 
   get(topic: string): RetainedEntry | undefined {
     const entry = this.entries.get(topic)
-    return entry === undefined || isExpired(entry.message, this.time.nowMs()) ? undefined : entry
+    return entry === undefined || entry.message.isExpired(this.time.nowMs()) ? undefined : entry
   }
 
   /** Whether a bound has no room for the message: who can tell its publisher asks before, and does not publish it then. */
@@ -219,7 +219,7 @@ export class Retained {
       },
       next: (stepsMax) => {
         const entry = cursor.next(stepsMax)
-        return entry === undefined || entry.sequence > upTo || isExpired(entry.message, this.time.nowMs()) ? undefined : entry
+        return entry === undefined || entry.sequence > upTo || entry.message.isExpired(this.time.nowMs()) ? undefined : entry
       }
     }
   }
@@ -230,7 +230,7 @@ export class Retained {
     this.writer.flush()
     const lookup: RetainedLookup = {
       find: () => this.entries.find(filter),
-      isCurrent: (entry) => this.entries.get(entry.message.topic) === entry && !isExpired(entry.message, this.time.nowMs())
+      isCurrent: (entry) => this.entries.get(entry.message.topic) === entry && !entry.message.isExpired(this.time.nowMs())
     }
     return new RetainedReplay(lookup, range ?? { position: 0, until: this.shard.endOffset() }, this.lastSequence)
   }
@@ -261,7 +261,7 @@ export class Retained {
     // An entry is found in no fewer visits than one.
     for (let visits = 0; visits < sweepVisitsMax && !this.swept.done; visits++) {
       const entry = this.swept.next(1)
-      if (entry !== undefined && isExpired(entry.message, nowMs) && this.delete(entry.message.topic)) removed++
+      if (entry !== undefined && entry.message.isExpired(nowMs) && this.delete(entry.message.topic)) removed++
     }
     return removed
   }
@@ -327,8 +327,6 @@ export class Retained {
 
 /** What clients publish there is kept and counted like any message. */
 const isVolatile = (topic: string): boolean => topic.startsWith("$SYS/") && !isBridgeState(topic)
-
-const isExpired = (message: Message, nowMs: number): boolean => message.expiresAtMs !== 0 && message.expiresAtMs <= nowMs
 
 /** A copy that does not keep alive the chunk the message came in. */
 const ownCopy = (message: Message): Message => {

@@ -15,6 +15,7 @@ import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
+import type { PublishRules } from "./core/PublishRules.js"
 import { streamTopicOf } from "./core/StreamTopic.js"
 import type { Message } from "./Message.js"
 import { appendMessage } from "./MessageRecord.js"
@@ -26,6 +27,7 @@ import type { Time } from "./Time.js"
 
 /** The MQTT subscribers of the tenant. */
 export interface StreamReaders {
+  readonly recordRules: PublishRules
   /** Whether anybody is subscribed to the topic. */
   wants(topic: string): boolean
   /**
@@ -143,9 +145,10 @@ export class StreamPartition implements Acknowledger {
     forEachRecord(batch, (record) => {
       const { offset } = record
       if (offset < from || offset >= until) return
-      const topic = streamTopicOf(filter, storedTopic, streamKeyOf(record))
-      if (!readers.wants(topic)) return
+      const { refusal, topic } = readers.recordRules.judge(streamTopicOf(filter, storedTopic, streamKeyOf(record)))
+      if (refusal !== undefined || !readers.wants(topic)) return
       const message = streamMessage(record, topic, nowMs)
+      if (message.isExpired(nowMs)) return
       this.waiting.set(offset, message)
       if (!readers.relay(message, this, offset, false)) this.waiting.delete(offset)
     })

@@ -12,6 +12,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { topicHash, type RouteTable, type StreamBinding } from "./core/RouteTable.js"
 import type { Message } from "./Message.js"
+import { OpeningTopic } from "./OpeningTopic.js"
 import type { PendingPublish } from "./Publish.js"
 import { StreamPartition, type StreamReaders } from "./StreamPartition.js"
 import type { StreamPositions } from "./StreamPositions.js"
@@ -33,8 +34,12 @@ export interface StreamFollowing {
 /** Subscribers get records of this age again when a partition is taken over: its lost node may not have passed them on. */
 const takeoverReplayMs = 15_000
 
+/** Whether `follow` is to be called again after it has failed so. */
+export const isWorthRetry = ({ reason }: StorageError): boolean => reason === "io" || reason === "full" || reason === "not-owner"
+
 export class Streams {
   private readonly boundByTopic = new Map<string, Bound>()
+  private readonly openingByTopic = new Map<string, OpeningTopic>()
   /** Topics of the tenant when the metadata were last looked at; undefined before that. */
   private knownTopicIds: ReadonlySet<number> | undefined
   private readers: StreamReaders | undefined
@@ -56,7 +61,9 @@ export class Streams {
 
   /** Appends of QoS 0 messages that failed. */
   get failedCount(): number {
-    return this.sum(({ failedCount }) => failedCount)
+    let count = this.sum(({ failedCount }) => failedCount)
+    for (const { failedCount } of this.openingByTopic.values()) count += failedCount
+    return count
   }
 
   /** Batches of others that subscribers did not get because they cannot be read. */
@@ -77,7 +84,9 @@ export class Streams {
     }
     const partitions = this.boundByTopic.get(binding.topic)?.partitions
     if (partitions === undefined) {
-      publish?.done(undefined)
+      const opening = this.openingByTopic.get(binding.topic)
+      if (opening === undefined) publish?.done(undefined)
+      else opening.append(message, publish)
       return
     }
     const partition = partitions[topicHash(message.topic) % partitions.length] as StreamPartition
@@ -141,15 +150,20 @@ export class Streams {
         if (wanted.get(name)?.topicId !== topic.topicId) this.unbind(name)
       }
       const changed = [...wanted.values()].filter((topic) => this.boundByTopic.get(topic.name)?.topic !== topic)
-      const [errors] = yield* Effect.partition(changed, (topic) => this.bind(topic))
+      for (const [name, { binding }] of this.openingByTopic) {
+        if (wanted.get(name)?.mqttFilter !== binding.filter) this.endOpening(name)
+      }
+      for (const topic of changed) this.beginOpening(topic)
+      const [errors] = yield* Effect.partition(changed, (topic) =>
+        Effect.tapError(this.bind(topic), (error) => Effect.sync(() => this.openingByTopic.get(topic.name)?.failed(error)))
+      )
       // A new topic that could not be bound is still new at the next try.
       for (const { name, topicId } of changed) {
         if (!this.boundByTopic.has(name) && this.knownTopicIds?.has(topicId) === false) topicIds.delete(topicId)
       }
       this.following?.positions.keepOnly(new Set([...wanted.values()].map(({ topicId }) => topicId)))
       this.knownTopicIds = topicIds
-      // The caller tries again after an I/O error.
-      const error = errors.find(({ reason }) => reason === "io") ?? errors[0]
+      const error = errors.find(isWorthRetry) ?? errors[0]
       if (error !== undefined) yield* Effect.fail(error)
     })
   }
@@ -169,6 +183,22 @@ export class Streams {
     let sum = 0
     for (const { partitions } of this.boundByTopic.values()) for (const partition of partitions) sum += of(partition)
     return sum
+  }
+
+  private beginOpening({ mqttFilter, name }: Topic): void {
+    if (this.boundByTopic.has(name) || this.openingByTopic.has(name)) return
+    const opening = new OpeningTopic({ topic: name, filter: mqttFilter as string })
+    this.openingByTopic.set(name, opening)
+    this.routes.bindStream(opening.binding)
+  }
+
+  /** What has waited goes to the topic, if that is bound now. */
+  private endOpening(name: string): void {
+    const opening = this.openingByTopic.get(name)
+    if (opening === undefined) return
+    this.openingByTopic.delete(name)
+    this.routes.unbindStream(opening.binding)
+    for (const [message, publish] of opening.takeWaiting()) this.append(opening.binding, message, publish)
   }
 
   private unbind(name: string): void {
@@ -223,6 +253,7 @@ export class Streams {
       }
       if (before !== undefined) this.routes.unbindStream(before.binding)
       this.boundByTopic.set(topic.name, { topic, binding: place, partitions })
+      this.endOpening(topic.name)
       this.routes.bindStream(place)
     })
   }

@@ -10,8 +10,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import { countBacklog } from "./BacklogCount.js"
 import { isForMembersHere } from "./core/GroupNodes.js"
 import { receivedRoute, type Route, type RouteTable } from "./core/RouteTable.js"
-import { hasWildcard } from "./core/TopicFilter.js"
-import { type RewriteRule, TopicRewrite } from "./core/TopicRewrite.js"
+import { type PublishRuleOptions, PublishRules } from "./core/PublishRules.js"
 import type { Delayed } from "./Delayed.js"
 import type { GroupStore } from "./GroupStore.js"
 import type { Holder } from "./core/GroupRecords.js"
@@ -36,7 +35,7 @@ export { SpaceCounters } from "./SpaceCounters.js"
 export type { SpacePeers } from "./SpacePeers.js"
 export type { SubscribeRequest } from "./SubscribeRequest.js"
 
-export interface TenantSpaceOptions {
+export interface TenantSpaceOptions extends PublishRuleOptions {
   readonly sharedStrategy: SharedStrategy
   /** Messages a feed holds in memory before it lags. */
   readonly feedQueueMax: number
@@ -45,7 +44,6 @@ export interface TenantSpaceOptions {
   readonly feedQueues?: FeedQueues | undefined
   /** Messages kept for a durable subscriber that is away; the oldest beyond are passed over. */
   readonly offlineMax: number
-  readonly rewrite?: ReadonlyArray<RewriteRule>
 }
 
 const feedLimitsOf = ({ feedQueueBytesMax, feedQueueMax, feedQueues, offlineMax }: TenantSpaceOptions): FeedLimits => ({
@@ -67,7 +65,9 @@ export class TenantSpace implements StreamReaders {
   private readonly groups: DurableGroups
   /** The tenant's subscribers on other nodes; undefined on a node alone. */
   peers: SpacePeers | undefined = undefined
-  private rewrite: TopicRewrite
+  /** For protocols that have no options of their own for them. */
+  rules: PublishRules
+  recordRules: PublishRules
   /** Of all feeds. */
   private readonly feedLimits: FeedLimits
   private readonly orders: ReadonlyArray<WaitingOrder<PendingPublish>>
@@ -85,7 +85,8 @@ export class TenantSpace implements StreamReaders {
     private readonly random: () => number
   ) {
     this.feedLimits = feedLimitsOf(options)
-    this.rewrite = new TopicRewrite(options.rewrite ?? [], "publish")
+    this.rules = new PublishRules(options)
+    this.recordRules = PublishRules.ofRecords(options)
     this.groups = new DurableGroups(this)
     log.readers = {
       appendedElsewhere: (entry) => this.appendedElsewhere(entry),
@@ -100,7 +101,8 @@ export class TenantSpace implements StreamReaders {
 
   /** Other options from now on, for groups and feeds that are there as well. */
   configure(options: TenantSpaceOptions): void {
-    if (options.rewrite !== this.options.rewrite) this.rewrite = new TopicRewrite(options.rewrite ?? [], "publish")
+    this.rules = new PublishRules(options)
+    this.recordRules = PublishRules.ofRecords(options)
     this.options = options
     Object.assign(this.feedLimits, feedLimitsOf(options))
     this.groups.configure(options.sharedStrategy)
@@ -108,8 +110,8 @@ export class TenantSpace implements StreamReaders {
 
   /** Where a publish to the topic goes, by the rules; undefined: nowhere. For protocols whose clients do not name topics of MQTT. */
   publishTopic(topic: string, user: string | undefined): string | undefined {
-    const target = this.rewrite.apply(topic, "", user)
-    return target === undefined || target === "" || target.startsWith("$") || hasWildcard(target) ? undefined : target
+    const verdict = this.rules.judge(topic, { user })
+    return verdict.refusal === undefined ? verdict.topic : undefined
   }
 
   /**

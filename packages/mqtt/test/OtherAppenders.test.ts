@@ -4,6 +4,7 @@
 import { Message } from "@effectmq/messaging/Message"
 import { StreamPositions } from "@effectmq/messaging/StreamPositions"
 import { Streams } from "@effectmq/messaging/Streams"
+import { headerName } from "@effectmq/schemas/record/Headers"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -141,6 +142,48 @@ describe("a record that a producer puts into a bound topic", () => {
     expect(received(world.connect("stays", persistent)).sort()).toEqual(["sensors/a 1", "sensors/a 2", "sensors/a 3"])
   })
 
+  it("is not given out once it has expired", async () => {
+    const world = await MqttWorld.make({ sources: 1 })
+    const shard = await bind(world)
+    const live = world.connect("live")
+    live.subscribe("sensors/#", { qos: 0 })
+    const builder = new RecordBatchBuilder()
+    builder.append(1, "a", Buffer.from("late"), [{ name: headerName.expiry, value: Buffer.from("1") }])
+    shard.append(builder.finish(), () => {})
+    append(shard, ["a", "in time"])
+    world.settle()
+    expect(received(live)).toEqual(["sensors/a in time"])
+  })
+
+  it.each([
+    ["stores and acknowledges it then", undefined, 1],
+    ["refuses it where that fails", new StorageError({ reason: "io", message: "the store is away" }), 0]
+  ])("lets a publish wait until its topic is open, and %s", async (_, failure, storedCount) => {
+    const world = await MqttWorld.make({ sources: 1 })
+    const { routes } = world.tenant.space
+    const gate = Effect.unsafeMakeLatch()
+    const open = () =>
+      Effect.andThen(gate.await, failure === undefined ? Effect.succeed(world.shard("a/0")) : Effect.fail(failure))
+    const streams = new Streams("default", { engine: () => Effect.succeed({ open }) } as never, routes, world.time)
+    const topic = { tenant: "default", name: "a", topicId: 1, partitions: 1, mqttFilter: "a" }
+    const following = Effect.runPromiseExit(streams.follow({ topicsByName: new Map([["a", topic]]) } as never))
+    const answers: Array<StorageError | undefined> = []
+    const publish = () => {
+      const message = new Message("a", Buffer.alloc(0), 0, 0, 1, false, undefined, 0, 0, "", undefined)
+      const done = (error: StorageError | undefined) => answers.push(error)
+      for (const binding of routes.route("a").streams) streams.append(binding, message, { done } as never)
+      world.settle()
+    }
+    publish()
+    expect(answers).toEqual([])
+    gate.unsafeOpen()
+    await following
+    publish()
+    expect([answers, world.shard("a/0").endOffset()]).toEqual([[failure, failure], 2 * storedCount])
+    await Effect.runPromise(streams.follow({ topicsByName: new Map() } as never))
+    expect(routes.route("a").streams).toEqual([])
+  })
+
   it("reaches subscribers once after a partition could not be opened, which holds up no other topic", async () => {
     const world = await MqttWorld.make({ sources: 1 })
     const { routes } = world.tenant.space
@@ -159,7 +202,11 @@ describe("a record that a producer puts into a bound topic", () => {
     const run = (effect: Effect.Effect<void>) => Effect.runSync(Effect.provide(effect, logger))
     const streams = new Streams("default", engines, routes, world.time, { positions, run })
     const relayed: Array<string> = []
-    streams.start({ wants: () => true, relay: ({ topic }) => relayed.push(topic) < 0 })
+    streams.start({
+      recordRules: world.tenant.space.recordRules,
+      wants: () => true,
+      relay: ({ topic }) => relayed.push(topic) < 0
+    })
     const topics = ["a", "b"].map((name, topicId) => ({ tenant: "default", name, topicId, partitions: 2, mqttFilter: name }))
     const follow = streams.follow({ topicsByName: new Map(topics.map((topic) => [topic.name, topic])) } as never)
     await expect(Effect.runPromise(follow)).rejects.toThrow("away")

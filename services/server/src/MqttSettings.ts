@@ -29,6 +29,8 @@ export const messagingOptions = (settings: Settings): MessagingOptions => {
     delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"] },
     sharedStrategy: settings["mqtt.sharedSubscription.strategy"],
     rewrite: settings["mqtt.rewrite"],
+    delayedEnabled: settings["mqtt.delayed.enabled"],
+    delayedSecondsMax: settings["mqtt.delayed.secondsMax"],
     offlineMax: settings["mqtt.session.offlineMax"]
   }
 }

@@ -6,6 +6,7 @@
  *   is written by who may publish to its name.
  * - Topics are changed and deleted by superusers, and by everybody while nobody has configured any authentication.
  */
+import { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Client } from "../Session.js"
 
@@ -18,9 +19,11 @@ export const mayRead = ({ permissions }: Client, { mqttFilter, name }: Topic): b
 export const mayWrite = ({ permissions }: Client, { mqttFilter, name }: Topic): boolean =>
   mqttFilter !== undefined || permissions.publish(name, false)
 
-/** For each record of a bound topic. Only the broker publishes under `$SYS`. */
-export const mayPublish = ({ permissions }: Client, mqttTopic: string): boolean =>
-  mqttTopic !== "$SYS" && !mqttTopic.startsWith("$SYS/") && permissions.publish(mqttTopic, false)
+const plainRules = new PublishRules()
+
+/** For each record of a bound topic. */
+export const mayPublish = ({ permissions, recordRules }: Client, mqttTopic: string): boolean =>
+  (recordRules?.() ?? plainRules).judge(mqttTopic, { permissions }).refusal === undefined
 
 /** The client as lists are made for it: what is left out of them it has not tried to use, and so it was refused nothing. */
 export const quietly = (client: Client): Client => {

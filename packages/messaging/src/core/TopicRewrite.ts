@@ -21,6 +21,8 @@ export interface RewriteRule {
   readonly regex: string
   /** `$1` and so on are groups, `%c` the client id, `%u` the user. */
   readonly dest: string
+  /** Also for the records that Kafka or AMQP clients append to a bound topic, on their way to subscribers. */
+  readonly records?: boolean | undefined
 }
 
 /** Placeholders that differ from client to client. */
@@ -69,6 +71,8 @@ export const rewriteRuleError = (rule: RewriteRule): string | undefined => {
     if (typeof part === "number" && part > shape.groups) return `dest has $${part}, and regex has ${shape.groups} groups`
   }
   if (rule.action !== "subscribe" && hasWildcard(rule.dest)) return "dest has a wildcard, and nothing can be published to one"
+  if (rule.records === true && rule.action === "subscribe") return "a rule for records has the action publish or all"
+  if (rule.records === true && /^\$delayed\/|%[cu]/.test(rule.dest)) return "a rule for records cannot use $delayed/, %c or %u"
   return undefined
 }
 

@@ -203,7 +203,7 @@ export class Outbound implements SlicedWork {
   /** Gives a packet identifier and sends, or waits for the identifier to be durable. */
   private send(delivery: Delivery): void {
     const message = delivery.message as Message
-    if (message.expiresAtMs !== 0 && message.expiresAtMs <= this.context.nowMs()) {
+    if (message.expiresAtMs !== 0 && message.isExpired(this.context.nowMs())) {
       // [MQTT-3.3.2-5]
       this.context.counters.droppedExpired++
       this.settle(delivery)

@@ -113,14 +113,13 @@ const resolveAlias = (machine: ConnectionMachine, publish: ParsedPublish): strin
 /** What a publish to the topic comes to, remembered for the next. */
 const judge = (machine: ConnectionMachine, topic: string, retain: boolean): void => {
   const { permissions, principal } = machine.admission as Admission
-  const verdict = machine.context.rules.publish(topic, machine.clientId, principal.user)
+  const verdict = machine.context.rules.publish(topic, machine.clientId, principal.user, permissions, retain)
   machine.lastTopic = topic
   machine.lastRetain = retain
   machine.lastEpoch = machine.context.epoch
   machine.lastTarget = verdict.topic
   machine.lastDueMs = verdict.dueMs
   machine.lastReason = verdict.reasonCode
-  if (verdict.reasonCode === 0 && !permissions.publish(verdict.topic, retain)) machine.lastReason = ReasonCode.notAuthorized
 }
 
 const isText = (publish: ParsedPublish): boolean => isUtf8(publish.buffer.subarray(publish.payloadStart, publish.payloadEnd))
