@@ -104,6 +104,7 @@ const make = (given: AmqpServerOptions) =>
       defaultTenant,
       run: (effect) => void runFork(effect),
       random: Math.random,
+      authorizer: yield* Authorizer,
       topics: (tenant) => openTopics(messaging, tenant)
     })
     const stopFollowing = definitions.onChange((tenant, changes) => hosts.changed(tenant, changes))

@@ -3,7 +3,7 @@
  * `open` then asks the tenant of the host, and refuses who is not one of its users.
  */
 import type { AuthenticatorService, Principal } from "@effectmq/security/Authenticator"
-import type { AuthorizerService, Permissions } from "@effectmq/security/Authorizer"
+import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { BansService } from "@effectmq/security/Bans"
 import type { RecentErrorsService } from "@effectmq/security/RecentErrors"
 import type { TenancyService } from "@effectmq/security/Tenancy"
@@ -16,15 +16,13 @@ import type {
   HostElsewhere,
   LoggedIn,
   LoginRequest,
-  NameRights,
   OpenedHost,
   OpenRefusal,
   RelayedClient
 } from "./connection/ConnectionContext.js"
 import type { DefinitionsService } from "./Definitions.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
-import { sharedExchange } from "./exchanges/Route.js"
-import { filterOfKey, topicOfKey } from "./TopicMessage.js"
+import { nameRights } from "./NameRights.js"
 import { hostOfTenant, tenantOfHost } from "./VirtualHostName.js"
 import type { HostHomes } from "./cluster/HostHomes.js"
 
@@ -51,15 +49,6 @@ const refusedDelayMs = 1000
 /** How long a client waits for a virtual host that no node has yet. */
 const undecidedMsMax = 10_000
 const againMs = 100
-
-/** Rights by names, and on the topics that `amq.topic` shares with other protocols; other topic exchanges have topics of their own. */
-const nameRights = (permissions: Permissions): NameRights => ({
-  configure: (name) => permissions.name?.("configure", name) ?? true,
-  write: (name) => permissions.name?.("publish", name) ?? true,
-  read: (name) => permissions.name?.("subscribe", name) ?? true,
-  writeTopic: (exchange, routingKey) => exchange !== sharedExchange || permissions.publish(topicOfKey(routingKey), false),
-  readTopic: (exchange, pattern) => exchange !== sharedExchange || permissions.subscribe(filterOfKey(pattern))
-})
 
 export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) => {
   const run = Runtime.runFork(runtime)
@@ -126,7 +115,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       const subject = { principal, clientId: request.clientId, address: request.address }
       return {
         host,
-        rights: nameRights(parts.authorizer.permissions(subject)),
+        rights: nameRights(parts.authorizer.permissions(subject), (topic) => host.rewritten(topic)),
         rate: parts.quotas?.rate(tenant),
         left: () => count(tenant, -1),
         holds: () => rights.lossOf(subject, parts.nowMs()) === undefined

@@ -4,24 +4,33 @@
  *
  * An MQTT publish is acknowledged when the queues have it: to the tenant's routes the exchange is a store that takes what matches.
  */
-import { exchangeTopic as delayedTopic } from "@effectmq/messaging/Delayed"
+import { delayedPrefix, exchangeTopic as delayedTopic } from "@effectmq/messaging/Delayed"
 import type { Message } from "@effectmq/messaging/Message"
 import { Message as TopicMessage } from "@effectmq/messaging/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { StreamBinding } from "@effectmq/messaging/core/RouteTable"
+import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { decodeDelayed, encodeDelayed } from "./DelayedMessage.js"
-import { sharedExchange } from "./exchanges/Route.js"
+import { findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
+import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
-import type { Publisher } from "./queue/Queue.js"
+import { noProgress } from "./queue/Progress.js"
+import type { Progress, Publisher } from "./queue/Queue.js"
 import { filterOfKey, fromTopicMessage, toTopicMessage } from "./TopicMessage.js"
 import type { SharedTopics } from "./VirtualHosts.js"
 
 /** No client can have this id: it holds a null character [MQTT-1.5.4-2]. */
 const self = "\u0000amqp"
+
+/** The user property of a waiting message that names a key under which it may not enter `amq.topic`. */
+const deniedKey = "denied-key"
+
+const warningEveryMs = 600_000
 
 type Pending = { done(error: StorageError | undefined): void } | undefined
 
@@ -47,11 +56,22 @@ class Joined implements SharedTopics {
   private last: Message | undefined = undefined
   /** A message comes from the shared topics: it does not go back there. */
   private isTaking = false
+  /** Of delayed messages that somebody has refused. */
+  private readonly progressByMessage = new WeakMap<Message, Progress>()
+  private droppedCount = 0
+  private warnedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(private readonly space: TenantSpace) {}
+  constructor(
+    private readonly space: TenantSpace,
+    private readonly run: (effect: Effect.Effect<void>) => void
+  ) {}
+
+  rewritten(topic: string): string | undefined {
+    return this.space.publishTopic(topic, undefined)
+  }
 
   share(message: AmqpMessage, publisher?: Publisher): number {
-    const shared = this.isTaking ? undefined : toTopicMessage(message, self, (topic) => this.space.publishTopic(topic, undefined))
+    const shared = this.isTaking ? undefined : toTopicMessage(message, self, (topic) => this.rewritten(topic))
     const waits = publisher !== undefined && shared !== undefined && shared.qos > 0
     if (!waits) publisher?.settled(0, true)
     if (shared === undefined) return 0
@@ -64,21 +84,32 @@ class Joined implements SharedTopics {
     this.space.whenRouted(callback)
   }
 
-  delay(exchange: string, message: AmqpMessage, delayMs: number, publisher: Publisher | undefined, tag: number): void {
+  delay(
+    exchange: string,
+    message: AmqpMessage,
+    delayMs: number,
+    publisher: Publisher | undefined,
+    tag: number,
+    deniedKeys: ReadonlyArray<string> = []
+  ): void {
     const nowMs = this.space.time.nowMs()
     const payload = encodeDelayed(exchange, message)
-    const waiting = new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, undefined, nowMs, 0, self, undefined)
+    const properties =
+      deniedKeys.length === 0 ? undefined : { userProperties: deniedKeys.map((key) => [deniedKey, key] as const) }
+    const waiting = new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, properties, nowMs, 0, self, undefined)
     const id = this.space.delayed.schedule(waiting, nowMs + delayMs, acknowledgerOf(publisher), tag)
     if (id === undefined) publisher?.settled(tag, false)
   }
 
   start(): void {
-    this.space.delayed.startExchanges((message, acknowledger) => void this.space.publish(message, acknowledger))
+    this.space.delayed.startExchanges((message, acknowledger) =>
+      this.due(message, { done: (error) => acknowledger.acknowledged(0, error, 0, -1, -1) })
+    )
   }
 
   follow(host: VirtualHost): void {
     this.host = host
-    const wanted = new Set([delayedTopic])
+    const wanted = new Set<string>()
     for (const { routingKey } of host.topology.exchange(sharedExchange)?.bindingsByKey.values() ?? []) {
       wanted.add(filterOfKey(routingKey))
     }
@@ -94,31 +125,85 @@ class Joined implements SharedTopics {
       this.bindingsByFilter.set(filter, binding)
       routes.bindStream(binding)
       // To other nodes the exchange is a persistent subscriber.
-      if (filter !== delayedTopic) routes.watcher?.subscribed(filter, true, 1)
+      routes.watcher?.subscribed(filter, true, 1)
     }
   }
 
   take(message: Message, pending: Pending): void {
     const { host } = this
-    const isDelayed = message.topic === delayedTopic
-    if (host === undefined || message === this.last || (message.publisher === self) !== isDelayed) {
+    if (host === undefined || message === this.last || message.publisher === self) {
       pending?.done(undefined)
       return
     }
     this.last = message
-    this.isTaking = !isDelayed
+    this.isTaking = true
     try {
-      const nowMs = this.space.time.nowMs()
-      const taken = isDelayed ? decodeDelayed(message.payload, nowMs) : fromTopicMessage(message, nowMs)
-      const exchange = host.topology.exchange(taken.exchange)
-      const publisher = pending === undefined ? undefined : new Taken(pending)
-      const count = exchange === undefined ? 0 : host.publish(exchange, taken, false, publisher, 0)
-      if (count === 0) pending?.done(undefined)
+      const taken = fromTopicMessage(message, this.space.time.nowMs())
+      const route = routeOfTopic(host, message.topic, taken)
+      if (message.origin?.startsWith(delayedPrefix) === true) this.deliverDelayed(message, taken, route, pending)
+      else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
     } finally {
       this.isTaking = false
     }
   }
+
+  /** A message of a delayed exchange has waited for long enough. */
+  private due(waiting: Message, pending: Pending): void {
+    const { host } = this
+    // Only what `delay` has made is for an exchange.
+    const given = waiting.publisher === self ? decodeDelayed(waiting.payload, this.space.time.nowMs()) : undefined
+    const exchange = given && host?.topology.exchange(given.exchange)
+    if (host === undefined || given === undefined || exchange === undefined) {
+      pending?.done(undefined)
+      return
+    }
+    const { message, routingKeys } = new RoutedMessage(given, given.routingKey).addressed()
+    const denied = new Set(waiting.properties?.userProperties?.map(([, key]) => key))
+    const route = host.router.allowedRoute(exchange, message, routingKeys, { writeTopic: (_, key) => !denied.has(key) })
+    this.deliverDelayed(waiting, message, route, pending)
+  }
+
+  /** Its publisher has been answered long ago: an error for `pending` makes the delayed delivery try again. */
+  private deliverDelayed(waiting: Message, message: AmqpMessage, route: Route, pending: Pending): void {
+    const progress = this.progressByMessage.get(waiting) ?? noProgress()
+    const settled = (_: number, accepted: boolean): void => {
+      // One of MQTT does not wait for room: each try would go to its MQTT subscribers again.
+      const stays =
+        !accepted && (progress.hasFailed || (waiting.publisher === self && this.space.delayed.hasRoomToRetry(waiting)))
+      if (stays) {
+        this.progressByMessage.set(waiting, progress)
+        if (this.last === waiting) this.last = undefined
+      } else if (!accepted) this.dropped(message)
+      pending?.done(stays ? refusal : undefined)
+    }
+    if (this.host?.router.deliverRest(message, route, progress, { settled }, 0) === 0) pending?.done(undefined)
+  }
+
+  private dropped({ exchange, routingKey }: AmqpMessage): void {
+    const nowMs = this.space.time.nowMs()
+    this.droppedCount++
+    if (Math.abs(nowMs - this.warnedAtMs) < warningEveryMs) return
+    this.warnedAtMs = nowMs
+    const fields = { vhost: this.host?.name, exchange, routingKey, total: this.droppedCount }
+    this.run(Effect.annotateLogs(Effect.logWarning("delayed messages for a full queue are dropped"), fields))
+  }
+}
+
+/**
+ * The right to a binding was checked on its filter. Its key matches more than that: `a.b.#` the topic `a/b.c`, and `#` those below `$`.
+ * For such topics only the bindings count whose filter matches too.
+ */
+const routeOfTopic = (host: VirtualHost, topic: string, message: AmqpMessage): Route => {
+  const exchange = host.exchangeNamed(sharedExchange)
+  if (!topic.includes(".") && !topic.startsWith("$")) return host.route(exchange, message, message.routingKey)
+  return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), {
+    counts: ({ routingKey }) => matchesFilter(filterOfKey(routingKey), topic)
+  })
 }
 
 export const openTopics = (messaging: typeof Messaging.Service, tenant: string): Effect.Effect<SharedTopics> =>
-  Effect.map(Effect.orDie(messaging.space(tenant)), (space) => new Joined(space))
+  Effect.zipWith(
+    Effect.orDie(messaging.space(tenant)),
+    Effect.runtime(),
+    (space, runtime) => new Joined(space, Runtime.runFork(runtime))
+  )

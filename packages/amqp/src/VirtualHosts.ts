@@ -3,11 +3,13 @@
  *
  * Durable definitions are changed through `Definitions`, and every node takes what it tells, its own changes included.
  */
+import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { DefinitionsService } from "./Definitions.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
 import { VirtualHost } from "./exchanges/VirtualHost.js"
+import { nameRights, unknownPublisher } from "./NameRights.js"
 import type { Publisher } from "./queue/Queue.js"
 import { layerMemory, Queues, type QueuesService } from "./Queues.js"
 import { hostOfTenant } from "./VirtualHostName.js"
@@ -20,7 +22,16 @@ export interface SharedTopics {
   share(message: AmqpMessage, publisher?: Publisher): number
   /** Calls back when all nodes go by the bindings of now. */
   whenRouted?(callback: () => void): void
-  delay(exchange: string, message: AmqpMessage, delayMs: number, publisher: Publisher | undefined, tag: number): void
+  delay(
+    exchange: string,
+    message: AmqpMessage,
+    delayMs: number,
+    publisher: Publisher | undefined,
+    tag: number,
+    deniedKeys?: ReadonlyArray<string>
+  ): void
+  /** Where a publish to the topic goes; undefined: nowhere. */
+  rewritten?(topic: string): string | undefined
   /** Bindings may have changed. */
   follow(host: VirtualHost): void
   /** The virtual host is whole: delayed messages may fall due. */
@@ -34,6 +45,8 @@ export interface VirtualHostsParts {
   readonly run: (effect: Effect.Effect<void>) => void
   readonly random: () => number
   readonly topics: (tenant: string) => Effect.Effect<SharedTopics>
+  /** Says which topics dead letters may reach; all where it is not given. */
+  readonly authorizer?: AuthorizerService
 }
 
 const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
@@ -124,7 +137,7 @@ export class VirtualHosts {
   }
 
   private hostOf(tenant: string, topics: SharedTopics, queues = this.parts.queues): VirtualHost {
-    const { definitions, defaultTenant, random, run } = this.parts
+    const { authorizer, definitions, defaultTenant, random, run } = this.parts
     const host: VirtualHost = new VirtualHost(hostOfTenant(tenant, defaultTenant), {
       random,
       openQueue: (definition, policy, queueHost, done) => {
@@ -160,7 +173,9 @@ export class VirtualHosts {
       },
       share: (message, publisher) => topics.share(message, publisher),
       whenRouted: topics.whenRouted?.bind(topics),
-      delay: (exchange, message, delayMs, publisher, tag) => topics.delay(exchange, message, delayMs, publisher, tag),
+      delay: topics.delay.bind(topics),
+      rewritten: (topic) => topics.rewritten?.(topic),
+      anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),
       changed: () => topics.follow(host)
     })
     return host

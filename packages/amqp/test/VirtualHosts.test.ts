@@ -1,5 +1,5 @@
 /**
- * A virtual host that opens with stored messages.
+ * A virtual host that opens with stored messages, and the dead letters between its queues.
  */
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
@@ -67,5 +67,51 @@ describe("a virtual host that is being opened", () => {
     const { hosts } = make(queues)
     const count = () => Effect.runPromise(Effect.map(hosts.open("default"), ({ topology }) => topology.queuesByName.size))
     expect(await Promise.all([count(), count()])).toEqual([2, 2])
+  })
+})
+
+describe("dead letters that are sent at least once", () => {
+  const full = { "x-overflow": text("reject-publish") }
+  const source = queueOf(
+    "source",
+    tableOf({
+      ...full,
+      "x-queue-type": text("quorum"),
+      "x-dead-letter-exchange": text("amq.fanout"),
+      "x-dead-letter-strategy": text("at-least-once")
+    })
+  )
+
+  it("are tried again only at the queue that refused them", async () => {
+    const { hosts, pass } = make([source, queueOf("full", tableOf({ ...full, "x-max-length": long(1) })), queueOf("other")])
+    const { topology } = await Effect.runPromise(hosts.open("default"))
+    for (const destination of ["full", "other"]) {
+      topology.bind({ source: "amq.fanout", destination, destinationKind: "queue", routingKey: "", arguments: emptyTable })
+    }
+    topology.queue("other")?.purge()
+    const queue = topology.queue("source")
+    queue?.get(false, (_message, _redelivered, delivery) => delivery && queue.reject(delivery))
+    pass()
+    pass()
+    topology.queue("full")?.purge()
+    pass()
+    pass()
+    expect(["full", "other"].map((name) => topology.queue(name)?.counts().ready)).toEqual([1, 1])
+  })
+
+  it("are not all read and sent every second while nobody takes them", () => {
+    const world = new QueueWorld()
+    world.onLetter = (_, publisher, tag) => publisher?.settled(tag, false)
+    const queue = world.queue({ deadLetterExchange: "missing", deadLetterAtLeastOnce: true })
+    for (let id = 0; id < 1100; id++) {
+      queue.publish(messageOf(id), undefined, 0)
+      queue.get(false, (_message, _redelivered, delivery) => delivery && queue.reject(delivery))
+    }
+    world.time.endTick()
+    expect(world.letters.splice(0).length).toBe(1024)
+    world.onLetter = (_, publisher, tag) => publisher?.settled(tag, true)
+    world.time.advance(1000)
+    world.time.endTick()
+    expect(world.letters.length).toBe(1100)
   })
 })

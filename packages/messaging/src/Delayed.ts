@@ -54,9 +54,16 @@ export const exchangeTopic = "$amqp/delayed"
 /** How long a publish that failed waits for its next try. */
 const retryMs = 1000
 
+/** Of messages that are tried again by choice: how many at most, and their share of the limits. */
+const retriedMax = 10_000
+const retriedShare = 0.1
+
 export class Delayed {
   private readonly entriesById = new Map<string, DelayedEntry>()
   private sizeBytes = 0
+  /** The ids of those whose publish has failed. */
+  private readonly retried = new Set<string>()
+  private retriedBytes = 0
   private readonly queue = new DueQueue<string>()
   private readonly writer: ValueWriter<DelayedEntry>
   private stopTimer: (() => void) | undefined
@@ -207,6 +214,7 @@ export class Delayed {
     const entry = this.entriesById.get(id)
     if (entry === undefined) return false
     this.sizeBytes -= entry.message.sizeBytes
+    if (this.retried.delete(id)) this.retriedBytes -= entry.message.sizeBytes
     return this.entriesById.delete(id)
   }
 
@@ -242,9 +250,21 @@ export class Delayed {
     this.arm()
   }
 
+  /** Whether a message that is due may stay for another try without crowding out those that are not due yet. */
+  hasRoomToRetry({ origin = "", sizeBytes }: Message): boolean {
+    if (this.retried.has(origin)) return true
+    const { bytesMax, countMax } = this.limits
+    return (
+      this.retried.size < Math.min(retriedMax, countMax * retriedShare) &&
+      this.retriedBytes + sizeBytes <= bytesMax * retriedShare
+    )
+  }
+
   /** The publish failed, or that it was done: it is tried again. */
   again(entry: DelayedEntry): void {
     this.remember(entry)
+    this.retried.add(entry.id)
+    this.retriedBytes += entry.message.sizeBytes
     this.queue.push(this.time.nowMs() + retryMs, entry.id)
     this.arm()
   }

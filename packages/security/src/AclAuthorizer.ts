@@ -22,6 +22,7 @@ import {
   judgePublish,
   judgeSubscribe,
   publishedTopic,
+  rulesOfAnybody,
   type SubjectRule
 } from "./core/AclRules.js"
 import { aclChanges } from "./core/aclChanges.js"
@@ -145,11 +146,12 @@ class AclPermissions implements Permissions {
     this.tenant = tenant
     this.user = user
     this.allowedByDefault = (tenant?.aclDefault ?? options.defaultEffect) === "allow"
-    const { address, clientId, isAway } = this.subject
+    const { address, clientId, isAnybody, isAway } = this.subject
     // A right that was taken away is gone at once; one that was given holds from the next login.
     this.superuser = isAway === true ? user?.superuser === true : principal.superuser && (user === undefined || user.superuser)
     const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address }
-    this.rules = rulesOfTenant.length === 0 ? [] : compiled(this.shared, rulesOfTenant).of(asked)
+    if (isAnybody === true) this.rules = rulesOfAnybody(rulesOfTenant, principal.user)
+    else this.rules = rulesOfTenant.length === 0 ? [] : compiled(this.shared, rulesOfTenant).of(asked)
     this.plain.clear()
     this.retained.clear()
     this.names.clear()

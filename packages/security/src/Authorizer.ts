@@ -12,6 +12,8 @@ export interface Subject {
   readonly address: string
   /** It is not connected: its address says nothing, and rules that name one are judged in its favour until it returns. */
   readonly isAway?: boolean
+  /** It may act for any client: every deny rule applies to it, whomever that names. */
+  readonly isAnybody?: boolean
 }
 
 /** What one connected client may do; follows later changes of the rules by itself. */

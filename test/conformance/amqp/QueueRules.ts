@@ -67,6 +67,14 @@ export const queueRules: Readonly<Record<string, Rule>> = {
     await world.confirms.waitForConfirms()
     expect(texts(await take(world.channel, queue, 5))).toEqual(["5", "9", "3", "1", "0"])
   },
+  "a consumer of higher priority gets all that it has room for": async (world) => {
+    const queue = await declare(world)
+    await world.channel.prefetch(2)
+    const [low, high] = [await listen(world.channel, queue), await listen(world.channel, queue, { priority: 1 })]
+    await send(world.confirms, queue, "1", "2", "3")
+    await Promise.all([low.has(1), high.has(2)])
+    expect(texts(low.seen)).toEqual(["3"])
+  },
   "a single active consumer gets all, and nothing after its cancel-ok": async (world) => {
     const queue = await declare(world, { "x-single-active-consumer": true })
     const [first, second] = [

@@ -10,7 +10,7 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { expect } from "vitest"
 import { until } from "../../support/Until.js"
-import type { Rule } from "./Rules.js"
+import { type Rule, send } from "./Rules.js"
 
 const frameOf = <Name extends MethodName>(channel: number, name: Name, fields: FieldsOf<Name>): Buffer => {
   const writer = new ByteWriter()
@@ -77,6 +77,23 @@ export const wireRules: Readonly<Record<string, Rule>> = {
     await wire.ask(frameOf(1, "tx.select", {}))
     const refused = await wire.ask(frameOf(1, "confirm.select", { nowait: false }))
     expect(refused).toMatchObject({ name: "channel.close", replyCode: 406, classId: 85, methodId: 10 })
+    wire.socket.destroy()
+  },
+  "in a transaction an ack waits for the commit, and recover does not": async ({ channel, confirms, name, url }) => {
+    const { queue } = await channel.assertQueue(name())
+    await send(confirms, queue, "1")
+    const wire = await Wire.open(url)
+    const get = () => wire.ask(frameOf(1, "basic.get", { ticket: 0, queue, noAck: false }))
+    await wire.ask(frameOf(1, "tx.select", {}))
+    await get()
+    for (const [end, left] of [
+      ["tx.rollback", "basic.get-ok"],
+      ["tx.commit", "basic.get-empty"]
+    ] as const) {
+      await wire.ask(Buffer.concat([frameOf(1, "basic.ack", { deliveryTag: 0, multiple: true }), frameOf(1, end, {})]))
+      await wire.ask(frameOf(1, "basic.recover", { requeue: true }))
+      expect(await get()).toMatchObject({ name: left })
+    }
     wire.socket.destroy()
   },
   "broken frames and what is not implemented end the connection, each with its code": async ({ url }) => {

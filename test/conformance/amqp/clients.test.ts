@@ -13,11 +13,12 @@ import { needs, Tool } from "../../support/Tool.js"
 import { until } from "../../support/Until.js"
 import { kafkajsClient } from "../kafka/Kafkajs.js"
 import { obey, rules } from "./Rules.js"
+import { exchangeRules } from "./ExchangeRules.js"
 import { queueRules } from "./QueueRules.js"
 import { wireRules } from "./WireRules.js"
 import { Rabbit } from "./Rabbit.js"
 
-const allRules = Object.entries({ ...rules, ...queueRules, ...wireRules })
+const allRules = Object.entries({ ...rules, ...exchangeRules, ...queueRules, ...wireRules })
 
 const python = "/usr/bin/python3"
 const script = (name: string) => fileURLToPath(new URL(name, import.meta.url))

@@ -151,6 +151,24 @@ describe.skipIf(isStandIn || isGuest)("a virtual host", () => {
       await arrives(await open(), "overdue")
     })
 
+    it("to no topic that its publisher was denied before a restart", async () => {
+      const channel = await delay("first", 1)
+      await channel.assertQueue("topics")
+      await channel.bindQueue("topics", "amq.topic", "doors.*")
+      await api("POST", "acl/rules", { effect: "deny", action: "publish", filter: "doors/vault" })
+      const keys = ["doors.vault", "doors.hall"]
+      for (const key of keys) await channel.bindExchange("amq.topic", "later", key)
+      for (const [index, key] of keys.entries()) {
+        channel.publish("later", key, Buffer.from("x"), { persistent: true, headers: { "x-delay": 400 + index } })
+      }
+      await channel.waitForConfirms()
+      await stop()
+      await start()
+      const after = await open()
+      await arrives(after, "topics")
+      expect(await after.get("topics")).toMatchObject({ fields: { routingKey: "doors.hall", messageCount: 0 } })
+    })
+
     it("where no MQTT client has ever connected", async () => {
       await api("PUT", "tenants/plain", {})
       await arrives(await delay("due", 1, "plain"), "due")
@@ -182,6 +200,12 @@ describe.skipIf(isStandIn || isGuest)("a virtual host", () => {
     it("knows the default exchange as amq.default in permissions", async () => {
       await importWith("^amq\\.default$")
       await expect(send()).resolves.toBeUndefined()
+    })
+
+    it("does not let its user into another virtual host", async () => {
+      await importWith(".*")
+      await api("PUT", "tenants/other", {})
+      await expect(open("other", "app:secret")).rejects.toThrow("Expected ConnectionOpenOk")
     })
 
     it("takes away what a later file no longer permits", async () => {

@@ -6,12 +6,13 @@ import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import type { RelayService } from "@effectmq/network/Relay"
 import type { Principal } from "@effectmq/security/Authenticator"
 import type { AmqpMessage } from "../AmqpMessage.js"
+import type { PublisherRights } from "../exchanges/Router.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import type { AmqpOptions } from "./AmqpOptions.js"
 import type { WritePressure } from "../queue/WritePressure.js"
 
 /** What a client may do with exchanges and queues, by their names, and with the topics of a topic exchange. */
-export interface NameRights {
+export interface NameRights extends PublisherRights {
   configure(name: string): boolean
   write(name: string): boolean
   read(name: string): boolean

@@ -72,7 +72,7 @@ export const give = (
   tag: number
 ): number => {
   if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
-    return channel.host.publish(exchange, message, hasHeaders, publisher, tag)
+    return channel.host.router.publish(exchange, message, hasHeaders, publisher, tag, channel.rights)
   }
   // At most once.
   const taker = channel.connection.context.repliesByName.get(message.routingKey)

@@ -35,10 +35,7 @@ export class HeadersMatcher implements Matcher {
   check(binding: Binding): void {
     const kind = binding.arguments.get("x-match")
     if (kind === undefined || (kind.type === "S" && kinds.includes(kind.value))) return
-    throw new AmqpError(
-      "preconditionFailed",
-      `Invalid x-match field value ${JSON.stringify(kind.value)}; expected one of ${kinds}`
-    )
+    throw new AmqpError("preconditionFailed", `Invalid x-match field value "${String(kind.value)}"; expected one of ${kinds}`)
   }
 
   add(binding: Binding): void {

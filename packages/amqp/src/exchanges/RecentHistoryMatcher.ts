@@ -58,7 +58,7 @@ export class RecentHistoryMatcher implements Matcher {
 
   private remember(message: AmqpMessage): void {
     const { messages } = this
-    // With several keys it is looked at several times.
+    // Its route may be looked for twice.
     if (messages.at(-1) === message) return
     messages.push(message)
     this.bytes += message.sizeBytes

@@ -3,6 +3,7 @@
  * One message enters a queue once, however many bindings lead there.
  */
 import type { Queue } from "../queue/Queue.js"
+import type { Binding } from "./Binding.js"
 import type { Exchange } from "./Exchange.js"
 import type { Routed } from "./Matcher.js"
 
@@ -24,51 +25,52 @@ export interface Topology {
 
 export const sharedExchange = "amq.topic"
 
-export const findRoute = (topology: Topology, from: Exchange, routed: Routed): Route => {
+/** Whose message it is. */
+export interface TopicRights {
+  writeTopic(exchange: string, routingKey: string): boolean
+}
+
+export interface RouteOptions {
+  /** The message under its other keys. Every key counts at every exchange. */
+  readonly copies?: ReadonlyArray<Routed>
+  /** `amq.topic` goes only by the keys that these allow. */
+  readonly rights?: TopicRights | undefined
+  /** Which of the bindings of `amq.topic` count. */
+  readonly counts?: (binding: Binding) => boolean
+}
+
+export const findRoute = (topology: Topology, from: Exchange, routed: Routed, options: RouteOptions = {}): Route => {
+  const { copies = [], counts, rights } = options
   const queues = new Set<Queue>()
   const visited = new Set<Exchange>()
   let isKept = true
+  let isShared = false
   const visit = (exchange: Exchange | undefined): void => {
     if (exchange === undefined || visited.has(exchange)) return
     visited.add(exchange)
-    const { matcher } = exchange
+    const { matcher, name } = exchange
     if (!matcher.byKeyOnly) isKept = false
+    const isAllowed = ({ routingKey }: Routed) => name !== sharedExchange || rights?.writeTopic(name, routingKey) !== false
+    // Readers see the first key, whichever led the message to them.
+    if (!isAllowed(routed)) return
+    if (name === sharedExchange) isShared = true
     let isTaken = false
-    if (exchange.name === "") {
-      const queue = topology.queue(routed.routingKey)
-      if (queue !== undefined) {
-        queues.add(queue)
-        isTaken = true
-      }
-    }
-    matcher.match(routed, ({ destination, destinationKind }) => {
+    const enter = (queue: Queue | undefined): void => {
+      if (queue === undefined) return
+      queues.add(queue)
       isTaken = true
-      if (destinationKind === "exchange") {
-        visit(topology.exchange(destination))
-        return
-      }
-      const queue = topology.queue(destination)
-      if (queue !== undefined) queues.add(queue)
-    })
+    }
+    const follow = (binding: Binding): void => {
+      if (name === sharedExchange && counts?.(binding) === false) return
+      isTaken = true
+      if (binding.destinationKind === "exchange") visit(topology.exchange(binding.destination))
+      else enter(topology.queue(binding.destination))
+    }
+    const match = (one: Routed): void => (name === "" ? enter(topology.queue(one.routingKey)) : matcher.match(one, follow))
+    match(routed)
+    if (matcher.byKeyOnly) for (const copy of copies) if (isAllowed(copy)) match(copy)
     if (!isTaken && exchange.alternate !== undefined) visit(topology.exchange(exchange.alternate))
   }
   visit(from)
-  return {
-    epoch: topology.epoch,
-    queues: [...queues],
-    isShared: [...visited].some(({ name }) => name === sharedExchange),
-    isKept
-  }
-}
-
-/** Where a message with several keys goes: into each queue once. */
-export const mergeRoutes = (routes: ReadonlyArray<Route>): Route => {
-  const [first] = routes
-  if (routes.length === 1 && first !== undefined) return first
-  return {
-    epoch: 0,
-    queues: [...new Set(routes.flatMap(({ queues }) => queues))],
-    isShared: routes.some(({ isShared }) => isShared),
-    isKept: false
-  }
+  return { epoch: topology.epoch, queues: [...queues], isShared, isKept }
 }

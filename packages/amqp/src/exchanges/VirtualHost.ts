@@ -1,5 +1,5 @@
 /**
- * One virtual host: declares, deletes and binds, finds the routes of messages, and is what its queues know of the world.
+ * One virtual host: declares, deletes and binds, and is what its queues know of the world.
  *
  * Durable things are kept first and then there: `HostPorts.keep` answers when a restart would know them. The others are there at once.
  * Whoever asks is answered by a callback, perhaps before the call returns. Callers have checked rights.
@@ -9,17 +9,17 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, Publisher, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
 import { type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
+import { Deletions } from "./Deletions.js"
 import { checkSameExchange, checkSameQueue } from "./Equivalence.js"
 import { checkExchange, type Exchange, type ExchangeDeclaration } from "./Exchange.js"
-import { Gathering } from "./Gathering.js"
 import { checkPolicy, isSamePolicy, policyFor } from "./Policies.js"
-import { findRoute, mergeRoutes, type Route, sharedExchange } from "./Route.js"
-import { RoutedMessage } from "./RoutedMessage.js"
+import { type Route, sharedExchange } from "./Route.js"
+import { Router, type RouterPorts } from "./Router.js"
 import { type HostedQueue, Topology } from "./Topology.js"
 
 export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
 
-export interface HostPorts {
+export interface HostPorts extends RouterPorts {
   readonly random: () => number
   /** Makes or opens a queue. @throws AmqpError where its arguments make no sense */
   readonly openQueue: (
@@ -36,22 +36,23 @@ export interface HostPorts {
   readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done) => void
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
-  /** Gives a message that passed `amq.topic` to the topics that all protocols share; answers how many took it, and tells `publisher` in any case. */
-  readonly share: (message: AmqpMessage, publisher?: Publisher) => number
+  readonly rewritten?: (topic: string) => string | undefined
   /** Calls back when other nodes go by the bindings of `amq.topic` too. */
   readonly whenRouted?: ((callback: () => void) => void) | undefined
   /** Bindings of `amq.topic` may have changed. */
   readonly changed: () => void
-  /** Gives the message to the exchange after that time. */
-  readonly delay: (exchange: string, message: AmqpMessage, delayMs: number, publisher: Publisher | undefined, tag: number) => void
 }
 
 export class VirtualHost implements QueueHost {
   readonly topology: Topology
+  readonly router: Router
   readonly policies: Array<Policy> = []
   isRestoring = false
   /** Queues that are being opened, with who waits for them. */
   private readonly openingByName = new Map<string, Array<Done<HostedQueue>>>()
+  private readonly deletions = new Deletions()
+  /** Who is told when a queue has ended whose deletion is being stored. */
+  private readonly endedByQueue = new Map<HostedQueue, Done<number>>()
 
   constructor(
     /** As clients say it: `/` for the tenant `default`. */
@@ -59,6 +60,7 @@ export class VirtualHost implements QueueHost {
     private readonly ports: HostPorts
   ) {
     this.topology = new Topology(ports.random)
+    this.router = new Router(this.topology, ports)
   }
 
   get epoch(): number {
@@ -93,72 +95,24 @@ export class VirtualHost implements QueueHost {
     return hosted
   }
 
-  /** The route of a message by one key: kept where it is the same for all with that key. */
+  /** As `Router.route`. */
   route(exchange: Exchange, message: AmqpMessage, routingKey: string): Route {
-    const kept = exchange.keptRoute(routingKey, this.topology.epoch)
-    if (kept !== undefined) return kept
-    const route = findRoute(this.topology, exchange, new RoutedMessage(message, routingKey))
-    if (route.isKept) exchange.keepRoute(routingKey, route)
-    return route
+    return this.router.route(exchange, message, routingKey)
   }
 
-  /**
-   * Gives a message to its exchange; answers how many took it: 0 is unroutable, and then nobody tells the publisher. Else it is told
-   * once, when all queues have the message.
-   *
-   * @param hasHeaders false where the message has none, so that nobody looks into them
-   */
+  /** As `Router.publish`, for the program that runs the broker: it may publish to every topic. */
   publish(exchange: Exchange, message: AmqpMessage, hasHeaders: boolean, publisher: Publisher | undefined, tag: number): number {
-    if (hasHeaders) return this.publishByHeaders(exchange, message, publisher, tag)
-    return this.deliver(message, this.route(exchange, message, message.routingKey), publisher, tag)
+    return this.router.publish(exchange, message, hasHeaders, publisher, tag, undefined)
   }
 
-  /** Headers may name more keys (CC and BCC), of which BCC is not shown to anybody, and a delay. */
-  private publishByHeaders(exchange: Exchange, given: AmqpMessage, publisher: Publisher | undefined, tag: number): number {
-    const routed = new RoutedMessage(given, given.routingKey)
-    const delayMs = exchange.isDelayed ? routed.delayMs() : 0
-    if (delayMs > 0) {
-      this.ports.delay(exchange.name, given, delayMs, publisher, tag)
-      return 1
-    }
-    const { message, routingKeys } = routed.addressed()
-    const first = this.route(exchange, message, given.routingKey)
-    if (routingKeys.length === 0) return this.deliver(message, first, publisher, tag)
-    const routes = [first, ...routingKeys.map((key) => this.route(exchange, message, key))]
-    return this.deliver(message, mergeRoutes(routes), publisher, tag)
-  }
-
-  /** Puts a message into the queues of a route. */
-  private deliver(message: AmqpMessage, route: Route, publisher: Publisher | undefined, tag: number): number {
-    const { queues } = route
-    const { length } = queues
-    if (route.isShared && message.persistent && publisher !== undefined) return this.deliverShared(message, route, publisher, tag)
-    const shared = route.isShared ? this.ports.share(message) : 0
-    if (length === 1) {
-      ;(queues[0] as Queue).publish(message, publisher, tag)
-      return 1
-    }
-    if (length === 0) {
-      if (shared > 0) publisher?.settled(tag, true)
-      return shared
-    }
-    const all = publisher === undefined ? undefined : new Gathering(length, publisher, tag)
-    for (let index = 0; index < length; index++) (queues[index] as Queue).publish(message, all, 0)
-    return length
-  }
-
-  /** The confirm waits for subscribers of other protocols and nodes too. */
-  private deliverShared(message: AmqpMessage, { queues }: Route, publisher: Publisher, tag: number): number {
-    // Held up by one until it is known that anybody takes it.
-    const all = new Gathering(queues.length + 2, publisher, tag)
-    const count = this.ports.share(message, all) + queues.length
-    for (const queue of queues) queue.publish(message, all, 0)
-    if (count > 0) all.settled(0, true)
-    return count
+  /** Where a publish to the topic goes, by the tenant's rules for rewriting. */
+  rewritten(topic: string): string {
+    return this.ports.rewritten?.(topic) ?? topic
   }
 
   declareExchange(declaration: ExchangeDeclaration, done: Done): void {
     const known = this.topology.exchange(declaration.name)
+    if (this.deletions.defers(known, done, () => this.declareExchange(declaration, done))) return
     if (known !== undefined) {
       checkSameExchange(this.name, known.declaration, declaration)
       done(undefined)
@@ -175,12 +129,17 @@ export class VirtualHost implements QueueHost {
       done(undefined)
       return
     }
+    if (this.deletions.defers(exchange, done, () => this.deleteExchange(name, ifUnused, done))) return
     if (ifUnused && exchange.bindingsByKey.size > 0) {
       throw new AmqpError("preconditionFailed", `exchange '${name}' in vhost '${this.name}' in use`)
     }
     const { declaration } = exchange
     const bindings = [...exchange.bindingsByKey.values(), ...this.topology.bindingsTo("exchange", name)]
-    this.changeAll(deletionOf({ kind: "exchange", exchange: declaration }, bindings), declaration.durable, done)
+    this.deletions.begin(exchange)
+    this.changeAll(deletionOf({ kind: "exchange", exchange: declaration }, bindings), declaration.durable, (error) => {
+      this.deletions.end(exchange)
+      done(error)
+    })
   }
 
   /** An equal binding may be stored with its arguments in another order, and so under another key. */
@@ -189,6 +148,13 @@ export class VirtualHost implements QueueHost {
   }
 
   bind(given: Binding, done: Done): void {
+    const { destination, destinationKind, source } = given
+    const targets = destinationKind === "queue" ? this.topology.queuesByName : this.topology.exchangesByName
+    const again = (): void => {
+      if (targets.has(destination)) this.bind(given, done)
+      else done(new AmqpError("notFound", `no ${destinationKind} '${destination}' in vhost '${this.name}'`))
+    }
+    if ([this.topology.exchange(source), targets.get(destination)].some((end) => this.deletions.defers(end, done, again))) return
     const binding = this.asKnown(given)
     this.exchangeNamed(binding.source).matcher.check(binding)
     const { whenRouted } = this.ports
@@ -218,6 +184,7 @@ export class VirtualHost implements QueueHost {
   declareQueue(definition: QueueDefinition, owner: object | undefined, connection: object, done: Done<HostedQueue>): void {
     const { name } = definition
     const known = this.topology.queuesByName.get(name)
+    if (this.deletions.defers(known, done, () => this.declareQueue(definition, owner, connection, done))) return
     if (known !== undefined) {
       if ((known.owner !== undefined && known.owner !== connection) || (known.owner === undefined) !== (owner === undefined)) {
         throw this.locked(name)
@@ -240,24 +207,34 @@ export class VirtualHost implements QueueHost {
     })
   }
 
-  /** Answers how many messages were ready. */
+  /** Answers how many messages were ready. A durable queue stays as it is where its deletion cannot be stored. */
   deleteQueue(hosted: HostedQueue, done: Done<number>): void {
-    const { definition, owner, queue } = hosted
-    if (this.topology.queuesByName.get(definition.name) !== hosted) {
-      done(undefined, 0)
-      return
+    const { definition } = hosted
+    const isThere = () => this.topology.queuesByName.get(definition.name) === hosted
+    if (this.deletions.defers(hosted, done, () => this.deleteQueue(hosted, done))) return
+    if (!isThere()) done(undefined, 0)
+    else if (!isKept(hosted)) this.endQueue(hosted, done)
+    else {
+      this.deletions.begin(hosted)
+      this.endedByQueue.set(hosted, done)
+      this.ports.keep(this.deletionOfQueue(hosted), (error) => {
+        this.endedByQueue.delete(hosted)
+        // Mostly `apply` has ended it by now, and answers.
+        const isOpen = isThere()
+        if (isOpen && error === undefined) this.endQueue(hosted, done)
+        this.deletions.end(hosted)
+        if (isOpen && error !== undefined) done(error)
+      })
     }
-    const isKept = definition.durable && owner === undefined
-    const bindings = this.topology.removeQueue(definition.name)
-    this.leave(bindings)
-    let waits = isKept ? 2 : 1
-    let failure: AmqpError | undefined
-    const finish = (error?: AmqpError): void => {
-      failure ??= error
-      if (--waits === 0) done(failure, ready)
-    }
-    const ready = this.ports.endQueue(queue, () => queueMicrotask(finish))
-    if (isKept) this.ports.keep(deletionOf({ kind: "queue", queue: definition }, bindings), finish)
+  }
+
+  private deletionOfQueue({ definition }: HostedQueue): ReadonlyArray<DefinitionChange> {
+    return deletionOf({ kind: "queue", queue: definition }, this.topology.bindingsTo("queue", definition.name))
+  }
+
+  private endQueue(hosted: HostedQueue, done = this.endedByQueue.get(hosted)): void {
+    this.leave(this.topology.removeQueue(hosted.definition.name))
+    const ready: number = this.ports.endQueue(hosted.queue, () => queueMicrotask(() => done?.(undefined, ready)))
   }
 
   /** The connection ends: its exclusive queues are gone when this returns. */
@@ -274,17 +251,17 @@ export class VirtualHost implements QueueHost {
     }
   }
 
-  deadLetter({ mayEnter, message, routingKeys }: DeadLetter, publisher: Publisher | undefined, tag: number): void {
-    const exchange = this.topology.exchange(message.exchange)
-    const route = exchange && mergeRoutes(routingKeys.map((key) => this.route(exchange, message, key)))
-    const queues = route?.queues.filter(({ name }) => mayEnter(name)) ?? []
-    const taken = route === undefined ? 0 : this.deliver(message, { ...route, queues }, publisher, tag)
-    if (taken === 0) publisher?.settled(tag, false)
+  deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
+    this.router.deadLetter(letter, publisher, tag)
   }
 
+  /** It goes at once: its messages are not wanted any more, and no consumer may join it meanwhile. */
   ended(queue: Queue): void {
     const hosted = this.topology.queuesByName.get(queue.name)
-    if (hosted?.queue === queue) this.deleteQueue(hosted, () => {})
+    if (hosted?.queue !== queue) return
+    const deletion = this.deletionOfQueue(hosted)
+    this.endQueue(hosted)
+    if (isKept(hosted)) this.ports.keep(deletion, () => {})
   }
 
   private change(change: DefinitionChange, isDurable: boolean, done: Done): void {
@@ -341,9 +318,7 @@ export class VirtualHost implements QueueHost {
       case "queue": {
         const hosted = this.topology.queuesByName.get(definition.queue.name)
         // One that lives in memory only may have the name of one that was kept.
-        if (hosted === undefined || hosted.owner !== undefined || !hosted.definition.durable) break
-        this.leave(this.topology.removeQueue(definition.queue.name))
-        this.ports.endQueue(hosted.queue, () => {})
+        if (hosted !== undefined && isKept(hosted)) this.endQueue(hosted)
         break
       }
       case "binding":
@@ -367,7 +342,7 @@ export class VirtualHost implements QueueHost {
     const exchange = destinationKind === "exchange" ? this.topology.exchange(destination) : undefined
     const queue = destinationKind === "queue" ? this.topology.queue(destination) : undefined
     for (const message of recent) {
-      if (exchange !== undefined) this.publish(exchange, message, false, undefined, 0)
+      if (exchange !== undefined) this.router.replay(exchange, message)
       else queue?.publish(message, undefined, 0)
     }
   }
@@ -424,7 +399,7 @@ export class VirtualHost implements QueueHost {
     if (this.topology.exchange(source)?.declaration.durable !== true) return false
     if (destinationKind === "exchange") return this.topology.exchange(destination)?.declaration.durable === true
     const hosted = this.topology.queuesByName.get(destination)
-    return hosted?.definition.durable === true && hosted.owner === undefined
+    return hosted !== undefined && isKept(hosted)
   }
 
   private locked(name: string): AmqpError {
@@ -435,6 +410,8 @@ export class VirtualHost implements QueueHost {
     )
   }
 }
+
+const isKept = ({ definition, owner }: HostedQueue): boolean => definition.durable && owner === undefined
 
 const checkExclusive = ({ arguments: given, name }: QueueDefinition): void => {
   const type = given.get("x-queue-type")?.value ?? "classic"

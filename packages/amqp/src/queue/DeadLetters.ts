@@ -10,13 +10,16 @@ import { long } from "../codec/FieldTable.js"
 import { bury, type DeathReason, mayEnter, withHeader } from "./Deaths.js"
 import { type Entry, entryState } from "./Entry.js"
 import { Fifo } from "@effectmq/messaging/core/Fifo"
-import type { Publisher, QueueHost } from "./Queue.js"
+import { noProgress } from "./Progress.js"
+import type { Progress, Publisher, QueueHost } from "./Queue.js"
 import type { QueueSettings } from "./QueueSettings.js"
 
 /** Letters on their way at a time, at least once. */
 const sentMax = 64
 /** Letters that wait to be sent before no more messages expire. */
 const waitingMax = 1024
+/** Refused letters, which are held in memory, before no others are tried. */
+const refusedMax = 1024
 const retryMs = 1000
 
 /** What dead letters need of their queue. */
@@ -33,6 +36,7 @@ interface Letter {
   readonly entry: Entry | undefined
   message: AmqpMessage | undefined
   readonly reason: DeathReason
+  progress?: Progress
 }
 
 export class DeadLetters implements Publisher {
@@ -74,7 +78,7 @@ export class DeadLetters implements Publisher {
   /** Sends what waits, in order. */
   send(nowMs: number): void {
     const { deadLetterAtLeastOnce } = this.owner.settings
-    while (!this.isFetching && this.waiting.length > 0 && this.sentByTag.size < sentMax) {
+    while (!this.isFetching && this.waiting.length > 0 && this.sentByTag.size < sentMax && this.refused.length < refusedMax) {
       const letter = this.waiting.at(0) as Letter
       if (letter.message === undefined) {
         this.fetch(letter)
@@ -82,13 +86,16 @@ export class DeadLetters implements Publisher {
       }
       this.waiting.shift()
       const isAwaited = deadLetterAtLeastOnce && letter.entry !== undefined
-      if (isAwaited) this.sentByTag.set(++this.nextTag, letter)
-      this.hand(letter.message, letter.reason, nowMs, isAwaited ? this.nextTag : 0)
+      if (isAwaited) {
+        letter.progress ??= noProgress()
+        this.sentByTag.set(++this.nextTag, letter)
+      }
+      this.hand(letter.message, letter, nowMs, isAwaited ? this.nextTag : 0)
       if (!isAwaited && letter.entry !== undefined) this.owner.settle(letter.entry)
     }
   }
 
-  private hand(message: AmqpMessage, reason: DeathReason, timeMs: number, tag: number): void {
+  private hand(message: AmqpMessage, { progress, reason }: Letter, timeMs: number, tag: number): void {
     const { deadLetterExchange, deadLetterRoutingKey: routingKey } = this.owner.settings
     if (deadLetterExchange === undefined) {
       if (tag !== 0) this.settled(tag, true)
@@ -96,7 +103,7 @@ export class DeadLetters implements Publisher {
     }
     const death = { queue: this.owner.name, reason, timeMs, routingKey, deadLetterExchange }
     const { message: buried, routingKeys, deaths } = bury(message, death)
-    const letter = { message: buried, routingKeys, mayEnter: (queue: string) => mayEnter(deaths, queue) }
+    const letter = { message: buried, routingKeys, progress, mayEnter: (queue: string) => mayEnter(deaths, queue) }
     this.host.deadLetter(letter, tag === 0 ? undefined : this, tag)
   }
 

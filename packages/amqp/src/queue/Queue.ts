@@ -16,8 +16,12 @@ import type { QueueKind, QueueSettings } from "./QueueSettings.js"
 
 /** Who wants to know what became of what it published: a channel in confirm mode, a transaction, a queue with dead letters. */
 export interface Publisher {
-  /** The queue has the message as durably as it promises, or refuses it. `tag` is as given to `publish`. */
-  settled(tag: number, accepted: boolean): void
+  /**
+   * The queue has the message as durably as it promises, or refuses it. `tag` is as given to `publish`.
+   *
+   * @param isByRule the refusal is by a rule of the queue, such as its length limit, and no failure of the disk
+   */
+  settled(tag: number, accepted: boolean, isByRule?: boolean): void
 }
 
 /** A message that a consumer or a get holds. It is the queue's: the channel keeps it beside its delivery tag and gives it back. */
@@ -124,11 +128,21 @@ export interface Queue {
   remove(): { readonly ready: number; readonly done: Effect.Effect<void, StorageError> }
 }
 
+/** How far a message has come that is tried again until all have it. */
+export interface Progress {
+  /** `topics`: the subscribers of other protocols. */
+  readonly reached: Set<Queue | "topics">
+  /** In the last try somebody could not store it. A queue that is only full does not count. */
+  hasFailed: boolean
+}
+
 /** A message on its way out of a queue that has an exchange for dead letters. `x-death` is written, `expiration` taken off. */
 export interface DeadLetter {
   /** `exchange` is the one for dead letters, `routingKey` the first of the keys. */
   readonly message: AmqpMessage
   readonly routingKeys: ReadonlyArray<string>
+  /** Of a letter that is sent at least once: the same at each try. */
+  readonly progress?: Progress | undefined
   /** False for a queue in which the message has died already without anybody rejecting it: it would go round for ever. */
   mayEnter(queueName: string): boolean
 }

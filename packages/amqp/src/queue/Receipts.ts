@@ -1,5 +1,6 @@
 /**
- * What publishers are told at the end of a turn, without an object for each.
+ * What publishers are told at the end of a turn, without an object for each. A refusal here is by a rule of the queue: a store that fails
+ * tells its publishers itself.
  */
 import type { Publisher } from "./Queue.js"
 
@@ -22,7 +23,7 @@ export class Receipts {
     this.tags = []
     this.accepted = []
     for (let index = 0; index < publishers.length; index++) {
-      ;(publishers[index] as Publisher).settled(tags[index] as number, accepted[index] as boolean)
+      ;(publishers[index] as Publisher).settled(tags[index] as number, accepted[index] as boolean, !accepted[index])
     }
   }
 }

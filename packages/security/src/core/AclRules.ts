@@ -119,6 +119,15 @@ export class AclRules {
   }
 }
 
+/** For a user that may act for any client: all deny rules, and the allow rules for that user or for everybody. No name is put into a filter. */
+export const rulesOfAnybody = (rules: ReadonlyArray<AclRule>, user: string | undefined): ReadonlyArray<SubjectRule> => {
+  const widened = rules.map((rule) => {
+    if (rule.effect === "deny") return { ...rule, who: {} }
+    return rule.who.user === user ? { ...rule, who: { ...rule.who, user: undefined } } : rule
+  })
+  return new AclRules(widened).of({ user: undefined, clientId: "", address: "" })
+}
+
 /** What cannot be compared is denied by a deny rule and not allowed by an allow rule. */
 const blockApplies = (block: AddressBlock | "nowhere", address: Uint8Array | "away" | undefined, rule: AclRule): boolean => {
   if (address === "away") return rule.effect === "allow"

@@ -2,11 +2,12 @@
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../methodHandlers.js"
-import { settleTags } from "./basicAck.js"
 
 const recover = (channel: Channel, requeue: boolean): void => {
   if (!requeue) throw new AmqpError("notImplemented", "requeue=false")
-  settleTags(channel, 0, true, "requeue")
+  // At once, also in a transaction.
+  channel.unacked.takeUpTo(0, (delivery, { queue }) => queue.release(delivery, false))
+  channel.resumeConsumers()
 }
 
 export const basicRecover: Handler<"basic.recover"> = (channel, { requeue }) => {

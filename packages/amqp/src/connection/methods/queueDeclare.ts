@@ -53,9 +53,11 @@ export const queueDeclare: Handler<"queue.declare"> = (channel, method) => {
   const owner = exclusive ? connection : undefined
   channel.wait(
     (done) =>
-      host.declareQueue(definition, owner, connection, (error, hosted) =>
+      host.declareQueue(definition, owner, connection, (error, hosted) => {
+        // The connection has ended while it waited.
+        if (exclusive && connection.opened === undefined) host.release(connection)
         done(error, () => hosted !== undefined && answer(channel, hosted.queue, nowait))
-      ),
+      }),
     "queue.declare"
   )
 }

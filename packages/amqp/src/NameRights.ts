@@ -1,0 +1,33 @@
+/**
+ * Rights by names, and on the topics that `amq.topic` shares with other protocols; other topic exchanges have topics of their own.
+ */
+import type { Permissions, Subject } from "@effectmq/security/Authorizer"
+import type { NameRights } from "./connection/ConnectionContext.js"
+import { sharedExchange } from "./exchanges/Route.js"
+import { filterOfKey, topicOfKey } from "./TopicMessage.js"
+
+/** Stands for the publisher of a dead letter, who is not stored with it. */
+export const unknownPublisher = (tenant: string): Subject => ({
+  principal: { tenant, user: "amq.dead-letters", superuser: false },
+  clientId: "",
+  address: "",
+  isAnybody: true
+})
+
+export const nameRights = (permissions: Permissions, rewritten: (topic: string) => string): NameRights => {
+  /** Queues get a message under its key, other protocols under the topic that this is rewritten to. */
+  const mayWrite = (asked: Pick<Permissions, "publish">, exchange: string, routingKey: string): boolean => {
+    if (exchange !== sharedExchange) return true
+    const topic = topicOfKey(routingKey)
+    const target = rewritten(topic)
+    return asked.publish(topic, false) && (target === topic || asked.publish(target, false))
+  }
+  return {
+    configure: (name) => permissions.name?.("configure", name) ?? true,
+    write: (name) => permissions.name?.("publish", name) ?? true,
+    read: (name) => permissions.name?.("subscribe", name) ?? true,
+    writeTopic: (exchange, routingKey) => mayWrite(permissions, exchange, routingKey),
+    readTopic: (exchange, pattern) => exchange !== sharedExchange || permissions.subscribe(filterOfKey(pattern)),
+    quietly: { writeTopic: (exchange, routingKey) => mayWrite(permissions.quietly ?? permissions, exchange, routingKey) }
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * Takes the messages of one virtual host from an exchange to their queues, and to the topics that all protocols share.
+ *
+ * Rights to topics are checked where a message enters `amq.topic`, so no way there is left out.
+ */
+import type { AmqpMessage } from "../AmqpMessage.js"
+import { watchQueue, watchTopics } from "../queue/Progress.js"
+import type { DeadLetter, Progress, Publisher, Queue } from "../queue/Queue.js"
+import type { Exchange } from "./Exchange.js"
+import { Gathering } from "./Gathering.js"
+import { findRoute, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
+import { RoutedMessage } from "./RoutedMessage.js"
+
+export interface PublisherRights extends TopicRights {
+  /** The same without a trace in the audit log. */
+  readonly quietly?: TopicRights
+}
+
+export interface RouterPorts {
+  /** Gives a message that passed `amq.topic` to the topics that all protocols share; answers how many took it, and tells `publisher` in any case. */
+  readonly share: (message: AmqpMessage, publisher?: Publisher) => number
+  /** Gives the message to the exchange after that time. `deniedKeys`: those of its keys under which it may not enter `amq.topic`. */
+  readonly delay: (
+    exchange: string,
+    message: AmqpMessage,
+    delayMs: number,
+    publisher: Publisher | undefined,
+    tag: number,
+    deniedKeys?: ReadonlyArray<string>
+  ) => void
+  /** For messages whose publisher is no longer known. Absent: all is allowed. */
+  readonly anybody?: TopicRights | undefined
+}
+
+export class Router {
+  constructor(
+    private readonly topology: Topology,
+    private readonly ports: RouterPorts
+  ) {}
+
+  /** The route of a message by one key: kept where it is the same for all with that key. */
+  route(exchange: Exchange, message: AmqpMessage, routingKey: string): Route {
+    const kept = exchange.keptRoute(routingKey, this.topology.epoch)
+    if (kept !== undefined) return kept
+    const route = findRoute(this.topology, exchange, new RoutedMessage(message, routingKey))
+    if (route.isKept) exchange.keepRoute(routingKey, route)
+    return route
+  }
+
+  /** The route of a message by its own key and by `moreKeys`, as far as the rights allow. */
+  allowedRoute(
+    exchange: Exchange,
+    message: AmqpMessage,
+    moreKeys: ReadonlyArray<string>,
+    rights: TopicRights | undefined
+  ): Route {
+    const { routingKey } = message
+    const routed = (key: string) => new RoutedMessage(message, key)
+    if (moreKeys.length > 0)
+      return findRoute(this.topology, exchange, routed(routingKey), { copies: moreKeys.map(routed), rights })
+    return this.checked(this.route(exchange, message, routingKey), exchange, message, rights)
+  }
+
+  private checked(route: Route, exchange: Exchange, message: AmqpMessage, rights: TopicRights | undefined): Route {
+    if (!route.isShared || rights?.writeTopic(sharedExchange, message.routingKey) !== false) return route
+    return findRoute(this.topology, exchange, new RoutedMessage(message, message.routingKey), { rights: noRights })
+  }
+
+  /**
+   * Gives a message to its exchange; answers how many took it: 0 is unroutable, and then nobody tells the publisher. Else it is told
+   * once, when all queues have the message. Who publishes straight to `amq.topic` has checked the message's own key.
+   *
+   * @param hasHeaders false where the message has none, so that nobody looks into them
+   */
+  publish(
+    exchange: Exchange,
+    message: AmqpMessage,
+    hasHeaders: boolean,
+    publisher: Publisher | undefined,
+    tag: number,
+    rights: PublisherRights | undefined
+  ): number {
+    if (hasHeaders) return this.publishByHeaders(exchange, message, publisher, tag, rights)
+    return this.deliver(message, this.publishedRoute(exchange, message, rights), publisher, tag)
+  }
+
+  private publishedRoute(exchange: Exchange, message: AmqpMessage, rights: TopicRights | undefined): Route {
+    const route = this.route(exchange, message, message.routingKey)
+    return route.isShared && exchange.name !== sharedExchange ? this.checked(route, exchange, message, rights) : route
+  }
+
+  /** Headers may name more keys (CC and BCC), of which BCC is not shown to anybody, and a delay. */
+  private publishByHeaders(
+    exchange: Exchange,
+    given: AmqpMessage,
+    publisher: Publisher | undefined,
+    tag: number,
+    rights: PublisherRights | undefined
+  ): number {
+    const routed = new RoutedMessage(given, given.routingKey)
+    const { message, routingKeys } = routed.addressed()
+    const delayMs = exchange.isDelayed ? routed.delayMs() : 0
+    if (delayMs > 0) {
+      this.ports.delay(exchange.name, given, delayMs, publisher, tag, deniedOf([given.routingKey, ...routingKeys], rights))
+      return 1
+    }
+    const route =
+      routingKeys.length === 0
+        ? this.publishedRoute(exchange, message, rights)
+        : this.allowedRoute(exchange, message, routingKeys, rights)
+    return this.deliver(message, route, publisher, tag)
+  }
+
+  /** A message that an exchange has remembered goes to one that is bound to it now. */
+  replay(exchange: Exchange, message: AmqpMessage): void {
+    this.deliver(message, this.allowedRoute(exchange, message, [], this.ports.anybody), undefined, 0)
+  }
+
+  /** Rights keep a dead letter from other protocols, not from queues: a rule against one user must not lose the letters of all. */
+  deadLetter({ mayEnter, message, progress, routingKeys }: DeadLetter, publisher: Publisher | undefined, tag: number): void {
+    const exchange = this.topology.exchange(message.exchange)
+    if (exchange === undefined) {
+      publisher?.settled(tag, false)
+      return
+    }
+    const found = this.allowedRoute(exchange, message, routingKeys.slice(1), undefined)
+    const isShared = found.isShared && this.ports.anybody?.writeTopic(sharedExchange, message.routingKey) !== false
+    const route = { ...found, isShared, queues: found.queues.filter(({ name }) => mayEnter(name)) }
+    const taken =
+      progress === undefined || publisher === undefined
+        ? this.deliver(message, route, publisher, tag)
+        : this.deliverRest(message, route, progress, publisher, tag)
+    if (taken === 0) publisher?.settled(tag, false)
+  }
+
+  /** As `deliver`, but leaves out those that have the message from an earlier try. They count as having taken it. */
+  deliverRest(message: AmqpMessage, route: Route, progress: Progress, publisher: Publisher, tag: number): number {
+    const { reached } = progress
+    progress.hasFailed = false
+    const queues = route.queues.filter((queue) => !reached.has(queue))
+    const shares = route.isShared && !reached.has("topics")
+    // Held up by one until it is known that anybody takes it.
+    const all = new Gathering(queues.length + (shares ? 2 : 1), publisher, tag)
+    let count = queues.length + reached.size
+    if (shares) {
+      reached.add("topics")
+      const shared = this.ports.share(message, watchTopics(progress, all))
+      if (shared === 0) reached.delete("topics")
+      count += shared
+    }
+    for (const queue of queues) queue.publish(message, watchQueue(progress, queue, all), 0)
+    if (count > 0) all.settled(0, true)
+    return count
+  }
+
+  /** Puts a message into the queues of a route. Answers as `publish` does. */
+  deliver(message: AmqpMessage, route: Route, publisher: Publisher | undefined, tag: number): number {
+    const { queues } = route
+    const { length } = queues
+    if (route.isShared && message.persistent && publisher !== undefined) return this.deliverShared(message, route, publisher, tag)
+    const shared = route.isShared ? this.ports.share(message) : 0
+    if (length === 1) {
+      ;(queues[0] as Queue).publish(message, publisher, tag)
+      return 1
+    }
+    if (length === 0) {
+      if (shared > 0) publisher?.settled(tag, true)
+      return shared
+    }
+    const all = publisher === undefined ? undefined : new Gathering(length, publisher, tag)
+    for (let index = 0; index < length; index++) (queues[index] as Queue).publish(message, all, 0)
+    return length
+  }
+
+  /** The confirm waits for subscribers of other protocols and nodes too. */
+  private deliverShared(message: AmqpMessage, { queues }: Route, publisher: Publisher, tag: number): number {
+    // Held up by one until it is known that anybody takes it.
+    const all = new Gathering(queues.length + 2, publisher, tag)
+    const count = this.ports.share(message, all) + queues.length
+    for (const queue of queues) queue.publish(message, all, 0)
+    if (count > 0) all.settled(0, true)
+    return count
+  }
+}
+
+const noRights: TopicRights = { writeTopic: () => false }
+
+/** Asked quietly: most delayed messages never come to `amq.topic`. */
+const deniedOf = (keys: ReadonlyArray<string>, rights: PublisherRights | undefined): ReadonlyArray<string> =>
+  keys.filter((key) => (rights?.quietly ?? rights)?.writeTopic(sharedExchange, key) === false)
