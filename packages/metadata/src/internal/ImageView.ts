@@ -8,11 +8,11 @@
 import type { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Effect from "effect/Effect"
-import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import { type Delta, deltaOf } from "../core/Delta.js"
 import { emptyImage, type Image } from "../core/Image.js"
 import { touchedKeys } from "../core/touchedKeys.js"
+import { UnreadChanges } from "./UnreadChanges.js"
 
 export interface Change {
   readonly before: Image
@@ -99,23 +99,23 @@ export class ImageView {
     }
   }
 
-  /** The current image, then newer ones; a slow reader skips some and always gets the newest. */
-  private readonly images: Stream.Stream<Image> = Stream.unwrapScoped(
-    Effect.gen(this, function* () {
-      const newest = yield* Effect.acquireRelease(Queue.sliding<Image>(1), Queue.shutdown)
-      yield* Effect.acquireRelease(
-        Effect.sync(() => {
-          newest.unsafeOffer(this.imageNow)
-          return this.onChange((delta) => newest.unsafeOffer(delta.after))
-        }),
-        (stop) => Effect.sync(stop)
+  /** The whole current image, then what changes; a slow reader gets several changes as one. */
+  readonly changes: Stream.Stream<Delta> = Stream.unwrapScoped(
+    Effect.suspend(() => {
+      const unread = new UnreadChanges(this.imageNow)
+      const hasUnread = Effect.unsafeMakeLatch(true)
+      const stop = this.onChange((delta) => {
+        unread.add(delta)
+        hasUnread.unsafeOpen()
+      })
+      const take = Effect.sync(() => {
+        hasUnread.unsafeClose()
+        return unread.take()
+      })
+      return Effect.as(
+        Effect.addFinalizer(() => Effect.sync(stop)),
+        Stream.repeatEffect(hasUnread.whenOpen(take))
       )
-      return Stream.fromQueue(newest)
-    })
+    }).pipe(Effect.uninterruptible)
   )
-
-  readonly changes: Stream.Stream<Delta> = Stream.mapAccum(this.images, emptyImage, (before: Image, after: Image) => [
-    after,
-    deltaOf(before, after)
-  ])
 }

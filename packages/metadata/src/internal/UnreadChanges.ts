@@ -1,0 +1,43 @@
+/**
+ * The changes that one reader has not had yet, made into one delta. It costs what has changed, not what the tables hold.
+ */
+import { type Delta, deltaOf, type TouchedByTable } from "../core/Delta.js"
+import { emptyImage, type Image } from "../core/Image.js"
+
+/** A reader that is further behind gets whole tables compared. */
+const deltasMax = 256
+
+export class UnreadChanges {
+  private before = emptyImage
+  /** undefined: they are not known. */
+  private deltas: Array<Delta> | undefined
+
+  constructor(private after: Image) {}
+
+  add(delta: Delta): void {
+    this.after = delta.after
+    if (this.deltas !== undefined && this.deltas.push(delta) > deltasMax) this.deltas = undefined
+  }
+
+  take(): Delta {
+    const { after, before, deltas } = this
+    this.before = after
+    this.deltas = []
+    return deltaOf(before, after, deltas && touchedBy(deltas))
+  }
+}
+
+const touchedBy = (deltas: ReadonlyArray<Delta>): TouchedByTable => {
+  const of = (table: keyof TouchedByTable) =>
+    deltas.flatMap(({ [table]: { added, changed, removed } }) => [...added.keys(), ...changed.keys(), ...removed.keys()])
+  return {
+    nodes: of("nodes"),
+    tenants: of("tenants"),
+    topics: of("topics"),
+    users: of("users"),
+    aclRules: of("aclRules"),
+    bans: of("bans"),
+    amqp: of("amqp"),
+    config: of("config")
+  }
+}
