@@ -4,7 +4,7 @@
  *
  * An MQTT publish is acknowledged when the queues have it: to the tenant's routes the exchange is a store that takes what matches.
  */
-import { delayedPrefix, exchangeTopic as delayedTopic } from "@effectmq/messaging/Delayed"
+import { delayedPrefix, exchangeTopic as delayedTopic, exchangePublisher as self } from "@effectmq/messaging/Delayed"
 import type { Message } from "@effectmq/messaging/Message"
 import { Message as TopicMessage } from "@effectmq/messaging/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -16,16 +16,14 @@ import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { decodeDelayed, encodeDelayed } from "./DelayedMessage.js"
+import type { Binding } from "./exchanges/Binding.js"
 import { findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
 import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
 import { noProgress } from "./queue/Progress.js"
 import type { Progress, Publisher } from "./queue/Queue.js"
-import { filterOfKey, fromTopicMessage, toTopicMessage } from "./TopicMessage.js"
+import { filterOfKey, fromTopicMessage, toTopicMessage, topicOfKey } from "./TopicMessage.js"
 import type { SharedTopics } from "./VirtualHosts.js"
-
-/** No client can have this id: it holds a null character [MQTT-1.5.4-2]. */
-const self = "\u0000amqp"
 
 /** The user property of a waiting message that names a key under which it may not enter `amq.topic`. */
 const deniedKey = "denied-key"
@@ -51,7 +49,8 @@ const refusal = new StorageError({ reason: "full", message: "a queue refused the
 
 class Joined implements SharedTopics {
   private host: VirtualHost | undefined = undefined
-  private readonly bindingsByFilter = new Map<string, StreamBinding>()
+  /** How many bindings of `amq.topic` come to each filter. */
+  private readonly countsByFilter = new Map<string, number>()
   /** The message that was taken last: several filters may match it. */
   private last: Message | undefined = undefined
   /** A message comes from the shared topics: it does not go back there. */
@@ -71,10 +70,16 @@ class Joined implements SharedTopics {
   }
 
   share(message: AmqpMessage, publisher?: Publisher): number {
-    const shared = this.isTaking ? undefined : toTopicMessage(message, self, (topic) => this.rewritten(topic))
+    const verdict = this.isTaking ? undefined : this.space.rules.judge(topicOfKey(message.routingKey))
+    const shared =
+      verdict === undefined || verdict.refusal !== undefined ? undefined : toTopicMessage(message, self, () => verdict.topic)
     const waits = publisher !== undefined && shared !== undefined && shared.qos > 0
     if (!waits) publisher?.settled(0, true)
     if (shared === undefined) return 0
+    if (verdict?.dueMs !== undefined) {
+      this.schedule(shared, verdict.dueMs(this.space.time.nowMs()), waits ? publisher : undefined, 0)
+      return 1
+    }
     const { streams } = this.space.routes.route(shared.topic)
     const own = streams.filter(({ taker }) => taker === this).length
     return Math.max(0, this.space.publish(shared, waits ? acknowledgerOf(publisher) : undefined) - own)
@@ -97,36 +102,36 @@ class Joined implements SharedTopics {
     const properties =
       deniedKeys.length === 0 ? undefined : { userProperties: deniedKeys.map((key) => [deniedKey, key] as const) }
     const waiting = new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, properties, nowMs, 0, self, undefined)
-    const id = this.space.delayed.schedule(waiting, nowMs + delayMs, acknowledgerOf(publisher), tag)
+    this.schedule(waiting, nowMs + delayMs, publisher, tag)
+  }
+
+  /** `dueMs` undefined: it is too far away. */
+  private schedule(message: Message, dueMs: number | undefined, publisher: Publisher | undefined, tag: number): void {
+    const id = dueMs === undefined ? undefined : this.space.delayed.schedule(message, dueMs, acknowledgerOf(publisher), tag)
     if (id === undefined) publisher?.settled(tag, false)
   }
 
-  start(): void {
+  start(host: VirtualHost): void {
+    this.host = host
     this.space.delayed.startExchanges((message, acknowledger) =>
       this.due(message, { done: (error) => acknowledger.acknowledged(0, error, 0, -1, -1) })
     )
   }
 
-  follow(host: VirtualHost): void {
+  follow(host: VirtualHost, { routingKey }: Binding, change: 1 | -1): void {
     this.host = host
-    const wanted = new Set<string>()
-    for (const { routingKey } of host.topology.exchange(sharedExchange)?.bindingsByKey.values() ?? []) {
-      wanted.add(filterOfKey(routingKey))
-    }
+    const filter = filterOfKey(routingKey)
+    const before = this.countsByFilter.get(filter) ?? 0
+    const after = before + change
+    if (after === 0) this.countsByFilter.delete(filter)
+    else this.countsByFilter.set(filter, after)
+    if (before > 0 && after > 0) return
     const { routes } = this.space
-    for (const [filter, binding] of this.bindingsByFilter) {
-      if (wanted.delete(filter)) continue
-      routes.unbindStream(binding)
-      routes.watcher?.subscribed(filter, true, -1)
-      this.bindingsByFilter.delete(filter)
-    }
-    for (const filter of wanted) {
-      const binding = { topic: `${self}/${filter}`, filter, taker: this }
-      this.bindingsByFilter.set(filter, binding)
-      routes.bindStream(binding)
-      // To other nodes the exchange is a persistent subscriber.
-      routes.watcher?.subscribed(filter, true, 1)
-    }
+    const binding: StreamBinding = { topic: `${self}/${filter}`, filter, taker: this }
+    if (change === 1) routes.bindStream(binding)
+    else routes.unbindStream(binding)
+    // To other nodes the exchange is a persistent subscriber.
+    routes.watcher?.subscribed(filter, true, change)
   }
 
   take(message: Message, pending: Pending): void {

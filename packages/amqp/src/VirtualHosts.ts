@@ -7,6 +7,7 @@ import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { DefinitionsService } from "./Definitions.js"
+import type { Binding } from "./exchanges/Binding.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
 import { VirtualHost } from "./exchanges/VirtualHost.js"
 import { nameRights, unknownPublisher } from "./NameRights.js"
@@ -32,10 +33,10 @@ export interface SharedTopics {
   ): void
   /** Where a publish to the topic goes; undefined: nowhere. */
   rewritten?(topic: string): string | undefined
-  /** Bindings may have changed. */
-  follow(host: VirtualHost): void
+  /** A binding of `amq.topic` has come or gone. */
+  follow(host: VirtualHost, binding: Binding, change: 1 | -1): void
   /** The virtual host is whole: delayed messages may fall due. */
-  start?(): void
+  start?(host: VirtualHost): void
 }
 
 export interface VirtualHostsParts {
@@ -100,9 +101,8 @@ export class VirtualHosts {
       // From here on changes are taken as they come; what was read before is made in its order.
       this.hostsByTenant.set(tenant, host)
       yield* this.restore(tenant, host)
-      topics.follow(host)
       host.restored()
-      topics.start?.()
+      topics.start?.(host)
       return host
     })
   }
@@ -176,7 +176,7 @@ export class VirtualHosts {
       delay: topics.delay.bind(topics),
       rewritten: (topic) => topics.rewritten?.(topic),
       anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),
-      changed: () => topics.follow(host)
+      changed: (binding, change) => topics.follow(host, binding, change)
     })
     return host
   }

@@ -218,15 +218,16 @@ export const make = <State, Command, Event, Reply, Failure>(
 
     const states = Stream.unwrapScoped(
       Effect.gen(function* () {
-        const newest = yield* Effect.acquireRelease(Queue.sliding<State>(1), Queue.shutdown)
+        // `unsafeOffer` does not slide, so the queue only says that there is a newer state.
+        const changed = yield* Effect.acquireRelease(Queue.dropping<void>(1), Queue.shutdown)
         yield* Effect.acquireRelease(
           Effect.sync(() => {
-            newest.unsafeOffer(state)
-            return onChange((change) => newest.unsafeOffer(change.after))
+            changed.unsafeOffer(undefined)
+            return onChange(() => changed.unsafeOffer(undefined))
           }),
           (stop) => Effect.sync(stop)
         )
-        return Stream.fromQueue(newest)
+        return Stream.map(Stream.fromQueue(changed), () => state)
       })
     )
 

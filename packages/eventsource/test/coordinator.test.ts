@@ -221,20 +221,12 @@ describe("Coordinator", () => {
     run((counter) =>
       Effect.gen(function* () {
         yield* add(counter, 1)
-        const seen = yield* Effect.fork(
-          counter.states.pipe(
-            Stream.map((state) => state.total),
-            Stream.takeUntil((total) => total === 6),
-            Stream.runCollect
-          )
-        )
-        yield* Effect.yieldNow()
+        const pull = yield* Stream.toPull(Stream.map(counter.states, (state) => state.total))
+        expect([...(yield* pull)]).toEqual([1])
         yield* add(counter, 2)
         yield* add(counter, 3)
-        const totals = [...(yield* Fiber.join(seen))]
-        expect(totals[totals.length - 1]).toBe(6)
-        expect(totals).toEqual([...totals].sort((left, right) => left - right))
-      })
+        expect([...(yield* pull)]).toEqual([6])
+      }).pipe(Effect.scoped)
     ))
 
   it("rebuilds the same state from snapshot and events, wherever it was stopped", () =>

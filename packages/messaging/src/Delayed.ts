@@ -51,6 +51,9 @@ export const delayedPrefix = "d:"
 /** Of messages that wait for a delayed exchange of AMQP. Clients cannot publish below `$`. */
 export const exchangeTopic = "$amqp/delayed"
 
+/** The publisher of what comes from an exchange. No client can have this id: it holds a null character [MQTT-1.5.4-2]. */
+export const exchangePublisher = "\u0000amqp"
+
 /** How long a publish that failed waits for its next try. */
 const retryMs = 1000
 
@@ -232,14 +235,17 @@ export class Delayed {
       const entry = this.entriesById.get(id)
       if (entry === undefined) continue
       const { message, scheduling } = entry
-      const isForExchange = message.topic === exchangeTopic
-      const publish = isForExchange ? this.publishToExchange : this.publish
+      const publish = message.topic === exchangeTopic ? this.publishToExchange : this.publish
       if (publish === undefined) {
         this.early.push(entry)
         continue
       }
-      // Rules for topics do not apply to an exchange: the right to write to it was checked at the publish.
-      if (!isForExchange && scheduling !== undefined && this.mayPublish?.(message, scheduling) === false) {
+      // An exchange does not say whose message it was: the rights were checked at the publish.
+      if (
+        message.publisher !== exchangePublisher &&
+        scheduling !== undefined &&
+        this.mayPublish?.(message, scheduling) === false
+      ) {
         this.cancel(id)
         continue
       }

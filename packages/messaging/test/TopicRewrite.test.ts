@@ -91,6 +91,10 @@ describe("a rule that cannot be right", () => {
     expect(() => new TopicRewrite([rule(source, regex, dest)], "publish")).toThrow(message)
   })
 
+  it.each(["$delayed/5/b", "b/%c", "b/%u"])("is refused for records: %s", (dest) => {
+    expect(rewriteRuleError({ ...rule("a", "^a$", dest), records: true })).toContain("a rule for records cannot")
+  })
+
   it("is named by where it stands", () => {
     const rules = [rule("a", "^a$", "b"), rule("a", "(", "b")]
     expect(invalidRewriteRule(rules.slice(0, 1))).toBeUndefined()

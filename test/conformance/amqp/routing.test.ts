@@ -99,7 +99,33 @@ const delayed = { headers: { "x-delay": minuteMs } }
 const holding = (maxLength: number, overflow = "reject-publish") => ({ maxLength, arguments: { "x-overflow": overflow } })
 const byMqtt = (topic: string) => new Message(topic, Buffer.from("x"), 0, 1, 1, false, undefined, 0, 0, "device", undefined)
 
+it("MQTT reaches a binding of amq.topic until the last one with its filter is gone", async () => {
+  const { bound, channel, counts, space } = await start()
+  for (const queue of ["first", "second", "second"]) await bound(queue, "amq.topic", "a.*")
+  await channel.bindExchange("later", "amq.topic", "a.*")
+  await channel.deleteExchange("later")
+  for (let times = 0; times < 2; times++) await channel.unbindQueue("first", "amq.topic", "a.*")
+  space.publish(byMqtt("a/b"))
+  expect(await counts("first", "second")).toEqual([0, 1])
+  await channel.deleteQueue("second")
+  expect(space.routes.route("a/b").streams).toEqual([])
+})
+
 describe("a delayed message", () => {
+  it("can come of a rule for rewriting: subscribers get it late, queues at once", async () => {
+    const { bound, counts, pass, send, space, topics } = await start()
+    const rewrite = [{ action: "publish", source: "slow/#", regex: "^slow/(.+)$", dest: "$delayed/30/$1" }] as const
+    space.configure({ ...Messaging.defaultMessagingOptions, rewrite, delayedEnabled: true })
+    space.delayed.start((message, acknowledger) => void space.publish(message, acknowledger), new Set())
+    // As under a default of deny.
+    space.delayed.mayPublish = () => false
+    await bound("all", "amq.topic", "#")
+    await send("amq.topic", "slow.a")
+    expect([topics, await counts("all")]).toEqual([[], [1]])
+    await pass()
+    expect([topics, await counts("all")]).toEqual([["a"], [1]])
+  })
+
   it("waits for room in a full queue, and reaches everybody else once", async () => {
     const { bound, channel, counts, pass, send, space, topics } = await start()
     await bound("full", "later", "a", holding(1))

@@ -39,8 +39,8 @@ export interface HostPorts extends RouterPorts {
   readonly rewritten?: (topic: string) => string | undefined
   /** Calls back when other nodes go by the bindings of `amq.topic` too. */
   readonly whenRouted?: ((callback: () => void) => void) | undefined
-  /** Bindings of `amq.topic` may have changed. */
-  readonly changed: () => void
+  /** A binding of `amq.topic` has come or gone. */
+  readonly changed: (binding: Binding, change: 1 | -1) => void
 }
 
 export class VirtualHost implements QueueHost {
@@ -296,7 +296,7 @@ export class VirtualHost implements QueueHost {
           return
         }
         if (topology.bind(definition.binding)) {
-          if (definition.binding.source === sharedExchange) this.ports.changed()
+          if (definition.binding.source === sharedExchange) this.ports.changed(definition.binding, 1)
           this.giveRecent(definition.binding)
         }
         break
@@ -349,7 +349,7 @@ export class VirtualHost implements QueueHost {
 
   /** Bindings went: an exchange with auto-delete goes with its last one. */
   private leave(bindings: ReadonlyArray<Binding>): void {
-    if (bindings.some(({ source }) => source === sharedExchange)) this.ports.changed()
+    for (const binding of bindings) if (binding.source === sharedExchange) this.ports.changed(binding, -1)
     for (const { source } of bindings) {
       const exchange = this.topology.exchange(source)
       if (exchange?.declaration.autoDelete === true && exchange.bindingsByKey.size === 0)

@@ -69,12 +69,9 @@ const make = (options: Live<GroupsOptions>) =>
         return operations
       })
 
-    const stopFollowing = metadata.onChange(({ after, before }) => {
-      if (before.topicsByName === after.topicsByName) return
+    const stopFollowing = metadata.onChange((delta) => {
       const gone = new Map<string, Set<string>>()
-      for (const { name, tenant, topicId } of before.topicsByName.values()) {
-        if (topicOf(after, tenant, name)?.topicId !== topicId) gone.set(tenant, (gone.get(tenant) ?? new Set()).add(name))
-      }
+      for (const { name, tenant } of delta.topics.removed.values()) gone.set(tenant, (gone.get(tenant) ?? new Set()).add(name))
       for (const [tenant, topics] of gone) groupsByTenant.get(tenant)?.coordinator.forgetTopics((topic) => topics.has(topic))
     })
     const stopListening = options.onChange(({ groups }) => {
