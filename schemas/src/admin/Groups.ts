@@ -8,13 +8,18 @@ import * as Schema from "effect/Schema"
 export const GroupStanding = Schema.Literal("empty", "preparing", "completing", "stable")
 export type GroupStanding = typeof GroupStanding.Type
 
+export const UnavailablePartition = Schema.Struct({ topic: Schema.String, partition: Schema.Int, reason: Schema.String })
+export type UnavailablePartition = typeof UnavailablePartition.Type
+
 export const GroupSummary = Schema.Struct({
   tenant: Schema.String,
   group: Schema.String,
   state: GroupStanding,
   members: Schema.Int,
   /** Records that it has not read, of all partitions that it has committed something of. */
-  lag: Schema.Int
+  lag: Schema.Int,
+  /** Partitions that cannot be read now, and are left out of `lag`. Absent if there are none. */
+  unavailable: Schema.optional(Schema.Array(UnavailablePartition))
 })
 export type GroupSummary = typeof GroupSummary.Type
 

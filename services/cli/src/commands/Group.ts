@@ -1,7 +1,7 @@
 /**
  * `effectmq group`: consumer groups of Kafka clients.
  */
-import { GroupList, GroupView } from "@effectmq/schemas/admin/Groups"
+import { GroupList, type GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -15,6 +15,8 @@ import { date, done, json, line, list, record, table } from "../Output.js"
 
 const name = Args.text({ name: "group" }).pipe(Args.withDescription("id of the group"))
 
+const lagOf = ({ lag, unavailable }: GroupSummary) => (unavailable === undefined ? lag : `${lag} or more`)
+
 const listGroups = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const groups = yield* call(options, { path: ["groups"], query: namesQuery(options) }, GroupList)
@@ -22,7 +24,7 @@ const listGroups = Command.make("list", { ...nameOptions, ...adminOptions }, (op
       group.group,
       group.state,
       group.members,
-      group.lag
+      lagOf(group)
     ])
   })
 ).pipe(Command.withDescription("list groups, with the number of records that each has not read"))
@@ -36,10 +38,12 @@ const show = (asJson: boolean, group: GroupView) =>
       ["state", group.state],
       ["generation", group.generation],
       ["protocol", group.protocol],
-      ["lag", group.lag]
+      ["lag", lagOf(group)]
     ])
     const members = group.memberList.map((member) => [member.memberId, member.instanceId, member.clientId, member.address])
     if (members.length > 0) yield* line(`\n${table(["member", "instance", "client", "address"], members)}`)
+    const unavailable = group.unavailable?.map(({ topic, partition, reason }) => [topic, partition, reason])
+    if (unavailable !== undefined) yield* line(`\n${table(["topic", "partition", "unavailable"], unavailable)}`)
     const partitions = group.partitions.map((each) => [
       each.topic,
       each.partition,

@@ -15,11 +15,14 @@ const One = ({ name }: { readonly name: string }) => {
     <>
       <ItemHead place="groups" all="All groups" name={name} />
       <Problem of={group} />
+      <Problem
+        of={group.data?.unavailable?.map((each) => `${each.topic} ${each.partition} is left out: ${each.reason}.`).join(" ")}
+      />
       <Table<GroupPartition>
         label="Partitions"
         items={group.data?.partitions}
         id={(each) => `${each.topic} ${each.partition}`}
-        none="It has committed nothing yet."
+        none={group.data?.unavailable ? "No partition can be read now." : "It has committed nothing yet."}
         columns={[
           { head: "Topic", cell: (each) => <NameLink place="topics" name={each.topic} /> },
           { head: "Partition", cell: (each) => each.partition, right: true },
@@ -86,7 +89,7 @@ const List = () => {
           { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
           { head: "State", cell: (each) => each.state },
           { head: "Members", cell: (each) => each.members, right: true },
-          { head: "Lag", cell: (each) => number(each.lag), right: true },
+          { head: "Lag", cell: (each) => `${number(each.lag)}${each.unavailable ? " or more" : ""}`, right: true },
           {
             head: "Actions",
             unseen: true,

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { knownTenant, ok, query } from "./AdminRequest.js"
 import { ConsumerGroups } from "./ConsumerGroups.js"
+import { progressOf } from "./GroupProgress.js"
 import { lookThrough } from "./NamePages.js"
 import { BacklogQuery } from "./Queries.js"
 import { Sessions } from "./Sessions.js"
@@ -59,12 +60,11 @@ export const router = HttpRouter.empty.pipe(
         })
       }
       const kafka = Option.getOrUndefined(yield* Effect.serviceOption(ConsumerGroups))
-      if (kafka !== undefined) {
-        // What cannot be read now is told of by the page of the groups.
-        const operations = Option.getOrUndefined(yield* Effect.option(kafka.groups(tenant)))
-        for (const group of [...(operations?.coordinator.groups() ?? [])]) {
-          const progress = yield* Effect.orElseSucceed(operations?.progress(group) ?? Effect.succeed([]), () => [])
-          const lag = progress.reduce((sum, partition) => sum + partition.lag, 0)
+      // What cannot be read now is told of by the page of the groups.
+      const operations = kafka && Option.getOrUndefined(yield* Effect.option(kafka.groups(tenant)))
+      if (operations !== undefined) {
+        for (const group of [...operations.coordinator.groups()]) {
+          const { lag } = yield* progressOf(operations, group)
           largest.add("group", group.classic.groupId, lag)
         }
       }

@@ -2,7 +2,7 @@
  * `/groups`: the consumer groups of Kafka clients, and how far they are.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import type { GroupOperations, GroupRefused, PartitionProgress, ResetTarget } from "@effectmq/kafka/groups/GroupOperations"
+import type { GroupOperations, GroupRefused, ResetTarget } from "@effectmq/kafka/groups/GroupOperations"
 import type { Group } from "@effectmq/kafka/groups/GroupCoordinator"
 import { type GroupSummary, type GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import * as Effect from "effect/Effect"
@@ -21,6 +21,7 @@ import {
   tenant
 } from "./AdminRequest.js"
 import { ConsumerGroups } from "./ConsumerGroups.js"
+import { type GroupProgress, progressOf } from "./GroupProgress.js"
 import { namesOf } from "./NamePages.js"
 import { NamesQuery } from "./Queries.js"
 
@@ -51,15 +52,16 @@ const groupsOf = (tenantId: string) =>
         })
   )
 
-const summaryOf = (tenantId: string, { classic }: Group, progress: ReadonlyArray<PartitionProgress>): GroupSummary => ({
+const summaryOf = (tenantId: string, { classic }: Group, { lag, unavailable }: GroupProgress): GroupSummary => ({
   tenant: tenantId,
   group: classic.groupId,
   state: classic.state,
   members: classic.members.size,
-  lag: progress.reduce((sum, { lag }) => sum + lag, 0)
+  lag,
+  ...(unavailable.length === 0 ? {} : { unavailable })
 })
 
-const viewOf = (tenantId: string, group: Group, progress: ReadonlyArray<PartitionProgress>): GroupView => ({
+const viewOf = (tenantId: string, group: Group, progress: GroupProgress): GroupView => ({
   ...summaryOf(tenantId, group, progress),
   generation: group.classic.generation,
   protocol: group.classic.protocolName ?? null,
@@ -69,7 +71,7 @@ const viewOf = (tenantId: string, group: Group, progress: ReadonlyArray<Partitio
     clientId,
     address: clientHost.replace(/^\//, "")
   })),
-  partitions: progress.map(({ committedMs, ...rest }) => ({ ...rest, committedAtMs: committedMs }))
+  partitions: progress.partitions.map(({ committedMs, ...rest }) => ({ ...rest, committedAtMs: committedMs }))
 })
 
 const listGroups = Effect.gen(function* () {
@@ -78,14 +80,14 @@ const listGroups = Effect.gen(function* () {
   const operations = yield* groupsOf(tenantId)
   const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished)
   const summaries = yield* Effect.forEach(groups, (group) =>
-    Effect.map(operations.progress(group), (progress) => summaryOf(tenantId, group, progress))
-  ).pipe(Effect.mapError(refused))
+    Effect.map(progressOf(operations, group), (progress) => summaryOf(tenantId, group, progress))
+  )
   return ok(summaries.sort((a, b) => (a.group < b.group ? -1 : 1)))
 })
 
 const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
   operations.find(groupId).pipe(
-    Effect.flatMap((group) => Effect.map(operations.progress(group), (progress) => ok(viewOf(tenantId, group, progress)))),
+    Effect.flatMap((group) => Effect.map(progressOf(operations, group), (progress) => ok(viewOf(tenantId, group, progress)))),
     Effect.mapError(refused)
   )
 

@@ -1,0 +1,34 @@
+/** The lag of a consumer group, one of whose partitions is on a lost node. */
+import { GroupOffsets } from "@effectmq/kafka/groups/core/GroupOffsets"
+import type { GroupCoordinator } from "@effectmq/kafka/groups/GroupCoordinator"
+import { GroupOperations } from "@effectmq/kafka/groups/GroupOperations"
+import type { TenantTopics } from "@effectmq/kafka/topics/TenantTopics"
+import { StorageError } from "@effectmq/storage/StorageError"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { ConsumerGroups } from "../src/admin/ConsumerGroups.js"
+import { api, layer } from "./adminHarness.js"
+
+const offsets = new GroupOffsets()
+for (const partition of [2, 1, 0]) offsets.set("orders", partition, { offset: 3, leaderEpoch: -1, metadata: "", committedMs: 1 })
+const group = { offsets, classic: { groupId: "billing", state: "empty", generation: 1, members: { size: 0, all: () => [] } } }
+const coordinator = { group: () => group, groups: () => [group] } as unknown as GroupCoordinator
+const topics = {
+  nodeId: 1,
+  get: () => ({ partitions: 3 }),
+  look: (_: unknown, partition: number) =>
+    partition === 1
+      ? Effect.fail(new StorageError({ reason: "io", message: "node 2 is not there" }))
+      : Effect.succeed({ startOffset: () => 0, committedOffset: () => 10 })
+} as unknown as TenantTopics
+const groups = Layer.succeed(ConsumerGroups, { groups: () => Effect.succeed(new GroupOperations(coordinator, topics)) })
+
+it.scoped("is that of the other partitions, and the missing one is named", () =>
+  Effect.gen(function* () {
+    const summary = { lag: 14, unavailable: [{ topic: "orders", partition: 1, reason: "node 2 is not there" }] }
+    expect((yield* api("/groups")).body).toMatchObject([summary])
+    expect((yield* api("/groups/billing")).body).toMatchObject({ ...summary, partitions: [{ partition: 0 }, { partition: 2 }] })
+    expect((yield* api("/backlog")).body[0]).toEqual({ kind: "group", name: "billing", messages: 14 })
+  }).pipe(Effect.provide(layer().pipe(Layer.provide(groups))))
+)
