@@ -3,9 +3,11 @@
  */
 import { once } from "node:events"
 import { type AddressInfo, createServer } from "node:net"
+import { PassThrough } from "node:stream"
 import { type RunningTestBroker, startTestBroker } from "@effectmq/server/TestBroker"
 import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest"
+import { receive } from "../src/Receive.js"
 import { launch, outcomeOf, run } from "./cliProcess.js"
 
 vi.setConfig({ testTimeout: 60_000 })
@@ -52,6 +54,30 @@ describe("sub", () => {
       await new Promise((resolve) => setTimeout(resolve, 20))
     }
     expect(bytes).toBe(900_001)
+  })
+
+  it.each([0, 1, 2] as const)("takes no message while its output is full, at QoS %i", async (qos) => {
+    const output = new PassThrough({ highWaterMark: 1 })
+    const client = await connectAsync(broker.url)
+    const taken: Array<string> = []
+    const stop = receive(client, output, ({ payload }) => {
+      taken.push(String(payload))
+      output.write(payload)
+      return true
+    })
+    let arrived = 0
+    client.on("packetreceive", ({ cmd }) => cmd === "publish" && arrived++)
+    await client.subscribeAsync("stalled", { qos })
+    const publisher = await connectAsync(broker.url)
+    for (const text of ["a", "b", "c", "d"]) await publisher.publishAsync("stalled", text, { qos })
+    await publisher.endAsync()
+    await expect.poll(() => arrived).toBeGreaterThan(1)
+    expect(taken).toEqual(["a"])
+    output.read()
+    await expect.poll(() => taken).toEqual(["a", "b"])
+    stop()
+    await client.endAsync()
+    expect(taken).toEqual(["a", "b"])
   })
 
   it("tries again while the broker is unavailable, and fails if its subscription is then refused", async () => {

@@ -7,11 +7,12 @@ import * as Options from "@effect/cli/Options"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { IPublishPacket, MqttClient } from "mqtt"
+import type { IPublishPacket } from "mqtt"
 import type { CliFailure } from "../CliFailure.js"
 import { failed, usage } from "../CliFailure.js"
 import { disconnectReason } from "../DisconnectReason.js"
 import { connect, mqttOptions, rejected } from "../MqttClient.js"
+import { receive } from "../Receive.js"
 
 const printed = (
   topic: string,
@@ -44,25 +45,6 @@ const isFilter = (text: string): boolean =>
   text.split("/").every((level, at, levels) => level === "+" || (level === "#" ? at === levels.length - 1 : !/[+#]/.test(level)))
 
 const reconnectMs = 1000
-
-/** Acknowledges only the messages that `take` accepts. The others stay in the session. */
-const receive = (client: MqttClient, take: (topic: string, payload: Buffer, packet: IPublishPacket) => boolean): void => {
-  /** Packet ids at QoS 2 that were taken and may be sent again [MQTT-4.3.3-10]. */
-  const unreleased = new Set<number | undefined>()
-  client.on("packetreceive", (packet) => {
-    if (packet.cmd === "pubrel") unreleased.delete(packet.messageId)
-    if (packet.cmd === "connack" && !(packet.sessionPresent || packet.reasonCode || packet.returnCode)) unreleased.clear()
-  })
-  client.on("message", (topic, payload, packet) => {
-    if (packet.qos === 0) take(topic, payload, packet)
-  })
-  // As an option of `connect` it would hold for MQTT 5 only.
-  client.options.customHandleAcks = (topic, payload, packet: IPublishPacket, answer) => {
-    if (!unreleased.has(packet.messageId) && !take(topic, payload, packet)) return answer(new Error("not taken"))
-    if (packet.qos === 2) unreleased.add(packet.messageId)
-    answer(0)
-  }
-}
 
 export const sub = Command.make(
   "sub",
@@ -113,17 +95,19 @@ export const sub = Command.make(
       const ended = yield* Deferred.make<void, CliFailure>()
       const end = (outcome: Effect.Effect<void, CliFailure>) => Deferred.unsafeDone(ended, outcome)
       let count = 0
+      let stopReceiving = () => {}
       const reconnecting = { reconnectPeriod: reconnectMs, reconnectOnConnackError: true }
       // Listening begins before the connection does: a session that goes on may bring messages at once.
       const client = yield* connect(options, { ...session, ...reconnecting }, (unconnected) => {
-        receive(unconnected, (topic, payload, packet) => {
+        stopReceiving = receive(unconnected, process.stdout, (packet) => {
           if (count >= wanted) return false
-          process.stdout.write(printed(topic, payload, packet, options))
+          process.stdout.write(printed(packet.topic, packet.payload as Buffer, packet, options))
           count++
           if (count >= wanted) end(Effect.void)
           return true
         })
       })
+      yield* Effect.addFinalizer(() => Effect.sync(stopReceiving))
       let reason = disconnectReason(0)
       let lost = false
       client.on("disconnect", ({ reasonCode }) => {
