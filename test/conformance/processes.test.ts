@@ -2,6 +2,7 @@
  * `effectmq start --processes 3`: three processes that are one broker to everybody.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { createConnection } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connect, connectAsync, type MqttClient } from "mqtt"
@@ -135,6 +136,26 @@ describe("several processes", () => {
       40_000
     )
     for (const client of clients.splice(0)) await client.endAsync(true)
+  })
+
+  it("close a connection that was on its way to one that is killed", async () => {
+    const pid = Number(pidOf(2))
+    process.kill(pid, "SIGSTOP")
+    let settled = 0
+    // Six, so that each process has its turn. The stopped one is offered a single connection.
+    for (let count = 0; count < 6; count++) {
+      createConnection(broker.port, "127.0.0.1")
+        .on("error", () => {})
+        .on("close", () => settled++)
+        .resume()
+        .end()
+    }
+    try {
+      await until(() => settled === 5, "the others have closed theirs")
+    } finally {
+      process.kill(pid, "SIGKILL")
+    }
+    await until(() => settled === 6, "the last is closed")
   })
 
   it("let no client in before the slowest has restored its sessions", async () => {

@@ -11,6 +11,7 @@ import type { ProcessPart } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "./CliFailure.js"
 import { restartMessage, restoredMessage } from "./ProcessMessages.js"
+import { closeStrandedSockets } from "./StrandedSockets.js"
 
 /** No key of the configuration, as those with the prefix of the broker are. */
 const variable = "PROCESS_OF_EFFECTMQ"
@@ -89,6 +90,11 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
         const beganMs = performance.now()
         const worker = cluster.fork({ [variable]: JSON.stringify(part) })
         workers.set(part.index, worker)
+        closeStrandedSockets(worker)
+        // Handing a socket to one that has just died fails. That must not end this process, and with it all others.
+        worker.on("error", (error: NodeJS.ErrnoException) => {
+          if (error.code !== "EPIPE" && error.code !== "ECONNRESET") throw error
+        })
         worker.on("message", (message) => {
           if (message !== restoredMessage) return
           restored.add(part.index)
