@@ -25,6 +25,8 @@ export interface NodeStateService {
   readonly listeners: Array<ListenerAddress>
   /** What the other processes of this node answer to a GET; those that do not answer are left out. Absent where there are none. */
   ofProcesses?: ((url: string) => Effect.Effect<ReadonlyArray<string>>) | undefined
+  /** Why another process of this node cannot do its work, if one says so in time. */
+  faultOfProcesses?: Effect.Effect<string | undefined> | undefined
   /** Each reads certificates again from their files. */
   readonly certificates?: Array<Effect.Effect<void, { readonly message: string }>>
 }
@@ -66,3 +68,10 @@ export const faultOf = ({ faults }: NodeStateService): string | undefined => {
   }
   return undefined
 }
+
+/** The same, of whichever of its processes. */
+export const anyFaultOf = (state: NodeStateService): Effect.Effect<string | undefined> =>
+  Effect.suspend(() => {
+    const own = faultOf(state)
+    return own === undefined && state.faultOfProcesses !== undefined ? state.faultOfProcesses : Effect.succeed(own)
+  })

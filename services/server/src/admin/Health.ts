@@ -4,15 +4,16 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { faultOf, NodeState, waitsForOf } from "../NodeState.js"
+import { anyFaultOf, NodeState, waitsForOf } from "../NodeState.js"
 
 export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/health/live", Effect.succeed(HttpServerResponse.unsafeJson({ status: "live" }))),
   HttpRouter.get(
     "/health/ready",
-    Effect.map(NodeState, (state) => {
+    Effect.gen(function* () {
+      const state = yield* NodeState
+      const problem = yield* anyFaultOf(state)
       const { phase } = state
-      const problem = faultOf(state)
       const waitsFor = waitsForOf(state)
       const degraded = phase === "serving" ? state.degraded?.() : undefined
       const answer = {

@@ -4,7 +4,8 @@
  * | request | asked |
  * | --- | --- |
  * | lists of sessions, connections, subscriptions, slow subscribers, consumer groups, delayed messages, errors of clients, backlog and changes; whom a rule would shut out | all nodes, and put together |
- * | one session, one connection, one group, one delayed message | this node, then the others until one has it |
+ * | one session, one connection, one group, one delayed message | this node, then the others until one has it; 503 if a silent one may |
+ * | deleting a retained message | all nodes, since each has a copy |
  * | AMQP | the node that has the tenant's virtual host |
  *
  * Nodes ask each other by `admin/1`; who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
@@ -24,7 +25,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
-import { NodeState } from "../NodeState.js"
+import { faultOf, NodeState } from "../NodeState.js"
 import { processStep } from "../ProcessPart.js"
 import { AdminCaller, type AdminCallerService, administrator } from "./AdminCaller.js"
 import { AdminError, errorResponse } from "./AdminRequest.js"
@@ -74,6 +75,8 @@ const defaultLimits: Readonly<Record<string, number>> = {
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
 
 const answerMsMax = 10_000
+/** Probes of readiness often give up after a second. */
+const faultMsMax = 500
 
 /** What this node itself answers, refusals included. */
 const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked): Effect.Effect<Answered> => {
@@ -112,6 +115,11 @@ const responseOf = ({ body, stale, status }: Answered) => {
     : HttpServerResponse.text(body, { status, headers, contentType: "application/json" })
 }
 
+/** Of a 404. Tenants and topics are in the metadata, which all nodes share. */
+const isUnknownToAll = ({ body }: Answered): boolean => ["UnknownTenant", "UnknownTopic"].includes(JSON.parse(body).error)
+
+const isGone = (answer: Answered | undefined): boolean => answer?.status === 204 || answer?.status === 404
+
 type Listed = ReadonlyArray<unknown> | Readonly<Record<string, unknown>>
 
 /** Lists as one, in the order if there is one (`true`: by client id). Those that have an order or say `more` are cut to the limit. */
@@ -147,12 +155,13 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
     const metrics = Effect.map(exporter?.scrape() ?? Effect.succeed(""), (body): Answered => ({ status: 200, body }))
     const questions = yield* NodeQuestions.make(nodes.transport, channel, (asked, _, answer) => {
       const { url } = asked as Asked
+      if (url === "/fault") return answer({ status: 200, body: (state && faultOf(state)) ?? "" })
       run(Effect.map(url === "/metrics" ? metrics : answerOf(app, asked as Asked), answer))
     })
-    const ask = (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> =>
+    const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> =>
       Effect.async<Answered | undefined>((resume) =>
         questions.ask(target, asked, (answer) => resume(Effect.succeed(answer as Answered | undefined)))
-      ).pipe(Effect.timeoutOption(answerMsMax), Effect.map(Option.getOrUndefined))
+      ).pipe(Effect.timeoutOption(waitMsMax), Effect.map(Option.getOrUndefined))
     const others = () => nodes.alive().filter(({ nodeId }) => nodeId !== nodes.transport.nodeId)
 
     if (state !== undefined && nodes.transport.nodeId < processStep) {
@@ -161,6 +170,15 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         Effect.forEach(others().filter(isProcess), (target) => ask(target, { method: "GET", url, body: "" }), {
           concurrency: "unbounded"
         }).pipe(Effect.map((answers) => answers.flatMap((answer) => (answer?.status === 200 ? [answer.body] : []))))
+      const faultAt = (target: NodeTarget) =>
+        Effect.map(ask(target, { method: "GET", url: "/fault", body: "" }, faultMsMax), (answer) =>
+          answer?.status === 200 && answer.body !== ""
+            ? [`process ${1 + Math.floor(target.nodeId / processStep)}: ${answer.body}`]
+            : []
+        )
+      state.faultOfProcesses = Effect.suspend(() =>
+        Effect.forEach(others().filter(isProcess), faultAt, { concurrency: "unbounded" })
+      ).pipe(Effect.map((faults) => faults.flat()[0]))
     }
 
     const listed = (asked: Asked, limit: number, order: ListOrder | boolean) =>
@@ -173,21 +191,43 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         return responseOf({ ...own, body: JSON.stringify(together(all, limit, order)) })
       })
 
-    const found = (asked: Asked) =>
+    /** `lost`: fenced nodes that may have it on their disks. */
+    const found = (asked: Asked, lost: ReadonlyArray<number>) =>
       Effect.gen(function* () {
         const own = yield* answerOf(app, asked)
         if (own.status !== 404) return responseOf(own)
+        const silent = [...lost]
         for (const target of others()) {
           const answer = yield* ask(target, asked)
-          if (answer !== undefined && answer.status !== 404) return responseOf(answer)
+          if (answer === undefined) silent.push(target.nodeId)
+          else if (answer.status !== 404) return responseOf(answer)
         }
-        return responseOf(own)
+        if (silent.length === 0 || isUnknownToAll(own)) return responseOf(own)
+        return yield* Effect.fail(
+          unavailable(`no node that answers has it, but node ${silent.join(" or ")} may: try again later`)
+        )
+      })
+
+    /** A fenced node hears of the removal when it is back. */
+    const deletedEverywhere = (asked: Asked) =>
+      Effect.gen(function* () {
+        const own = yield* answerOf(app, asked)
+        if (!isGone(own)) return responseOf(own)
+        const targets = others()
+        const answers = yield* Effect.forEach(targets, (target) => ask(target, asked), { concurrency: "unbounded" })
+        const left = targets.filter((_, at) => !isGone(answers[at])).map(({ nodeId }) => nodeId)
+        if (left.length > 0)
+          return yield* Effect.fail(unavailable(`node ${left.join(" and ")} may still have it: try again later`))
+        return responseOf(answers.find((answer) => answer?.status === 204) ?? own)
       })
 
     return Effect.gen(function* () {
       const request = yield* HttpServerRequest.HttpServerRequest
       const { pathname, searchParams } = new URL(request.url, "http://localhost")
       const [resource = "", ...rest] = pathname.split("/").slice(3)
+      if (resource === "retained" && request.method === "DELETE") {
+        return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
+      }
       const isTrial = pathname === "/api/v1/acl/try/rule"
       const isList = isTrial || lists.has(resource)
       const home = resource === "amqp" ? amqp?.home?.(searchParams.get("tenant") ?? defaultTenant) : undefined
@@ -202,7 +242,7 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the virtual host, does not answer`))
       }
-      if (rest.length > 0 && !isTrial) return yield* found(asked)
+      if (rest.length > 0 && !isTrial) return yield* found(asked, resource === "connections" ? [] : nodes.lost())
       const limit = Number(searchParams.get("limit") ?? defaultLimits[resource] ?? 100)
       const isPage = resource === "sessions" && (searchParams.has("contains") || searchParams.has("after"))
       return yield* listed(asked, limit > 0 ? limit : 100, listOrders[resource] ?? isPage)

@@ -8,7 +8,7 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import process from "node:process"
 import { resolve } from "node:path"
-import { faultOf, NodeState } from "../NodeState.js"
+import { anyFaultOf, NodeState } from "../NodeState.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { version } from "../Version.js"
 import { ok } from "./AdminRequest.js"
@@ -18,7 +18,7 @@ export const status = Effect.gen(function* () {
   const state = yield* NodeState
   const settings = (yield* ServerSettings).live.current
   const meters = yield* Meters
-  const fault = faultOf(state)
+  const fault = yield* anyFaultOf(state)
   const answer: Status = {
     nodeId: settings["node.id"],
     nodeName: settings["node.name"],
