@@ -51,3 +51,15 @@ it("are known to be published when their node is back, and those that wait there
   cluster.publish(2, "wills", "end")
   await eventually(() => expect(watcher.received).toEqual(["offline", "end"]))
 })
+
+it("expire counted from when they are published, not from when their client connected", async () => {
+  cluster = await PeerCluster.start(1, 2)
+  const message = new Message("wills", Buffer.from("x"), 0, 1, 1, true, undefined, 1000, 61_000, "client", undefined)
+  cluster.space(2).peers?.setWill("client", { message, delaySeconds: 0 })
+  await cluster.routed(2)
+  cluster.say(2, 1)
+  await eventually(() => {
+    const published = cluster.space(1).retained.get("wills")?.message
+    expect(published && published.expiresAtMs - published.publishedAtMs).toBe(60_000)
+  })
+})

@@ -4,7 +4,7 @@
  * Where a node is lost, the lowest of those that are there publishes them, each after its delay unless its client has come back.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import type { Message } from "../Message.js"
+import { Message } from "../Message.js"
 import { appendMessage, readMessages } from "../MessageRecord.js"
 import type { KeptWill } from "../SpacePeers.js"
 import type { TenantSpace } from "../TenantSpace.js"
@@ -27,8 +27,12 @@ interface Due {
 /** Timers take no longer ones. */
 const delayMsMax = 2 ** 31 - 1
 
-/** As published now. */
-const renewed = (message: Message, nowMs: number): Message => message.with({ publishedAtMs: nowMs })
+/** As published now: its expiry interval begins here too [MQTT5 3.1.3.2.4]. */
+const renewed = (message: Message, nowMs: number): Message => {
+  const { topic, payload, qos, retain, properties, publisher, origin } = message
+  const expiresAtMs = message.expiresAtMs === 0 ? 0 : nowMs + message.expiresAtMs - message.publishedAtMs
+  return new Message(topic, payload, 0, payload.length, qos, retain, properties, nowMs, expiresAtMs, publisher, origin)
+}
 
 export class PeerWills {
   private readonly own = new Map<string, KeptWill>()
