@@ -20,27 +20,38 @@ interface Candidate {
   readonly weight: number
 }
 
-export class GroupMatch {
-  private turn = 0
+/** Shared by all topics of one group. */
+export interface GroupTurns {
+  next: number
+}
 
+export class GroupMatch {
   constructor(
     /** As `groupKey`. */
     readonly key: string,
     readonly nodes: ReadonlyArray<GroupNode>,
-    private readonly random: () => number
+    private readonly random: () => number,
+    private readonly turns: GroupTurns = { next: 0 },
+    private readonly ownNodeId = 0
   ) {}
 
   /** undefined: the members of this node. */
   choose(message: Message, own: SharedGroup | undefined): GroupNode | undefined {
     let candidates: Array<Candidate> = this.nodes.flatMap((node) => (node.members > 0 ? [{ node, weight: node.members }] : []))
-    if (own?.online === true) candidates.unshift({ node: undefined, weight: own.size })
+    if (own?.online === true) candidates.unshift({ node: undefined, weight: own.onlineCount })
     if (candidates.length === 0) {
       candidates = this.nodes.flatMap((node) => (node.storedSince !== undefined ? [{ node, weight: 1 }] : []))
       if (own?.durable === true) candidates.unshift({ node: undefined, weight: 1 })
     }
     const total = candidates.reduce((sum, { weight }) => sum + weight, 0)
     if (total === 0) return undefined
-    let place = this.place(message, total, own?.strategy ?? "round-robin")
+    const strategy = own?.strategy ?? "round-robin"
+    if (strategy === "hash-client" || strategy === "hash-topic") {
+      // A hash must lead to the same node wherever the message comes in.
+      const idOf = ({ node }: Candidate) => node?.peer.node.nodeId ?? this.ownNodeId
+      candidates.sort((left, right) => idOf(left) - idOf(right))
+    }
+    let place = this.place(message, total, strategy)
     for (const { node, weight } of candidates) {
       if (place < weight) return node
       place -= weight
@@ -51,7 +62,7 @@ export class GroupMatch {
   private place(message: Message, total: number, strategy: SharedStrategy): number {
     switch (strategy) {
       case "round-robin":
-        return this.turn++ % total
+        return this.turns.next++ % total
       case "random":
         return Math.floor(this.random() * total)
       case "sticky":

@@ -64,7 +64,7 @@ export class PeerCall implements NodeLinkHandler {
         peers.withTenant(word.tenant, ({ wills }) => wills.learn(node.nodeId, word.changes))
         return
       case "kept":
-        node.copies.get(word.tenant)?.kept(word.position)
+        node.copies.get(word.tenant)?.kept(word.position, word.log)
         return
       case "acks":
         if (word.live !== undefined) node.live.acknowledged(word.live)

@@ -126,7 +126,7 @@ export class PeerHost implements NodeLinkHandler {
         this.tenants.push(word.tenant)
         return
       case "copied":
-        this.peers.withTenant(word.tenant, () => this.say({ ...word, is: "kept" }))
+        this.peers.withTenant(word.tenant, () => this.say({ ...word, is: "kept", log: this.peers.logOf(word.tenant) }))
         return
       case "confirmed":
         this.node.confirmed = word.number

@@ -28,6 +28,16 @@ class Numbers extends Watermark implements Acknowledger {
   }
 }
 
+/**
+ * Of messages that stand in no log of the other. Only their retained copy goes to disk, and `Retained` tries that again by itself.
+ * A refusal counts as done: the message does not come again, and an open number would hold up all later ones for ever.
+ */
+class LiveNumbers extends Numbers {
+  override acknowledged(number: number): void {
+    super.acknowledged(number, undefined)
+  }
+}
+
 interface ReadLog {
   readonly log: string
   /** By source, offsets. */
@@ -61,7 +71,7 @@ export class PeerInbox {
     private readonly nodeId: number,
     private readonly mark: () => void
   ) {
-    this.live = new Numbers(0, mark)
+    this.live = new LiveNumbers(0, mark)
   }
 
   /** After a restart: what the log of this node has of the other's. */
@@ -79,7 +89,7 @@ export class PeerInbox {
   begin(start: string): void {
     if (start === this.start) return
     this.start = start
-    this.live = new Numbers(0, this.mark)
+    this.live = new LiveNumbers(0, this.mark)
   }
 
   /** Everything up to this number is here. */

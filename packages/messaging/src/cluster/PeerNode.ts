@@ -23,7 +23,7 @@ export interface TenantMessages {
 export interface TenantRetained {
   readonly isUnderWay: boolean
   begin(): void
-  kept(position: number): void
+  kept(position: number, log?: string): void
   pump(): void
 }
 

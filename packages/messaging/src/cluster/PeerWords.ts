@@ -26,8 +26,8 @@ export type PeerWord =
   | { readonly is: "tenant"; readonly tenant: TenantWord }
   /** The caller goes by all changes up to the number, also after a restart where they are of stored subscriptions. */
   | { readonly is: "confirmed"; readonly number: number }
-  /** The caller's retained messages that the host may have missed, up to the position among their changes; the host says it back. */
-  | { readonly is: "copied" | "kept"; readonly tenant: string; readonly position: number }
+  /** The caller's retained messages that the host may have missed, up to the position among their changes; the host says it back, after 0.4.1 with the name of its log. */
+  | { readonly is: "copied" | "kept"; readonly tenant: string; readonly position: number; readonly log?: string | undefined }
   /** The host takes the caller for gone. */
   | { readonly is: "fenced" }
   /** The host does not know its own subscribers yet. */

@@ -20,6 +20,8 @@ export class RetainedCopy {
   private next: number | undefined
   private until = 0
   private isReading = false
+  /** The other has named its log since this node started. */
+  private isNamed = false
   /** Once the other has all up to the number, it has these changes. */
   private mark: { readonly number: number; readonly end: number } | undefined
 
@@ -28,7 +30,7 @@ export class RetainedCopy {
     private readonly from: CopiedFrom,
     public position: number,
     /** Name of the other's log of this tenant; undefined where it has not said. */
-    readonly log: string | undefined
+    public log: string | undefined
   ) {}
 
   get isUnderWay(): boolean {
@@ -43,8 +45,25 @@ export class RetainedCopy {
     this.pump()
   }
 
+  /** The other names its log, if it does. True if that is another than before: it has lost its data, and needs everything. */
+  follow(log: string | undefined): boolean {
+    if (log === undefined) return false
+    const isLost = this.log !== undefined && this.log !== log
+    if (isLost) this.position = 0
+    this.log = log
+    this.isNamed = true
+    return isLost
+  }
+
   /** The other has all up to there; what was published since went to it at once. */
-  kept(position: number): void {
+  kept(position: number, log?: string): void {
+    if (log === undefined && !this.isNamed && this.log !== undefined) {
+      // A node of 0.4.1 does not say whether the stored position still holds.
+      this.log = undefined
+      this.position = 0
+      return this.begin()
+    }
+    if (this.follow(log)) return this.begin()
     this.next = undefined
     this.position = Math.max(this.position, position)
   }
@@ -62,17 +81,17 @@ export class RetainedCopy {
   pump(): void {
     const { link } = this.node
     if (this.next === undefined || this.isReading || link === undefined || link.saturated) return
+    if (this.next === Number.POSITIVE_INFINITY) return
     const { place, retained, tenant } = this.from
     if (this.next >= this.until) {
       link.send(encodeWord({ is: "copied", tenant, position: this.until }))
       this.next = Number.POSITIVE_INFINITY
       return
     }
-    if (this.next === Number.POSITIVE_INFINITY) return
     this.isReading = true
     retained.changes(this.next, (batches, nextOffset) => {
       this.isReading = false
-      if (this.next === undefined || this.node.link !== link) return
+      if (this.next === undefined || this.node.link !== link) return this.pump()
       for (const batch of batches) link.send(retainedBatch(batch, place))
       this.next = nextOffset
       this.pump()

@@ -2,14 +2,15 @@
  * One tenant's subscribers on other nodes, and what the others are told of those here.
  */
 import { exclusivePrefix, membersOf, OwnRoutes, type RouteChange, storedKind } from "../core/OwnRoutes.js"
-import { filterOfGroup, PeerTable } from "../core/PeerTable.js"
+import { filterOfGroup, type PeerGroup, PeerTable } from "../core/PeerTable.js"
 import type { PeerMatches } from "../core/RouteTable.js"
+import { isBridgeState } from "../core/TopicFilter.js"
 import type { Message } from "../Message.js"
 import type { Acknowledger } from "../Publish.js"
 import type { OpenPublish } from "../Subscriber.js"
 import type { KeptWill, SpacePeers } from "../SpacePeers.js"
 import type { TenantSpace } from "../TenantSpace.js"
-import { GroupMatch } from "./GroupMatch.js"
+import { GroupMatch, type GroupTurns } from "./GroupMatch.js"
 import type { PeerNode } from "./PeerNode.js"
 import type { PeerOrigin } from "./PeerInbox.js"
 import { PeerRoute } from "./PeerRoute.js"
@@ -40,6 +41,7 @@ export class TenantPeers implements SpacePeers {
   private readonly freshByNode = new Map<number, Set<string>>()
   private readonly spaces = new Map<PeerNode, PeerSpace>()
   private readonly copies = new Map<PeerNode, RetainedCopy>()
+  private readonly turnsByGroup = new WeakMap<PeerGroup["interestByNode"], GroupTurns>()
 
   constructor(
     readonly space: TenantSpace,
@@ -113,6 +115,8 @@ export class TenantPeers implements SpacePeers {
   /** Gives a retained message to the nodes where nobody is subscribed to it: all of them keep it. */
   spread(publish: OpenPublish, known: PeerMatches | undefined): void {
     const { message } = publish
+    // Each node publishes its own figures under the same names.
+    if (message.topic.startsWith("$SYS/") && !isBridgeState(message.topic)) return
     for (const node of this.peers.nodes()) {
       if (known?.has(node.nodeId) === true) continue
       this.spaceOf(node).send(message, message.qos > 0 ? publish : undefined)
@@ -145,16 +149,15 @@ export class TenantPeers implements SpacePeers {
   /** `theirs`: the tenants there, as far as the other has said. */
   copyRetained(node: PeerNode, theirs: ReadonlyArray<TenantWord>): RetainedCopy | undefined {
     const { tenant, retained } = this.space
-    if (this.copies.has(node)) return undefined
-    // One that has lost its data has a log of another name.
     const log = theirs.find(({ name }) => name === tenant)?.log
+    const known = this.copies.get(node)
+    if (known !== undefined) {
+      known.follow(log)
+      return undefined
+    }
     const copied = this.store.copied(node.nodeId)
-    const copy = new RetainedCopy(
-      node,
-      { tenant, place: this.place, retained },
-      copied !== undefined && copied.log === log ? copied.position : 0,
-      log
-    )
+    const copy = new RetainedCopy(node, { tenant, place: this.place, retained }, copied?.position ?? 0, copied?.log)
+    copy.follow(log)
     this.copies.set(node, copy)
     node.copies.set(tenant, copy)
     return copy
@@ -246,7 +249,9 @@ export class TenantPeers implements SpacePeers {
         const storedSince = (kinds & storedKind) === 0 ? undefined : since
         return node === undefined ? [] : [{ peer: this.spaceOf(node), members: membersOf(kinds), since, storedSince }]
       })
-      return new GroupMatch(key, nodes, Math.random)
+      const turns = this.turnsByGroup.get(interestByNode) ?? { next: 0 }
+      this.turnsByGroup.set(interestByNode, turns)
+      return new GroupMatch(key, nodes, Math.random, turns, this.nodeId)
     })
     return matches.length + groups.length === 0 ? undefined : new PeerRoute(matches, groups, this.nodeId)
   }

@@ -37,6 +37,7 @@ export const eventually = async (check: () => void): Promise<void> => {
 class OneNode {
   scope: Scope.CloseableScope | undefined
   space: TenantSpace | undefined
+  messaging: Messaging.MessagingService | undefined
   readonly acknowledged: Array<number> = []
   readonly failed: Array<number> = []
   constructor(readonly engines: Context.Context<ShardEngines.ShardEngines>) {}
@@ -107,6 +108,7 @@ export class PeerCluster {
       Layer.provide(Layer.merge(Layer.succeed(Metadata, metadata), PrometheusMeters.layer()))
     )
     const messaging = Context.get(await Effect.runPromise(Layer.buildWithScope(layer, node.scope)), Messaging.Messaging)
+    node.messaging = messaging
     node.space = await Effect.runPromise(messaging.space("default"))
     await restore()
     node.space.restored(new Set(), () => true)
@@ -117,6 +119,19 @@ export class PeerCluster {
     const { scope } = this.nodes.get(nodeId) as OneNode
     if (scope !== undefined) await Effect.runPromise(Scope.close(scope, Exit.void))
     this.node(nodeId).scope = undefined
+  }
+
+  /** From now on the node's space is that of another tenant. */
+  async open(nodeId: number, tenant: string): Promise<void> {
+    const node = this.node(nodeId)
+    node.space = await Effect.runPromise((node.messaging as Messaging.MessagingService).space(tenant))
+    node.space.restored(new Set(), () => true)
+  }
+
+  /** Stops it and loses its data. */
+  async wipe(nodeId: number): Promise<void> {
+    await this.stop(nodeId)
+    this.nodes.delete(nodeId)
   }
 
   async remove(): Promise<void> {

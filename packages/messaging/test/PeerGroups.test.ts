@@ -1,0 +1,41 @@
+/**
+ * Shared subscriptions with members on several nodes.
+ */
+import { afterEach, beforeEach, expect, it } from "vitest"
+import { eventually, PeerCluster } from "./support/PeerCluster.js"
+
+let cluster: PeerCluster
+beforeEach(async () => {
+  cluster = await PeerCluster.start(1, 2, 3)
+})
+afterEach(() => cluster.remove())
+
+const member = (nodeId: number, clientId: string) => cluster.subscriber(nodeId, clientId).subscribe("jobs/#", { group: "g" })
+
+/** How many of eight messages a member on node 1 and one on node 2 get. */
+const shares = async (publish: (index: number) => void, prepare = () => {}) => {
+  const members = [member(1, "one"), member(2, "two")]
+  prepare()
+  await Promise.all([cluster.routed(1), cluster.routed(2)])
+  for (let index = 0; index < 8; index++) publish(index)
+  await eventually(() => expect(members.flatMap(({ received }) => received)).toHaveLength(8))
+  return members.map(({ received }) => received.length)
+}
+
+it("take turns although each message has another topic", async () => {
+  expect(await shares((index) => cluster.publish(1, `jobs/${index}`, "x"))).toEqual([4, 4])
+})
+
+it("give no turns to members that are away", async () => {
+  for (const clientId of ["away", "gone"]) member(1, clientId).online = false
+  expect(await shares(() => cluster.publish(1, "jobs/a", "x"))).toEqual([4, 4])
+})
+
+it("give a topic to one member by its hash, wherever it is published", async () => {
+  const byTopic = () => {
+    for (const space of [1, 2, 3].map((nodeId) => cluster.space(nodeId))) {
+      space.configure({ ...space["options"], sharedStrategy: "hash-topic" })
+    }
+  }
+  expect(await shares((index) => cluster.publish(1 + (index % 2), "jobs/a", "x"), byTopic)).toContain(8)
+})
