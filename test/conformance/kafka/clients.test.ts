@@ -96,6 +96,27 @@ describe("Kafka clients", () => {
     expect(await kafkajsClient.seek(access, "sensors", 0)).toEqual([0, 2, "open"])
   })
 
+  it("records are rewritten by the rules that ask for it, and need the right to the new topic", async () => {
+    const put = async (path: string, body: unknown) => {
+      const answer = await fetch(`${broker.adminUrl}/api/v1/${path}`, { method: "PUT", body: JSON.stringify(body) })
+      expect(answer.ok, await answer.text()).toBe(true)
+    }
+    const names = ["moved", "kept", "secret"]
+    const rule = (name: string) => ({ action: "publish", source: `old/${name}/#`, regex: "^old/(.+)$", dest: "new/$1" })
+    await put("config/mqtt.rewrite", { value: names.map((name) => ({ ...rule(name), records: name !== "kept" })) })
+    await put("acl/rules/secret", { position: 1, effect: "deny", action: "publish", filter: "new/secret/#", who: {} })
+    for (const name of names) await put(`topics/${name}`, { partitions: 1, mqttFilter: `old/${name}/#` })
+    const mqtt = await connectAsync(`mqtt://127.0.0.1:${broker.port}`)
+    const heard: Array<string> = []
+    await mqtt.on("message", (name) => heard.push(name)).subscribeAsync(["old/#", "new/#"])
+    const produce = (name: string) => kafkajsClient.produce(access, name, [["gzip", ["x"]]])
+    await expect(produce("secret")).rejects.toThrow(/authoriz/i)
+    await Promise.all(["moved", "kept"].map(produce))
+    await until(() => heard.length === 2, "the subscriber hears both")
+    expect(heard.sort()).toEqual(["new/moved/k", "old/kept/k"])
+    await mqtt.endAsync()
+  })
+
   it("effectmq group resets, shows with lag and deletes", async () => {
     const group = async (...args: ReadonlyArray<string>) => {
       const { code, stderr, stdout } = await broker.command("group", ...args)
