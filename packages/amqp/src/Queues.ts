@@ -79,8 +79,8 @@ export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageE
       return {
         pressure: queues.pressure,
         declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
-        check: (tenant, { kind, name }) => {
-          if (kind === "stream") streams?.check(tenant, name)
+        check: (tenant, { kind, name, settings }) => {
+          if (kind === "stream") streams?.check(tenant, name, settings)
         },
         open: (tenant, declared, host) => queues.open(tenant, declared, host)
       }

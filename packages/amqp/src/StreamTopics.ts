@@ -8,10 +8,11 @@
  */
 import { Controller, type ControllerService, stamp } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
-import { has, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { amqpHomesTopic, has, hostSlot, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import { type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
@@ -25,7 +26,7 @@ import type { QueueSettings } from "./queue/QueueSettings.js"
 
 /** Names of topics have fewer characters than those of queues. */
 export const streamTopicOf = (queue: string): string =>
-  /^[A-Za-z0-9._-]{1,249}$/.test(queue) && !queue.startsWith("__")
+  /^[A-Za-z0-9._-]{1,249}$/.test(queue) && !/^(__|\.\.?$)/.test(queue)
     ? queue
     : `stream-${createHash("sha256").update(queue).digest("hex").slice(0, 32)}`
 
@@ -50,9 +51,19 @@ const failed = (error: MetadataError): StorageError =>
   new StorageError({ reason: "closed", message: `the topic of a stream: ${error.message}`, cause: error })
 
 const retentionOf = ({ ageMaxMs, lengthBytesMax }: QueueSettings) => ({
-  retentionMs: ageMaxMs,
+  // Earlier releases stored an age of 0, which no topic can have.
+  retentionMs: ageMaxMs || undefined,
   retentionBytes: lengthBytesMax === undefined ? undefined : Math.max(1, lengthBytesMax)
 })
+
+/** Only what differs: the other limit may have been set on the topic itself. */
+const retentionChange = (last: QueueSettings, now: QueueSettings) => {
+  const [before, { retentionBytes, retentionMs }] = [retentionOf(last), retentionOf(now)]
+  return {
+    ...(retentionMs === before.retentionMs ? {} : { retentionMs: retentionMs ?? null }),
+    ...(retentionBytes === before.retentionBytes ? {} : { retentionBytes: retentionBytes ?? null })
+  }
+}
 
 export class StreamTopics {
   /** Streams that are open, by tenant and topic. */
@@ -87,14 +98,24 @@ export class StreamTopics {
     return topicOf(this.metadata.image(), tenant, streamTopicOf(queue))
   }
 
-  /** @throws AmqpError where a topic of that name is no stream */
-  check(tenant: string, queue: string): void {
+  /** An import checks the streams of other nodes too. */
+  private nodeOfHost(tenant: string): number {
+    const image = this.metadata.image()
+    const slots = topicOf(image, defaultTenant, amqpHomesTopic)
+    return (slots && ownerOf(image, slots, hostSlot(tenant, slots.partitions))) ?? this.nodeId
+  }
+
+  /** @throws AmqpError where a topic of that name is no stream, or no topic can have these settings */
+  check(tenant: string, queue: string, settings?: QueueSettings): void {
+    if (settings?.ageMaxMs === 0) {
+      throw new AmqpError("preconditionFailed", `invalid arg 'x-max-age' for queue '${queue}': it must be more than 0`)
+    }
     const topic = this.topicOf(tenant, queue)
     if (topic === undefined) return
     const refused = (why: string) =>
       new AmqpError("preconditionFailed", `queue '${queue}' cannot be a stream: the topic '${topic.name}' ${why}`)
     if (topic.partitions !== 1) throw refused(`has ${topic.partitions} partitions, and a stream has one`)
-    if (!has(this.metadata.image(), this.nodeId, topic, 0)) throw refused("is on another node than the virtual host")
+    if (!has(this.metadata.image(), this.nodeOfHost(tenant), topic, 0)) throw refused("is on another node than the virtual host")
   }
 
   /** `ended`: told when the topic was deleted. */
@@ -118,9 +139,9 @@ export class StreamTopics {
         shard,
         mqttFilter: () => known.topic.mqttFilter,
         configure: (now) => {
-          const isSame = now.ageMaxMs === last.ageMaxMs && now.lengthBytesMax === last.lengthBytesMax
+          const change = retentionChange(last, now)
           last = now
-          if (!isSame) this.run(this.retain(known.topic, now))
+          if (Object.keys(change).length > 0) this.run(this.retain(known.topic, change))
         },
         remove: Effect.suspend(() => {
           this.openByTopic.delete(key)
@@ -160,10 +181,9 @@ export class StreamTopics {
     )
   }
 
-  private retain({ name, tenant }: Topic, settings: QueueSettings): Effect.Effect<void> {
-    const { retentionBytes = null, retentionMs = null } = retentionOf(settings)
+  private retain({ name, tenant }: Topic, retention: ReturnType<typeof retentionChange>): Effect.Effect<void> {
     const change = Effect.flatMap(stamp, (stamped) =>
-      this.controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, retentionMs, retentionBytes })
+      this.controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, ...retention })
     )
     return Effect.catchAll(Effect.asVoid(change), (error) =>
       Effect.annotateLogs(Effect.logWarning("the retention of a stream does not follow its policy"), {
@@ -199,6 +219,10 @@ export class StreamTopics {
         this.openByTopic.delete(key)
         known.ended()
         continue
+      }
+      if (now.partitions > known.topic.partitions) {
+        const warning = Effect.logWarning("AMQP consumers of a stream read only the first partition of its topic")
+        this.run(Effect.annotateLogs(warning, { tenant, name, partitions: now.partitions }))
       }
       known.topic = now
       const opened = Effect.flatMap(this.engines.engine(now.engine), (one) =>

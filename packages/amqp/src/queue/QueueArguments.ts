@@ -17,33 +17,35 @@ const quorumDeliveryLimit = 20
 const quorumPriorityMax = 31
 const consumerTimeoutMs = 30 * 60_000
 
-type Reader = (field: Field) => string | number | boolean | undefined
+interface Reader {
+  /** undefined: the value is wrong. */
+  (field: Field): string | number | boolean | undefined
+  /** What it takes, in words. */
+  readonly wants: string
+}
 
-const whole =
-  (min: number, max = Number.MAX_SAFE_INTEGER): Reader =>
-  ({ type, value }) =>
+const reader = (wants: string, read: (field: Field) => ReturnType<Reader>): Reader => Object.assign(read, { wants })
+
+const whole = (min: number, max = Number.MAX_SAFE_INTEGER): Reader =>
+  reader(`a whole number from ${min}${max === Number.MAX_SAFE_INTEGER ? "" : ` to ${max}`}`, ({ type, value }) =>
     "bBsuIilL".includes(type) && typeof value === "number" && value >= min && value <= max ? value : undefined
-const words: Reader = ({ type, value }) => (type === "S" ? (value as string) : undefined)
-const oneOf =
-  (...values: ReadonlyArray<string>): Reader =>
-  (field) => {
-    const value = words(field)
-    return values.includes(value as string) ? value : undefined
-  }
-const truth: Reader = ({ type, value }) => (type === "t" ? (value as boolean) : undefined)
+  )
+const words = reader("text", ({ type, value }) => (type === "S" ? (value as string) : undefined))
+const oneOf = (...values: ReadonlyArray<string>): Reader =>
+  reader(`one of ${values.join(", ")}`, (field) => values.find((value) => value === words(field)))
+const truth = reader("true or false", ({ type, value }) => (type === "t" ? (value as boolean) : undefined))
 
 /** Without `x-`, as policies name it. */
 export const engineArgument = "effectmq-engine"
 const isEngineName = Schema.is(EngineName)
-const engineName: Reader = (field) => (isEngineName(words(field)) ? words(field) : undefined)
+const engineName = reader("the name of a storage engine", (field) => (isEngineName(words(field)) ? words(field) : undefined))
 
 const ageUnitMs = { Y: 365 * 86_400_000, M: 30 * 86_400_000, D: 86_400_000, h: 3_600_000, m: 60_000, s: 1000 } as const
 
-/** `7D`: a number and its unit. */
-const age: Reader = (field) => {
+const age = reader("a number from 1 and one of the units Y, M, D, h, m, s, such as 7D", (field) => {
   const parts = /^(\d{1,9})([YMDhms])$/.exec(String(words(field)))
   return parts === null ? undefined : Number(parts[1]) * ageUnitMs[parts[2] as keyof typeof ageUnitMs]
-}
+})
 
 interface Argument {
   readonly kinds: ReadonlyArray<QueueKind>
@@ -67,7 +69,8 @@ const argumentByKey: Readonly<Record<string, Argument>> = {
   "max-priority": { kinds: queues, read: whole(0, 255) },
   "single-active-consumer": { kinds: queues, read: truth },
   "delivery-limit": { kinds: ["quorum"], read: whole(-1) },
-  "consumer-timeout": { kinds: ["quorum"], read: whole(0) },
+  // Clients of RabbitMQ 3.12 and later give it to classic queues too. Those have no timeout here.
+  "consumer-timeout": { kinds: queues, read: whole(0) },
   "delayed-retry-type": { kinds: ["quorum"], read: oneOf("disabled", "all", "failed", "returned") },
   "delayed-retry-min": { kinds: ["quorum"], read: whole(1, durationMsMax) },
   "delayed-retry-max": { kinds: ["quorum"], read: whole(1, durationMsMax) },
@@ -79,6 +82,22 @@ const argumentByKey: Readonly<Record<string, Argument>> = {
   "initial-cluster-size": { kinds: ["stream"], read: whole(1) },
   [engineArgument]: { kinds: all, read: engineName }
 }
+
+const fixedAtDeclaration = ["queue-type", "max-priority", "single-active-consumer"]
+
+/** Why a new policy cannot say this of queues; undefined where it can. */
+export const queuePolicyProblem = (key: string, field: Field): string | undefined => {
+  const read = Object.hasOwn(argumentByKey, key) ? argumentByKey[key]?.read : undefined
+  if (read === undefined) return `${key} is not a key of policies${key.startsWith("x-") ? ": they are written without x-" : ""}`
+  if (fixedAtDeclaration.includes(key)) return `a policy cannot set ${key}: declare the queue with x-${key}`
+  const value = read(field)
+  if (value !== undefined && (read !== age || value !== 0)) return undefined
+  return `${key} must be ${read.wants}${field.type === "S" ? `, not the text '${field.value}'` : ""}`
+}
+
+/** Of two limits. -1 is no limit. */
+export const stricter = (left: number, right: number): number =>
+  left < 0 || right < 0 ? Math.max(left, right) : Math.min(left, right)
 
 export interface QueueArgumentsOf {
   readonly name: string
@@ -108,7 +127,7 @@ const readArguments = (name: string, kind: QueueKind, fields: FieldTable): Value
   return values
 }
 
-/** What does not fit the type, or is wrong, has no effect. */
+/** What does not fit the type has no effect. Nor has what is wrong: earlier releases stored such policies. */
 const readPolicy = (kind: QueueKind, fields: FieldTable): Values => {
   const values = new Map<string, string | number | boolean>()
   for (const [key, field] of fields) {
@@ -129,7 +148,7 @@ const kindOf = (name: string, fields: FieldTable): QueueKind => {
 const settingsOf = (kind: QueueKind, values: Values, policy: Values): QueueSettings => {
   const number = (key: string): number | undefined => {
     const said = [values.get(key), policy.get(key)].filter((value) => typeof value === "number")
-    return said.length === 0 ? undefined : Math.min(...said)
+    return said.length === 0 ? undefined : said.reduce(stricter)
   }
   const word = (key: string): string | undefined => (values.get(key) ?? policy.get(key)) as string | undefined
   const isQuorum = kind === "quorum"

@@ -3,6 +3,7 @@
  * `@effectmq/schemas/record/Headers`, and before them `emq-amqp` with everything that AMQP said (`MessageRecord`). What others wrote comes
  * to AMQP clients by the vocabulary.
  */
+import { BytesError } from "@effectmq/bytes/BytesError"
 import { headerName, userHeaderFromStored, userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { type EncodedHeaders, encodeHeaders, type RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
@@ -47,6 +48,19 @@ const foreignProperties = (record: RecordCursor): Properties => {
   return properties
 }
 
+/** Kafka clients that copy records may mangle `emq-amqp`. Such a record counts as theirs, and must not stop the stream's consumers. */
+const publishedByAmqp = (record: RecordCursor): { readonly exchange: string; readonly properties: Properties } | undefined => {
+  const [first] = record.headers()
+  try {
+    const known = first && decodeAmqpHeader(first)
+    if (known === undefined || Buffer.byteLength(known.exchange) > 255) return undefined
+    return { exchange: known.exchange, properties: readProperties(known.properties) }
+  } catch (error) {
+    if (error instanceof BytesError) return undefined
+    throw error
+  }
+}
+
 const passes = ({ matchesUnfiltered, values }: StreamFilter, headers: FieldTable | undefined): boolean => {
   const value = headers?.get("x-stream-filter-value")
   return value === undefined ? matchesUnfiltered : values.has(String(value.value))
@@ -54,9 +68,8 @@ const passes = ({ matchesUnfiltered, values }: StreamFilter, headers: FieldTable
 
 /** What a consumer of the stream gets: the message with its offset in the header `x-stream-offset`; undefined where it does not want it. */
 export const streamMessageAt = (record: RecordCursor, filter?: StreamFilter): AmqpMessage | undefined => {
-  const amqp = record.headers()[0]
-  const known = amqp === undefined ? undefined : decodeAmqpHeader(amqp)
-  const properties = known === undefined ? foreignProperties(record) : readProperties(known.properties)
+  const known = publishedByAmqp(record)
+  const properties = known?.properties ?? foreignProperties(record)
   if (filter !== undefined && !passes(filter, properties.headers)) return undefined
   const headers = new Map(properties.headers).set("x-stream-offset", long(record.offset))
   const key = record.key?.toString("utf8") ?? ""

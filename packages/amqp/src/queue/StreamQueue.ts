@@ -191,14 +191,18 @@ export class StreamQueue implements Queue, TurnTaker {
     const start = options.start ?? { at: "next" }
     const reader = new StreamReader(this, consumer, options, this.offsetOf(start))
     this.readers.add(reader)
-    if (start.at === "time") {
-      reader.isReading = true
-      this.background(reader, this.shard.offsetForTimestamp(start.timeMs), (offset) => {
-        reader.nextOffset = offset
-      })
-    }
+    this.findTime(reader)
     this.wake()
     return reader
+  }
+
+  private findTime(reader: StreamReader): void {
+    const { start } = reader.options
+    if (start?.at !== "time") return
+    reader.isReading = true
+    this.background(reader, this.shard.offsetForTimestamp(start.timeMs), (offset) => {
+      reader.nextOffset = offset
+    })
   }
 
   private offsetOf(start: StreamStart): number | undefined {
@@ -210,15 +214,20 @@ export class StreamQueue implements Queue, TurnTaker {
       case "next":
         return this.shard.endOffset()
       case "offset":
-        return start.offset
+        // Beyond the end is the end, as in RabbitMQ: the consumer may have its offset from another broker.
+        return start.offset < this.shard.endOffset() ? Math.ceil(start.offset) : this.shard.endOffset()
       case "time":
         return undefined
     }
   }
 
   private read(reader: StreamReader): void {
+    if (reader.nextOffset === undefined) {
+      this.findTime(reader)
+      return
+    }
     const { shard } = this
-    const from = Math.max(reader.nextOffset ?? 0, shard.startOffset())
+    const from = Math.max(reader.nextOffset, shard.startOffset())
     if (from >= shard.committedOffset()) return
     reader.isReading = true
     const reading = shard.read(from, { bytesMax: readBytesMax }).pipe(
@@ -236,8 +245,11 @@ export class StreamQueue implements Queue, TurnTaker {
     if (batchIsControl(batch)) return
     const cursor = new RecordCursor(decompressBatch(batch))
     while (cursor.next()) {
-      const message = cursor.offset < from ? undefined : streamMessageAt(cursor, reader.options.filter)
+      if (cursor.offset < from) continue
+      const message = streamMessageAt(cursor, reader.options.filter)
       if (message !== undefined) reader.ready.push(message)
+      // If a later record cannot be read, the next try must not bring this one again.
+      reader.nextOffset = cursor.offset + 1
     }
   }
 
@@ -248,7 +260,7 @@ export class StreamQueue implements Queue, TurnTaker {
     }
     this.run(
       effect.pipe(
-        Effect.flatMap((result) => Effect.try(() => take(result))),
+        Effect.flatMap((result) => Effect.try({ try: () => take(result), catch: (error) => error as Error })),
         Effect.map(again),
         Effect.catchAll((error) =>
           Effect.zipRight(
