@@ -54,12 +54,11 @@ export const AmqpBindingBody = Schema.Struct({
 export type AmqpBindingBody = typeof AmqpBindingBody.Type
 export const AmqpBindingList = Schema.Array(AmqpBindingBody)
 
+export const AmqpPolicyTarget = Schema.Literal("all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams")
 export const PutAmqpPolicyBody = Schema.Struct({
   /** A regular expression that finds names. */
   pattern: Schema.String,
-  appliesTo: Schema.optionalWith(Schema.Literal("all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"), {
-    default: () => "all"
-  }),
+  appliesTo: Schema.optionalWith(AmqpPolicyTarget, { default: () => "all" }),
   priority: Schema.optionalWith(Schema.Int, { default: () => 0 }),
   definition: AmqpArguments
 })

@@ -1,14 +1,18 @@
 /**
- * A definitions file of RabbitMQ 3.x and 4.x, as far as an import reads it. Fields that are not named here are passed over.
+ * A definitions file of RabbitMQ 3.x and 4.x, as far as an import reads it. The import lists the fields that are not named here.
  */
 import * as Schema from "effect/Schema"
 
-const text = Schema.optionalWith(Schema.String, { default: () => "" })
+const text = Schema.optionalWith(Schema.String, { default: () => "", nullable: true })
 const flag = Schema.optionalWith(Schema.Boolean, { default: () => false })
-const table = Schema.optionalWith(Schema.Record({ key: Schema.String, value: Schema.Unknown }), {
-  default: () => ({}),
-  nullable: true
+const durable = Schema.optionalWith(Schema.Boolean, { default: () => true })
+const record = Schema.Record({ key: Schema.String, value: Schema.Unknown })
+/** `rabbitmqctl` exports some tables as lists of pairs. */
+const pairs = Schema.transform(Schema.Array(Schema.Tuple(Schema.String, Schema.Unknown)), record, {
+  decode: (entries) => Object.fromEntries(entries),
+  encode: (fields) => Object.entries(fields)
 })
+const table = Schema.optionalWith(Schema.Union(record, pairs), { default: () => ({}), nullable: true })
 /** Of a definitions file of a single virtual host the objects do not name it. */
 const vhost = Schema.optional(Schema.String)
 const list = <A, I>(item: Schema.Schema<A, I>) => Schema.optionalWith(Schema.Array(item), { default: () => [] })
@@ -17,6 +21,9 @@ export const RabbitUser = Schema.Struct({
   name: Schema.String,
   password_hash: text,
   hashing_algorithm: text,
+  /** Instead of the hash, in files that people write. */
+  password: text,
+  limits: table,
   /** Text with commas up to 3.8, a list since. */
   tags: Schema.optionalWith(Schema.Union(Schema.String, Schema.Array(Schema.String)), {
     default: () => [] as ReadonlyArray<string>
@@ -29,12 +36,19 @@ export const RabbitPermission = Schema.Struct({
   write: text,
   read: text
 })
-export const RabbitQueue = Schema.Struct({ name: Schema.String, vhost, durable: flag, auto_delete: flag, arguments: table })
+export const RabbitTopicPermission = Schema.Struct({
+  user: Schema.String,
+  vhost: Schema.String,
+  exchange: text,
+  write: text,
+  read: text
+})
+export const RabbitQueue = Schema.Struct({ name: Schema.String, vhost, type: text, durable, auto_delete: flag, arguments: table })
 export const RabbitExchange = Schema.Struct({
   name: Schema.String,
   vhost,
   type: Schema.String,
-  durable: flag,
+  durable,
   auto_delete: flag,
   internal: flag,
   arguments: table
@@ -58,17 +72,25 @@ export const RabbitPolicy = Schema.Struct({
 /** Of a plugin, or the limits of a virtual host (component `vhost-limits`). */
 export const RabbitParameter = Schema.Struct({ name: text, vhost, component: text, value: Schema.Unknown })
 
+/** Releases differ in where they put the default queue type. The file of a single virtual host has these at its top. */
+const hostFields = {
+  default_queue_type: text,
+  metadata: Schema.optionalWith(Schema.Struct({ default_queue_type: text }), { nullable: true }),
+  limits: table
+}
+
 export const RabbitDefinitions = Schema.Struct({
+  ...hostFields,
   users: list(RabbitUser),
-  vhosts: list(Schema.Struct({ name: Schema.String })),
+  vhosts: list(Schema.Struct({ name: Schema.String, ...hostFields })),
   permissions: list(RabbitPermission),
   queues: list(RabbitQueue),
   exchanges: list(RabbitExchange),
   bindings: list(RabbitBinding),
   policies: list(RabbitPolicy),
-  topic_permissions: list(Schema.Struct({ user: Schema.String, vhost: Schema.String, exchange: text })),
+  topic_permissions: list(RabbitTopicPermission),
   parameters: list(RabbitParameter),
-  global_parameters: list(Schema.Struct({ name: text })),
+  global_parameters: list(Schema.Struct({ name: text, value: Schema.optional(Schema.Unknown) })),
   operator_policies: list(RabbitPolicy)
 })
 export type RabbitDefinitions = typeof RabbitDefinitions.Type

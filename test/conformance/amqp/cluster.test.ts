@@ -130,7 +130,32 @@ describe("AMQP in a cluster", () => {
     expect(await counted()).toBe(before + 4)
   })
 
+  it("keeps an imported transient exchange or lists it, and takes a topic for a stream only on the stream's node", async () => {
+    const names = ["a", "b", "c", "d"]
+    await cluster.call(1, "POST", "amqp/definitions", { vhosts: names.map((name) => ({ name })) })
+    const topics = ["s0", "s1", "s2", "s3"]
+    const stream = { durable: true, arguments: { "x-queue-type": "stream" } }
+    for (const vhost of names) {
+      for (const name of topics) await cluster.call(1, "PUT", `topics/${name}?tenant=${vhost}`, {})
+      const exchanges = [{ vhost, name: "passing", type: "direct", durable: false }]
+      const queues = topics.map((name) => ({ vhost, name, ...stream }))
+      const report = JSON.stringify((await cluster.call(1, "POST", "amqp/definitions", { exchanges, queues })).body)
+      const kept = JSON.stringify((await cluster.call(1, "GET", `amqp/exchanges?tenant=${vhost}`)).body)
+      expect.soft(report.includes("passing")).toBe(!kept.includes("passing"))
+      for (const name of topics) {
+        const { status } = await cluster.call(1, "PUT", `amqp/queues/${name}?tenant=${vhost}`, stream)
+        expect.soft(status).toBe(report.includes(name) ? 409 : 201)
+      }
+    }
+  })
+
   describe("through a node that owns nothing", () => {
+    it("imports a file of more than 1 MiB", async () => {
+      const file = { explanation: "x".repeat(2_000_000), queues: [{ vhost: "/", name: "large", durable: true }] }
+      const { body } = await cluster.call((await places()).other, "POST", "amqp/definitions", file)
+      expect(body).toEqual({ imported: { queues: 1 }, skipped: [] })
+    })
+
     it.each(Object.entries(rules))("%s", async (_, rule) =>
       obey(`amqp://guest:guest@127.0.0.1:${ports.get((await places()).other)}`, rule)
     )

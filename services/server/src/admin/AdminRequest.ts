@@ -97,11 +97,16 @@ export const body = <A, I>(
       try: (): unknown => (text.trim() === "" ? {} : JSON.parse(text)),
       catch: () => badRequest("the body is no JSON")
     })
-    const onExcessProperty = ignoresOthers ? "ignore" : "error"
-    return yield* Effect.mapError(Schema.decodeUnknown(schema, { onExcessProperty, errors: "all" })(content), (error) =>
-      badRequest(parseErrorToString(error))
-    )
+    return yield* decoded(schema, content, ignoresOthers)
   })
+
+/** Parsed JSON as the schema reads it. */
+export const decoded = <A, I>(schema: Schema.Schema<A, I>, content: unknown, ignoresOthers: boolean) => {
+  const onExcessProperty = ignoresOthers ? "ignore" : "error"
+  return Effect.mapError(Schema.decodeUnknown(schema, { onExcessProperty, errors: "all" })(content), (error) =>
+    badRequest(parseErrorToString(error))
+  )
+}
 
 /** The query's parameters; refused where there is one too many. */
 export const query = <A, I extends Readonly<Record<string, string | ReadonlyArray<string> | undefined>>>(

@@ -13,9 +13,17 @@ const statusByCode: Readonly<Record<number, number>> = { 403: 403, 404: 404, 405
 const ofAmqp = (error: AmqpError): AdminError =>
   new AdminError({ status: statusByCode[error.code] ?? 503, error: error.codeName, message: error.message })
 
+/** As a 406 of AMQP is answered. */
+export const preconditionFailed = (why: string): AdminError => ofAmqp(new AmqpError("preconditionFailed", why))
+
+const detachedHosts = new WeakSet<VirtualHost>()
+
+/** Whether it stands in for a virtual host that is not on this node: what is not durable ends with the request. */
+export const isDetached = (host: VirtualHost): boolean => detachedHosts.has(host)
+
 const hostAt = (server: AmqpServerService, tenant: string): Effect.Effect<VirtualHost> => {
   const isHere = server.hosts.get(tenant) !== undefined || (server.home?.(tenant).is ?? "here") === "here"
-  return isHere ? server.hosts.open(tenant) : server.hosts.detached(tenant)
+  return isHere ? server.hosts.open(tenant) : Effect.tap(server.hosts.detached(tenant), (host) => detachedHosts.add(host))
 }
 
 /** The tenant's virtual host, opened where it was not. Of one that is not on this node, only its durable definitions. */

@@ -2,7 +2,7 @@
  * `/amqp`: the queues, exchanges, bindings and policies of a tenant's virtual host. They are made as a client would make them, so that the
  * same rules hold.
  */
-import { tableFromJson, tableToJson } from "@effectmq/amqp/codec/JsonTable"
+import { tableToJson } from "@effectmq/amqp/codec/JsonTable"
 import { policyKind } from "@effectmq/amqp/Definitions"
 import type { Binding } from "@effectmq/amqp/exchanges/Binding"
 import type { Exchange } from "@effectmq/amqp/exchanges/Exchange"
@@ -20,15 +20,13 @@ import {
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as AmqpImport from "./AmqpImport.js"
-import { asked, attempt, hostOf } from "./AmqpHost.js"
+import { bind, checkedTable, declareExchange, declareQueue, policyProblem, unbind } from "./AmqpDeclarations.js"
+import { asked, attempt, hostOf, preconditionFailed } from "./AmqpHost.js"
 import { audited, body, created, done, knownTenant, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
 import { firstOf, namesOf } from "./NamePages.js"
 import { BindingsQuery, NamesQuery } from "./Queries.js"
 
 const host = Effect.flatMap(tenant, hostOf)
-
-/** Whoever asks here is no connection. */
-const nobody = {}
 
 const queueSummary = ({ definition, owner, queue }: HostedQueue): AmqpQueueSummary => {
   const { consumers, ready, unacknowledged } = queue.counts()
@@ -70,11 +68,9 @@ const showQueue = Effect.gen(function* () {
 })
 
 const putQueue = Effect.gen(function* () {
-  const { arguments: given, autoDelete, durable } = yield* body(PutAmqpQueueBody)
+  const given = yield* body(PutAmqpQueueBody)
   const name = yield* pathPart("name")
-  const vhost = yield* host
-  const definition = { name, durable, autoDelete, arguments: tableFromJson(given) }
-  const hosted = yield* asked<HostedQueue>((done) => vhost.declareQueue(definition, undefined, nobody, done))
+  const hosted = yield* declareQueue(yield* host, { name, ...given })
   yield* audited(yield* tenant, "amqp-queue-put", name)
   return created(queueSummary(hosted))
 })
@@ -89,6 +85,7 @@ const deleteQueue = Effect.gen(function* () {
 
 const purgeQueue = Effect.gen(function* () {
   const { definition, queue } = yield* queueNamed(yield* host, yield* pathPart("name"))
+  if (queue.kind === "stream") return yield* preconditionFailed(`${definition.name} is a stream, which cannot be purged`)
   const messages = queue.purge()
   yield* audited(yield* tenant, "amqp-queue-purge", definition.name)
   return ok({ messages })
@@ -105,12 +102,11 @@ const listExchanges = Effect.gen(function* () {
 })
 
 const putExchange = Effect.gen(function* () {
-  const { arguments: given, ...wished } = yield* body(PutAmqpExchangeBody)
+  const given = yield* body(PutAmqpExchangeBody)
   const name = yield* pathPart("name")
-  const vhost = yield* host
-  yield* asked((done) => vhost.declareExchange({ name, ...wished, arguments: tableFromJson(given) }, done))
+  yield* declareExchange(yield* host, { name, ...given })
   yield* audited(yield* tenant, "amqp-exchange-put", name)
-  return created({ name, ...wished, arguments: given })
+  return created({ name, ...given })
 })
 
 const deleteExchange = Effect.gen(function* () {
@@ -122,8 +118,6 @@ const deleteExchange = Effect.gen(function* () {
   yield* audited(yield* tenant, "amqp-exchange-delete", name)
   return done
 })
-
-const bindingOf = (given: AmqpBindingBody): Binding => ({ ...given, arguments: tableFromJson(given.arguments) })
 
 function* bindingsOf(exchanges: Iterable<Exchange>): Generator<Binding> {
   for (const { bindingsByKey } of exchanges) yield* bindingsByKey.values()
@@ -138,29 +132,16 @@ const listBindings = Effect.gen(function* () {
   return ok(items.map((binding) => ({ ...binding, arguments: tableToJson(binding.arguments) })))
 })
 
-/** Both ends must be there. */
-const boundHost = (binding: Binding) =>
-  Effect.tap(host, (vhost) =>
-    attempt(() => {
-      vhost.exchangeNamed(binding.source)
-      if (binding.destinationKind === "exchange") vhost.exchangeNamed(binding.destination)
-      else vhost.queueNamed(binding.destination, undefined)
-    })
-  )
-
 const addBinding = Effect.gen(function* () {
-  const given = yield* body(AmqpBindingBody)
-  const binding = bindingOf(given)
-  const vhost = yield* boundHost(binding)
-  yield* asked((done) => vhost.bind(binding, done))
+  const binding = yield* body(AmqpBindingBody)
+  yield* bind(yield* host, binding)
   yield* audited(yield* tenant, "amqp-binding-put", `${binding.source} to ${binding.destination}`)
-  return created(given)
+  return created(binding)
 })
 
 const deleteBinding = Effect.gen(function* () {
-  const binding = bindingOf(yield* body(AmqpBindingBody))
-  const vhost = yield* boundHost(binding)
-  yield* asked((done) => vhost.unbind(binding, done))
+  const binding = yield* body(AmqpBindingBody)
+  yield* unbind(yield* host, binding)
   yield* audited(yield* tenant, "amqp-binding-delete", `${binding.source} to ${binding.destination}`)
   return done
 })
@@ -181,7 +162,11 @@ const putPolicy = (isOperator: boolean) =>
     const given = yield* body(PutAmqpPolicyBody)
     const name = yield* pathPart("name")
     const vhost = yield* host
-    const policy = { name, ...given, definition: tableFromJson(given.definition), isOperator }
+    const policy = { name, ...given, definition: yield* checkedTable(given.definition), isOperator }
+    for (const [key, field] of policy.definition) {
+      const problem = yield* policyProblem(key, field)
+      if (problem !== undefined) return yield* preconditionFailed(`policy '${name}': ${problem}`)
+    }
     yield* asked((done) => vhost.putPolicy(policy, done))
     yield* audited(yield* tenant, `amqp-${policyKind(policy)}-put`, name)
     return created({ name, ...given })

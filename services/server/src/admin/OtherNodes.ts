@@ -6,7 +6,7 @@
  * | lists of sessions, connections, subscriptions, slow subscribers, consumer groups, delayed messages, errors of clients, backlog and changes; whom a rule would shut out | all nodes, and put together |
  * | one session, one connection, one group, one delayed message | this node, then the others until one has it; 503 if a silent one may |
  * | deleting a retained message | all nodes, since each has a copy |
- * | AMQP | the node that has the tenant's virtual host |
+ * | AMQP | the node that has the tenant's virtual host; a large import is done here, through the metadata |
  *
  * Nodes ask each other by `admin/1`; who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
  */
@@ -28,7 +28,7 @@ import type { Scope } from "effect/Scope"
 import { faultOf, NodeState } from "../NodeState.js"
 import { processStep } from "../ProcessPart.js"
 import { AdminCaller, type AdminCallerService, administrator } from "./AdminCaller.js"
-import { AdminError, errorResponse } from "./AdminRequest.js"
+import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { withErrors } from "./AdminServer.js"
 import { byClientId, type ListOrder, listOrders } from "./ListOrder.js"
 
@@ -77,6 +77,9 @@ const unavailable = (message: string) => new AdminError({ status: 503, error: "N
 const answerMsMax = 10_000
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
+
+const importPath = "/api/v1/amqp/definitions"
+const importMsMax = 600_000
 
 /** What this node itself answers, refusals included. */
 const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked): Effect.Effect<Answered> => {
@@ -224,6 +227,9 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
     return Effect.gen(function* () {
       const request = yield* HttpServerRequest.HttpServerRequest
       const { pathname, searchParams } = new URL(request.url, "http://localhost")
+      // A definitions file may be larger than a frame between nodes.
+      const bytes = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)
+      if (pathname === importPath && bytes > bodyBytesMax) return yield* app
       const [resource = "", ...rest] = pathname.split("/").slice(3)
       if (resource === "retained" && request.method === "DELETE") {
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
@@ -238,7 +244,7 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
       const body = yield* Effect.mapError(request.text, () => unavailable("the body could not be read"))
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
       if (home?.is === "there") {
-        const answer = yield* ask(home.target, asked)
+        const answer = yield* ask(home.target, asked, pathname === importPath ? importMsMax : answerMsMax)
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the virtual host, does not answer`))
       }

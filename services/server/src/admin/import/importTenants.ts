@@ -1,0 +1,66 @@
+/**
+ * Virtual hosts as tenants, with their limits and their default queue type.
+ */
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
+import * as Effect from "effect/Effect"
+import { isRecord } from "effect/Predicate"
+import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
+
+/** The file of a single virtual host describes it at the top. */
+const hostsOf = (given: RabbitDefinitions) => [{ ...given, name: undefined }, ...given.vhosts]
+
+/** Some releases export the lack of a type as the text `undefined`. */
+const isType = (type: unknown): type is string => typeof type === "string" && type !== "" && type !== "undefined"
+
+/** The file with `x-queue-type` in the arguments of every queue that is not classic. */
+export const withQueueTypes = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf): RabbitDefinitions => {
+  const typeByTenant = new Map<string, string>()
+  for (const { default_queue_type: outer, metadata, name } of hostsOf(given)) {
+    const type = [metadata?.default_queue_type, outer].find(isType) ?? "classic"
+    if (type === "classic") continue
+    typeByTenant.set(tenantOf(name), type)
+    const why = "a client that names no x-queue-type asks for a classic queue, and gets 406 where the queue has another type"
+    report.list("vhosts", name ?? tenantOf(name), `default_queue_type ${type} holds for the queues of this file only: ${why}`)
+  }
+  const queues = given.queues.map((queue) => {
+    const { "x-queue-type": named, ...others } = queue.arguments
+    if (isType(named)) return queue
+    const usual = queue.durable && !queue.auto_delete ? typeByTenant.get(tenantOf(queue.vhost)) : undefined
+    const type = [queue.type, usual].find(isType) ?? "classic"
+    return { ...queue, arguments: type === "classic" ? others : { ...others, "x-queue-type": type } }
+  })
+  return { ...given, queues }
+}
+
+const importLimits = (tenant: string, limits: object, report: Report) =>
+  Effect.gen(function* () {
+    for (const [limit, value] of Object.entries(limits)) {
+      if (value === null || value < 0) continue
+      if (limit !== "max-connections") report.list("limits", tenant, `${limit} has no counterpart here`)
+      else if (!Number.isSafeInteger(value)) report.list("limits", tenant, `${limit} must be a whole number`)
+      else {
+        const quota = { ...(yield* Metadata).image().tenantsById.get(tenant)?.quota, connectionsMax: value }
+        yield* report.try("limits", tenant, submit({ _tag: "ConfigureTenant", tenant, quota }))
+      }
+    }
+  })
+
+export const importTenants = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
+  Effect.gen(function* () {
+    const known = (yield* Metadata).image().tenantsById
+    const limitsByTenant = new Map<string, object>()
+    const addLimits = (tenant: string, limits: object) => limitsByTenant.set(tenant, { ...limitsByTenant.get(tenant), ...limits })
+    for (const { limits, name } of hostsOf(given)) {
+      const tenant = tenantOf(name)
+      addLimits(tenant, limits)
+      if (name === undefined) continue
+      yield* report.try("vhosts", name, known.has(tenant) ? Effect.void : submit({ _tag: "CreateTenant", tenant, quota: {} }))
+    }
+    for (const { component, name, value, vhost } of given.parameters) {
+      if (component === "operator_policy") continue
+      if (component === "vhost-limits" && isRecord(value)) addLimits(tenantOf(vhost), value)
+      else report.list("parameters", nameIn(name, vhost), `${component || "it"} has no counterpart here`)
+    }
+    for (const [tenant, limits] of limitsByTenant) yield* importLimits(tenant, limits, report)
+  })

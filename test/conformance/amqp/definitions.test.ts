@@ -1,0 +1,203 @@
+/**
+ * Every part of a definitions file either acts or is listed, and the admin API refuses what could not act.
+ */
+import { createHash } from "node:crypto"
+import { connectAsync } from "mqtt"
+import { describe, expect, it } from "vitest"
+import { isGuest, isStandIn } from "../broker.js"
+import { adminWorld } from "./AdminWorld.js"
+
+describe.skipIf(isStandIn || isGuest)("definitions", () => {
+  const { api, mqttUrl, open } = adminWorld()
+  const get = async (path: string) => (await api("GET", path)).body
+  /** Answers what is listed. */
+  const send = async (file: object, query = ""): Promise<string> => {
+    const { body, status } = await api("POST", `amqp/definitions${query}`, file)
+    expect(status, body.message).toBe(200)
+    return body.skipped.join("\n")
+  }
+
+  describe("of users", () => {
+    const salt = Buffer.alloc(4)
+    const hash = Buffer.concat([salt, createHash("sha256").update(salt).update("secret").digest()]).toString("base64")
+    const fileOf = (user: string, names: string, topics?: object, more: object = {}) => ({
+      users: [{ name: user, password_hash: hash, ...more }],
+      permissions: [{ user, vhost: "/", configure: names, write: names, read: names }],
+      topic_permissions: topics === undefined ? [] : [{ user, vhost: "/", exchange: "amq.topic", ...topics }]
+    })
+    const works = (attempt: Promise<unknown>) =>
+      attempt.then(
+        () => true,
+        () => false
+      )
+    /** Of these, the topics that the user may publish to and the filters that it may subscribe to. */
+    const byMqtt = async (username: string, topics: ReadonlyArray<string>, filters: ReadonlyArray<string> = []) => {
+      const client = await connectAsync(mqttUrl(), { username, password: "secret", protocolVersion: 5 })
+      const allowed: Array<string> = []
+      for (const topic of topics) if (await works(client.publishAsync(topic, "x", { qos: 1 }))) allowed.push(topic)
+      for (const filter of filters) if (await works(client.subscribeAsync(filter))) allowed.push(filter)
+      await client.endAsync(true)
+      return allowed
+    }
+    const mayPublish = async (user: string, exchange: string, key: string) => {
+      const channel = await open("", `${user}:secret`)
+      channel.publish(exchange, key, Buffer.from("x"))
+      return works(channel.waitForConfirms())
+    }
+
+    it("bring topic permissions, for MQTT and AMQP", async () => {
+      const listed = await send(fileOf("ann", ".*", { write: "^(up|log)\\.{username}\\..*", read: "^down\\." }))
+      expect(listed).toMatch(/^[^\n]*topics that begin with \$[^\n]*$/)
+      const allowed = await byMqtt("ann", ["up/ann/1", "log/ann/1", "up/bob/1", "up/ann"], ["down/#", "up/#", "#"])
+      expect(allowed).toEqual(["up/ann/1", "log/ann/1", "down/#"])
+      expect(await mayPublish("ann", "amq.topic", "up.ann.1")).toBe(true)
+      expect(await mayPublish("ann", "amq.topic", "up.bob.1")).toBe(false)
+    })
+
+    it("replace the topics of an earlier import", async () => {
+      await send(fileOf("bob", ".*", { write: "^(a|b)$", read: "" }))
+      await send(fileOf("bob", ".*", { write: "^c$", read: ".*" }))
+      expect(await byMqtt("bob", ["a", "b", "c"], ["#"])).toEqual(["c", "#"])
+    })
+
+    it("allow less where filters cannot say the same, and list it", async () => {
+      expect(await send(fileOf("cy", ".*", { write: "^a\\.\\d+$|^b$", read: ".*" }))).toMatch(/cy.*write.*allowed: b/)
+      expect(await byMqtt("cy", ["a/x", "b"])).toEqual(["b"])
+    })
+
+    it("give no topics to a user without a right to amq.topic", async () => {
+      await send(fileOf("dee", "^jobs$"))
+      expect(await byMqtt("dee", ["a"], ["a/#"])).toEqual([])
+    })
+
+    it("do not give the default exchange to a pattern that only finds the empty name", async () => {
+      await send(fileOf("eve", "^(?!amq\\.).*"))
+      expect(await mayPublish("eve", "", "jobs")).toBe(false)
+    })
+
+    it.each(["(?i)^jobs", "^(?!secret\\z)"])("allow nothing for the pattern %s, whatever was allowed before", async (names) => {
+      await send(fileOf("fay", ".*"))
+      expect(await send(fileOf("fay", names))).toContain("fay")
+      expect(await mayPublish("fay", "amq.direct", "")).toBe(false)
+    })
+
+    it("leave out a user whose rules cannot be stored", async () => {
+      const name = "n".repeat(250)
+      await send(fileOf(name, "^jobs$"))
+      expect((await api("GET", `users/${name}`)).status).toBe(404)
+    })
+
+    it("list each right that is wider here", async () => {
+      expect(await send(fileOf("gus", ".*", { exchange: "events", write: "^a", read: ".*" }))).toMatch(/wider.*events/)
+      expect(await send(fileOf("hal", "^jobs$", undefined, { tags: "administrator" }))).toMatch(/wider.*superuser/)
+      const queues = [{ name: "payroll", vhost: "/", durable: true, arguments: { "x-queue-type": "stream" } }]
+      expect(await send({ ...fileOf("ida", "^amq\\.topic$"), queues })).toMatch(/wider.*Kafka.*payroll/)
+    })
+
+    it("take a plain password, but not guest's", async () => {
+      await send(fileOf("jo", ".*", undefined, { password_hash: null, hashing_algorithm: null, password: "secret" }))
+      expect(await mayPublish("jo", "amq.direct", "")).toBe(true)
+      expect(await send(fileOf("guest", ".*", undefined, { password_hash: "", password: "guest" }))).toContain("everybody knows")
+    })
+  })
+
+  it("give queues without a type the default of their virtual host, however the file spells it", async () => {
+    const quorum = { default_queue_type: "quorum" }
+    const vhosts = [
+      { name: "three", metadata: quorum, default_queue_type: "undefined" },
+      { name: "four", ...quorum }
+    ]
+    const queues = [{ name: "a" }, { name: "b", type: "classic" }, { name: "c", durable: false }, { name: "d", type: "stream" }]
+    const listed = await send({
+      vhosts,
+      queues: vhosts.flatMap(({ name }) => queues.map((queue) => ({ ...queue, vhost: name })))
+    })
+    expect(listed).toMatch(/three: default_queue_type.*\n.*four: default_queue_type/)
+    expect(await send({ vhosts: [{ name: "single", metadata: { default_queue_type: "undefined" } }] })).toBe("")
+    await send({ metadata: quorum, queues }, "?tenant=single")
+    for (const tenant of ["three", "four", "single"]) {
+      const kinds = (await get(`amqp/queues?tenant=${tenant}`)).map(({ kind }: { kind: string }) => kind)
+      expect(kinds).toEqual(["quorum", "classic", "classic", "stream"])
+    }
+  })
+
+  it("bring operator policies and limits as rabbitmqctl exports them", async () => {
+    const value = { "apply-to": "queues", definition: [["max-length", 2]], pattern: "^c", priority: 0 }
+    const parameters = [{ component: "operator_policy", name: "cap", value, vhost: "shop" }]
+    expect(await send({ vhosts: [{ name: "shop", limits: [["max-connections", 5]] }], parameters })).toBe("")
+    expect(await get("amqp/operator-policies?tenant=shop")).toMatchObject([{ name: "cap", definition: { "max-length": 2 } }])
+    expect(await get("tenants/shop")).toMatchObject({ connectionsMax: 5 })
+  })
+
+  it("list what does not act", async () => {
+    const listed = await send({
+      rabbit_version: "4.1.0",
+      shovels: [{ name: "s" }],
+      vhosts: [{ name: "rest", limits: { "max-queues": 9 }, metadata: { protected_from_deletion: true } }],
+      users: [{ name: "kim", tags: ["monitoring"], limits: { "max-channels": 5 } }],
+      exchanges: [{ name: "amq.rabbitmq.trace", type: "topic" }],
+      queues: [
+        { name: "typo", durabel: true },
+        { name: "lost", vhost: "nowhere", durable: false }
+      ]
+    })
+    const words = "shovels max-queues protected_from_deletion monitoring max-channels amq.rabbitmq.trace durabel nowhere"
+    for (const word of words.split(" ")) expect(listed).toContain(word)
+    expect(listed).not.toContain("rabbit_version")
+  })
+
+  it("bring the keys of a policy that act, and list the others", async () => {
+    const policy = { vhost: "keys", pattern: "" }
+    const policies = [
+      { ...policy, name: "mixed", definition: { "max-length": 1, "message-ttl": "60", "federation-upstream-set": "all" } },
+      { ...policy, name: "odd", "apply-to": "things", definition: { "max-length": 1 } },
+      // On RabbitMQ this one keeps the length limit away from its queues.
+      { ...policy, name: "shield", pattern: "^keep", priority: 1, definition: { "ha-mode": "all" } }
+    ]
+    const listed = await send({ vhosts: [{ name: "keys" }], policies })
+    for (const word of ["message-ttl", "federation-upstream-set", "things", "ha-mode"]) expect(listed).toContain(word)
+    const definitions = (await get("amqp/policies?tenant=keys")).map(({ definition }: { definition: object }) => definition)
+    expect(definitions).toEqual([{ "max-length": 1 }, {}])
+  })
+
+  describe("in the admin API", () => {
+    it.each([
+      [{ "message-ttl": "60000" }, "message-ttl must be a whole number"],
+      [{ overflow: "drop-tail" }, "drop-head"],
+      [{ "x-max-length": 1 }, "without x-"],
+      [{ "max-lenght": 1 }, "max-lenght is not"],
+      [{ "max-priority": 5 }, "x-max-priority"],
+      [{ "alternate-exchange": 1 }, "must be text"],
+      [{ "max-age": "0s" }, "max-age must be"],
+      [{ "effectmq-engine": "tape" }, "no storage engine tape"]
+    ])("the policy %j is refused", async (definition, cause) => {
+      const { body, status } = await api("PUT", "amqp/policies/wrong", { pattern: "^none$", definition })
+      expect([status, body.message]).toEqual([409, expect.stringContaining(cause)])
+    })
+
+    it("RabbitMQ's policy keys without meaning here are taken", async () => {
+      const definition = { "ha-mode": "all", "queue-mode": "lazy" }
+      expect((await api("PUT", "amqp/policies/lazy", { pattern: "^none$", definition })).status).toBe(201)
+    })
+
+    const long = "n".repeat(256)
+    it.each([
+      ["a reserved name", 403, "PUT", "exchanges/amq.mine", {}],
+      ["a name that no client can send", 400, "PUT", `queues/${long}`, {}],
+      ["such an argument", 400, "PUT", "queues/odd", { arguments: { [long]: 1 } }],
+      ["a binding of the default exchange", 403, "POST", "bindings", { source: "", destination: "log" }],
+      ["purging a stream", 409, "POST", "queues/log/purge", {}]
+    ])("%s is refused", async (_, status, method, path, body) => {
+      await api("PUT", "amqp/queues/log", { arguments: { "x-queue-type": "stream" } })
+      expect((await api(method, `amqp/${path}`, body)).status).toBe(status)
+    })
+  })
+
+  it("leave a user its role in the admin API", async () => {
+    const file = { users: [{ name: "root", tags: ["administrator"] }] }
+    await send(file)
+    await api("PUT", "users/root", { role: "viewer" })
+    await send(file)
+    expect(await get("users/root")).toMatchObject({ role: "viewer" })
+  })
+})
