@@ -17,6 +17,22 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
     return body.skipped.join("\n")
   }
 
+  it("bring exchanges and bindings that route; of two queues of one name the first counts", async () => {
+    const listed = await send({
+      exchanges: ["front", "back"].map((name) => ({ name, type: "fanout" })),
+      queues: [{ name: "end" }, { name: "end", arguments: { "x-max-length": 0 } }],
+      bindings: [
+        { source: "front", destination: "back", destination_type: "exchange" },
+        { source: "back", destination: "end", destination_type: "queue" }
+      ]
+    })
+    expect(listed).toMatch(/^queues end: .*inequivalent.*$/)
+    const channel = await open()
+    channel.publish("front", "", Buffer.from("x"))
+    await channel.waitForConfirms()
+    expect(await get("amqp/queues/end")).toMatchObject({ durable: true, ready: 1 })
+  })
+
   describe("of users", () => {
     const salt = Buffer.alloc(4)
     const hash = Buffer.concat([salt, createHash("sha256").update(salt).update("secret").digest()]).toString("base64")

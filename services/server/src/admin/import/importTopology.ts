@@ -6,6 +6,7 @@ import { isIgnoredPolicyKey } from "@effectmq/amqp/exchanges/Policies"
 import type { VirtualHost } from "@effectmq/amqp/exchanges/VirtualHost"
 import { AmqpPolicyTarget } from "@effectmq/schemas/admin/Amqp"
 import { type RabbitDefinitions, RabbitPolicy } from "@effectmq/schemas/admin/RabbitDefinitions"
+import { groupBy } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -49,6 +50,18 @@ const putPolicy = (host: VirtualHost, policy: Policy, definition: ReturnType<typ
   return asked((done) => host.putPolicy({ name, pattern, priority, appliesTo, definition, isOperator }, done))
 }
 
+const changesAtOnce = 64
+
+/** Many at once, so that they share the commits of the metadata; those of one name in the order of the file. */
+const forEachNamed = <A, R>(
+  items: ReadonlyArray<A>,
+  nameOf: (item: A) => string,
+  act: (item: A) => Effect.Effect<unknown, never, R>
+) => {
+  const groups = Object.values(groupBy(items, (item) => JSON.stringify(nameOf(item))))
+  return Effect.forEach(groups, (group) => Effect.forEach(group, act), { concurrency: changesAtOnce, discard: true })
+}
+
 export const importTopology = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
   Effect.gen(function* () {
     const hostOfTenant = yield* Effect.cachedFunction((tenant: string) => Effect.flatMap(knownTenant(tenant), hostOf))
@@ -67,17 +80,25 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
         yield* make(kind, name, vhost, (host) => putPolicy(host, policy, definition, kind !== "policies"))
       }
     }
-    for (const { auto_delete: autoDelete, vhost, ...exchange } of given.exchanges) {
-      if (exchange.name === "") continue
-      yield* make("exchanges", exchange.name, vhost, (host) => declareExchange(host, { ...exchange, autoDelete }))
-    }
-    for (const { auto_delete: autoDelete, type: _, vhost, ...queue } of given.queues) {
-      yield* make("queues", queue.name, vhost, (host) => declareQueue(host, { ...queue, autoDelete }))
-    }
-    for (const { destination_type: destinationKind, routing_key: routingKey, vhost, ...binding } of given.bindings) {
-      // Every queue is bound to the default exchange.
-      if (binding.source === "") continue
-      const name = `${binding.source} to ${binding.destination}`
-      yield* make("bindings", name, vhost, (host) => bind(host, { ...binding, destinationKind, routingKey }))
-    }
+    // The default exchange is always there, and every queue is bound to it.
+    yield* forEachNamed(
+      given.exchanges.filter(({ name }) => name !== ""),
+      ({ name }) => name,
+      ({ auto_delete: autoDelete, vhost, ...exchange }) =>
+        make("exchanges", exchange.name, vhost, (host) => declareExchange(host, { ...exchange, autoDelete }))
+    )
+    yield* forEachNamed(
+      given.queues,
+      ({ name }) => name,
+      ({ auto_delete: autoDelete, type: _, vhost, ...queue }) =>
+        make("queues", queue.name, vhost, (host) => declareQueue(host, { ...queue, autoDelete }))
+    )
+    yield* forEachNamed(
+      given.bindings.filter(({ source }) => source !== ""),
+      ({ destination }) => destination,
+      ({ destination_type: destinationKind, routing_key: routingKey, vhost, ...binding }) =>
+        make("bindings", `${binding.source} to ${binding.destination}`, vhost, (host) =>
+          bind(host, { ...binding, destinationKind, routingKey })
+        )
+    )
   })
