@@ -89,6 +89,8 @@ export interface MessagingService {
   space(tenant: string): Effect.Effect<TenantSpace, StorageError>
   /** Those opened so far. */
   spaces(): ReadonlyArray<TenantSpace>
+  /** Tells of each that is opened from now on, by whomever. Answers how to stop. */
+  onOpen?(listener: (space: TenantSpace) => void): () => void
   /**
    * Among other nodes: to be called once, when all sessions that are stored here have their subscriptions again. The others are told of them
    * then. Done when this node knows what the subscribers of the others want, or they do not say in time.
@@ -114,6 +116,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
     const runtime = yield* Effect.runtime<never>()
     const run = (effect: Effect.Effect<void>) => void Runtime.runFork(runtime)(effect)
     const spacesByTenant = new Map<string, TenantSpace>()
+    const openListeners = new Set<(space: TenantSpace) => void>()
     const feedQueues = new FeedQueues()
     const arrivals = new Arrivals(time)
     const opening = yield* Effect.makeSemaphore(1)
@@ -279,10 +282,15 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
                 spacesByTenant.set(tenant, space)
                 // They may have changed while it was opened.
                 configure(space)
+                for (const listener of openListeners) listener(space)
               })
             )
           })
         ),
+      onOpen: (listener) => {
+        openListeners.add(listener)
+        return () => void openListeners.delete(listener)
+      },
       arrivals,
       recordRules: () => recordRules,
       spaces: () => [...spacesByTenant.values()],

@@ -99,6 +99,10 @@ export class TenantSpace implements StreamReaders {
     )
   }
 
+  get sharedStrategy(): SharedStrategy {
+    return this.options.sharedStrategy
+  }
+
   /** Other options from now on, for groups and feeds that are there as well. */
   configure(options: TenantSpaceOptions): void {
     this.rules = new PublishRules(options)

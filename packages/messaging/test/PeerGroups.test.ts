@@ -37,5 +37,5 @@ it("give a topic to one member by its hash, wherever it is published", async () 
       space.configure({ ...space["options"], sharedStrategy: "hash-topic" })
     }
   }
-  expect(await shares((index) => cluster.publish(1 + (index % 2), "jobs/a", "x"), byTopic)).toContain(8)
+  expect(await shares((index) => cluster.publish(1 + (index % 3), "jobs/a", "x"), byTopic)).toContain(8)
 })

@@ -156,6 +156,7 @@ const make = (given: MqttServerOptions) =>
     )
     // Wills, expiry and delayed messages of every tenant go on from the start.
     for (const tenant of new Set([options.tenant, ...(yield* sessions.tenants)])) yield* tenants.open(tenant)
+    yield* tenants.followSpaces
     if (messaging.join !== undefined) yield* messaging.join
     // Before clients are let in: a late "offline" would overwrite their "online".
     yield* tenants.willsPublished

@@ -12,6 +12,9 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberId from "effect/FiberId"
+import * as FiberSet from "effect/FiberSet"
+import * as Schedule from "effect/Schedule"
+import type * as Scope from "effect/Scope"
 import type { ClientLines } from "@effectmq/network/core/ClientLines"
 import { ClockWatch, type TenantClocks } from "./core/ClockWatch.js"
 import { noClientEvents } from "./core/ClientEvents.js"
@@ -46,6 +49,8 @@ export type { TenantClocks } from "./core/ClockWatch.js"
 
 /** Whether a client that has gone would be let in again: it is not banned, and its user is there. */
 export type MayStay = (tenant: string, client: Pick<Session, "address" | "clientId" | "user">) => boolean
+
+const openAgainMs = 5000
 
 export class TenantTable {
   private readonly tenantsByName = new Map<string, OpenTenant>()
@@ -110,6 +115,24 @@ export class TenantTable {
       )
     })
   }
+
+  /**
+   * Opens the tenants whose spaces other nodes or protocols open. A space relays records, fires delayed messages and trims its log only
+   * once its sessions are restored, even if it has none.
+   */
+  readonly followSpaces: Effect.Effect<void, never, Scope.Scope> = Effect.gen(this, function* () {
+    const run = yield* FiberSet.makeRuntime<never>()
+    const open = ({ tenant }: TenantSpace) =>
+      this.open(tenant).pipe(
+        Effect.tapError(({ message }) => Effect.logError(`the sessions of a tenant cannot be opened; trying again: ${message}`)),
+        Effect.annotateLogs({ tenant }),
+        Effect.retry(Schedule.spaced(openAgainMs)),
+        run
+      )
+    const stop = this.messaging.onOpen?.(open)
+    yield* Effect.addFinalizer(() => Effect.sync(() => stop?.()))
+    for (const space of this.messaging.spaces()) open(space)
+  })
 
   /** Other options from now on, for tenants that are open and for those to come. */
   configure(options: MqttOptions): void {

@@ -26,8 +26,13 @@ describe("Kafka in a cluster", () => {
   /** By node. */
   const ports = new Map<number, number>()
   const access = (nodeId: number) => ({ port: ports.get(nodeId) as number })
-  const client = (nodeId: number) =>
-    new kafkajs.Kafka({ brokers: [`127.0.0.1:${ports.get(nodeId)}`], logLevel: kafkajs.logLevel.NOTHING, retry: { retries: 10 } })
+  const client = (nodeId: number, more: Partial<kafkajs.KafkaConfig> = {}) =>
+    new kafkajs.Kafka({
+      brokers: [`127.0.0.1:${ports.get(nodeId)}`],
+      logLevel: kafkajs.logLevel.NOTHING,
+      retry: { retries: 10 },
+      ...more
+    })
 
   const look = async (nodeId: number) => {
     const { body } = await cluster.call(nodeId, "GET", "status")
@@ -132,9 +137,25 @@ describe("Kafka in a cluster", () => {
     expect(ends.reduce((sum, end) => sum + end, 0)).toBe(topics.length + 1)
   })
 
+  it("gives a tenant's subscriber the records of nodes where that tenant has no MQTT client", async () => {
+    expect((await cluster.call(1, "PUT", "tenants/shop", {})).status).toBe(201)
+    expect((await cluster.call(1, "PUT", "topics/tills?tenant=shop", { partitions, mqttFilter: "tills/#" })).status).toBe(201)
+    const login = { username: "shop:ann", password: "any" }
+    const subscriber = await connectAsync(`mqtt://127.0.0.1:${cluster.node(1).port}`, login)
+    clients.push(subscriber)
+    const heard: Array<string> = []
+    await subscriber.on("message", (_, payload) => heard.push(String(payload))).subscribeAsync("tills/#", { qos: 1 })
+    await fill("tills", { sasl: { mechanism: "plain", ...login } })
+    await until(
+      () => heard.length >= partitions,
+      () => `the records of all partitions: ${heard}`
+    )
+    expect(heard.sort()).toEqual(values)
+  })
+
   /** Writes a record to each partition; answers their offsets. */
-  const fill = async (topic: string) => {
-    const producer = client(3).producer()
+  const fill = async (topic: string, more: Partial<kafkajs.KafkaConfig> = {}) => {
+    const producer = client(3, more).producer()
     await producer.connect()
     const written = await producer.send({ topic, messages: values.map((value, partition) => ({ value, partition })) })
     await producer.disconnect()

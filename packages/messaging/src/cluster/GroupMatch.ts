@@ -32,7 +32,8 @@ export class GroupMatch {
     readonly nodes: ReadonlyArray<GroupNode>,
     private readonly random: () => number,
     private readonly turns: GroupTurns = { next: 0 },
-    private readonly ownNodeId = 0
+    private readonly ownNodeId = 0,
+    private readonly space?: { readonly sharedStrategy: SharedStrategy }
   ) {}
 
   /** undefined: the members of this node. */
@@ -45,7 +46,7 @@ export class GroupMatch {
     }
     const total = candidates.reduce((sum, { weight }) => sum + weight, 0)
     if (total === 0) return undefined
-    const strategy = own?.strategy ?? "round-robin"
+    const strategy = own?.strategy ?? this.space?.sharedStrategy ?? "round-robin"
     if (strategy === "hash-client" || strategy === "hash-topic") {
       // A hash must lead to the same node wherever the message comes in.
       const idOf = ({ node }: Candidate) => node?.peer.node.nodeId ?? this.ownNodeId

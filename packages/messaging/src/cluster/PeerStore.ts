@@ -52,6 +52,8 @@ const retryMs = 1000
 export class PeerStore {
   private readonly writer: ShardWriter<Write>
   private readonly writes = new Watermark()
+  /** By key: the newest value, while any write of that key is not durable. */
+  private readonly pending = new Map<string, { value: unknown; count: number }>()
   private gates: Array<Gate> = []
   /** As it was found, until it was taken up. */
   private readonly found = new Map<string, unknown>()
@@ -154,17 +156,22 @@ export class PeerStore {
   private write(key: string, value: unknown): void {
     const number = this.writes.newest + 1
     this.writes.begin(number)
+    this.pending.set(key, { value, count: (this.pending.get(key)?.count ?? 0) + 1 })
     this.writer.append({ number, key, value })
   }
 
   private written(writes: ReadonlyArray<Write>, error: StorageError | undefined): void {
     if (error !== undefined) {
       this.time.after(retryMs, () => {
-        for (const write of writes) this.writer.append(write)
+        for (const write of writes) this.writer.append({ ...write, value: this.pending.get(write.key)?.value })
       })
       return
     }
-    for (const { number } of writes) this.writes.end(number)
+    for (const { key, number } of writes) {
+      this.writes.end(number)
+      const pending = this.pending.get(key)
+      if (pending !== undefined && --pending.count === 0) this.pending.delete(key)
+    }
     const { value } = this.writes
     const opened = this.gates.filter(({ number }) => number <= value)
     if (opened.length === 0) return

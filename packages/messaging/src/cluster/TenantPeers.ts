@@ -251,7 +251,7 @@ export class TenantPeers implements SpacePeers {
       })
       const turns = this.turnsByGroup.get(interestByNode) ?? { next: 0 }
       this.turnsByGroup.set(interestByNode, turns)
-      return new GroupMatch(key, nodes, Math.random, turns, this.nodeId)
+      return new GroupMatch(key, nodes, Math.random, turns, this.nodeId, this.space)
     })
     return matches.length + groups.length === 0 ? undefined : new PeerRoute(matches, groups, this.nodeId)
   }
