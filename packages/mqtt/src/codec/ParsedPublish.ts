@@ -101,11 +101,20 @@ export class ParsedPublish {
   }
 
   private topicName(buffer: Buffer, start: number, end: number, size: number): string {
+    if (buffer === this.buffer && this.repeatsTopic(buffer, start, size)) return this.lastTopic
     if (size === this.lastSize && sameAscii(this.lastTopic, buffer, start)) return this.lastTopic
     const topic = this.topics.get(buffer, start, end)
     this.lastTopic = topic
     this.lastSize = topic.length === size ? size : -1
     return topic
+  }
+
+  /** Whether the packet before, in the same chunk, has that topic. Bytes are compared twice as fast as a string. */
+  private repeatsTopic(buffer: Buffer, start: number, size: number): boolean {
+    const before = this.topicStart
+    if (size === 0 || before >= start || size !== this.topicEnd - before) return false
+    for (let at = 0; at < size; at++) if (buffer[before + at] !== buffer[start + at]) return false
+    return true
   }
 
   /** Gives the position behind the properties. */
