@@ -68,3 +68,17 @@ it("refuses an engine that is not here where the queue names it; a policy that d
   expect(() => declare("no name")).toThrow("invalid arg 'x-effectmq-engine'")
   expect(await keptIn("q", undefined, policyOf("tape"))).toEqual(["file"])
 })
+
+it("frees what a queue left behind when it is declared and deleted again, also after a transient namesake", async () => {
+  await keptIn("left")
+  const restarted = Queues.layer().pipe(Layer.provide(Layer.succeed(ShardEngines.ShardEngines, ShardEngines.make(engines))))
+  const shards = await Effect.gen(function* () {
+    const { declaration, open } = yield* Queues.Queues
+    for (const durable of [false, true]) {
+      const queue = yield* open("default", declaration({ ...definitionOf("left"), durable }, undefined), new QueueWorld())
+      yield* queue.remove().done
+    }
+    return yield* (engines[0] as ShardEngineService).list
+  }).pipe(Effect.provide(restarted), Effect.runPromise)
+  expect(shards.filter(({ topic }) => topic.startsWith("__amqp."))).toEqual([])
+})

@@ -125,7 +125,8 @@ export class StoredQueues {
     return Effect.gen(this, function* () {
       const hash = hashOf(name)
       const found = durable ? (this.foundByQueue.get(`${tenant}/${hash}`) ?? []) : []
-      this.foundByQueue.delete(`${tenant}/${hash}`)
+      // They stay known past a transient namesake: a second set of shards under one name would hide one of the two after a restart.
+      if (durable) this.foundByQueue.delete(`${tenant}/${hash}`)
       const generation = `${this.options.turns.time.nowMs().toString(36)}-${(this.made++).toString(36)}`
       const topic = found[0]?.id.topic ?? `${durable ? keptPrefix : passingPrefix}${hash}.${generation}`
       const { engine: usual, engines = [] } = this.options
