@@ -55,6 +55,7 @@ const nameRule = {
   filter: "#",
   names: "^app-"
 } as const
+const keyRule = { ...nameRule, action: "publish", keys: "^{username}" } as const
 const definitions: ReadonlyArray<AmqpDefinition> = [
   { kind: "exchange", name: "jobs", type: "topic", autoDelete: false, internal: false, arguments: "" },
   { kind: "queue", name: "orders", autoDelete: false, arguments: "AAAAEQx4LW1heC1sZW5ndGhJAAAACg==" },
@@ -134,7 +135,10 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
     leaderEpochs: [0, 0, 1],
     createdAtMs: atMs
   },
-  { _tag: "TopicConfigured", tenant, name: "taken", ...config, owners: [2, 2, 2], leaderEpochs: [1, 0, 2] }
+  { _tag: "TopicConfigured", tenant, name: "taken", ...config, owners: [2, 2, 2], leaderEpochs: [1, 0, 2] },
+  { _tag: "AclPut", ...keyRule },
+  { _tag: "TenantCreated", tenant, quota: {}, defaultQueueType: "quorum", createdAtMs: atMs },
+  { _tag: "TenantConfigured", tenant, quota: {}, defaultQueueType: "classic" }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }
@@ -179,7 +183,10 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
   { _tag: "ConfigureTopic", ...stamp, tenant, name: "spread", partitions: 3, owners: [2] },
   { _tag: "PlaceTopic", ...stamp, tenant, name: "spread" },
   { _tag: "PlaceTopic", ...stamp, tenant, name: "spread", nodeId: 2, partitions: [0, 2] },
-  { _tag: "PutUser", ...stamp, tenant, name: "ann", passwordHash, superuser: false, role: "viewer" }
+  { _tag: "PutUser", ...stamp, tenant, name: "ann", passwordHash, superuser: false, role: "viewer" },
+  { _tag: "PutAcl", ...stamp, ...keyRule },
+  { _tag: "CreateTenant", ...stamp, tenant, quota: {}, defaultQueueType: "quorum" },
+  { _tag: "ConfigureTenant", ...stamp, tenant, quota: {}, defaultQueueType: "classic" }
 ]
 
 export const errors: ReadonlyArray<MetadataError> = [

@@ -61,6 +61,15 @@ describe("cluster, nodes, configuration", () => {
     expect(topicOf(after(upgraded, wish), tenant, "t")?.cleanup).toBe("compact,delete")
   })
 
+  it.each([
+    command("PutAcl", { tenant, id: "k", position: 1, effect: "deny", who: {}, action: "all", filter: "#", names: "", keys: "" }),
+    command("CreateTenant", { tenant: "safe", quota: {}, defaultQueueType: "quorum" }),
+    command("ConfigureTenant", { tenant, quota: {}, defaultQueueType: "quorum" })
+  ])("refuses $_tag in the form of 0.5.0 beside an older node", (wish) => {
+    const mixed = after(begun, register({ version: "0.4.1" }), register({ nodeId: 2, version: "0.5.0" }))
+    expect(refusal(mixed, wish)).toMatchObject({ _tag: "UpgradeNeeded", release: "0.5.0", nodeId: 1 })
+  })
+
   it("shares partitions among nodes that know of it, and leaves each where it is", () => {
     const owners = (image: Image, name: string) => topicOf(image, tenant, name)?.owners
     const two = after(begun, register({ version: "0.4.0" }), register({ nodeId: 2, version: "0.3.0" }))

@@ -32,6 +32,11 @@ export const AclRule = Schema.Struct({
    * Set: the rule is for the exchanges and queues whose names this regular expression finds, and not for topics; its filter is `#` then.
    * Publish is to write to them, subscribe to read. A rule without it is for them as well where its filter is `#`.
    */
-  names: Schema.optional(Schema.String)
+  names: Schema.optional(Schema.String),
+  /**
+   * Set, with `names`: the rule is only for the routing keys (publish) and binding keys (subscribe) of those topic exchanges that this
+   * regular expression finds. `{username}`, `{vhost}` and `{client_id}` stand for plain text.
+   */
+  keys: Schema.optional(Schema.String)
 })
 export type AclRule = typeof AclRule.Type

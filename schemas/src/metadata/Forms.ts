@@ -43,8 +43,15 @@ const changedTopic = kind<TopicLike>(topicReleases, (topic) => {
 interface AclLike {
   readonly action: string
   readonly names?: unknown
+  readonly keys?: unknown
 }
-const acl = kind<AclLike>([firstRelease, "0.3.0"], ({ action, names }) => (names === undefined && action !== "configure" ? 1 : 2))
+const acl = kind<AclLike>([firstRelease, "0.3.0", "0.5.0"], ({ action, keys, names }) => {
+  if (keys !== undefined) return 3
+  return names === undefined && action !== "configure" ? 1 : 2
+})
+const tenant = kind<{ readonly defaultQueueType?: unknown }>([firstRelease, "0.5.0"], ({ defaultQueueType }) =>
+  defaultQueueType === undefined ? 1 : 2
+)
 interface UserLike {
   readonly scram512?: unknown
   readonly role?: string | undefined
@@ -67,6 +74,10 @@ const node = kind([firstRelease, firstRelease], nodeVersion)
 const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   NodeRegistered: node,
   RegisterNode: node,
+  TenantCreated: tenant,
+  TenantConfigured: tenant,
+  CreateTenant: tenant,
+  ConfigureTenant: tenant,
   UserPut: user,
   PutUser: user,
   AclPut: acl,

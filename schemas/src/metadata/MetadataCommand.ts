@@ -9,7 +9,7 @@ import { AmqpDefinition } from "./AmqpDefinition.js"
 import { BanKind, banFields } from "./Ban.js"
 import type { DoneReply, PutReply, TopicReply } from "./MetadataReply.js"
 import { nodeFields } from "./Node.js"
-import { AclEffect, TenantQuota } from "./Tenant.js"
+import { AclEffect, defaultQueueType, TenantQuota } from "./Tenant.js"
 import { TopicCleanup, TopicDurability, TopicSetting } from "./Topic.js"
 import { userFields } from "./User.js"
 
@@ -37,8 +37,8 @@ export const UnfenceNode = command("UnfenceNode", { nodeId: Schema.Int })
 /** It is removed; its number may be given to a new node. */
 export const UnregisterNode = command("UnregisterNode", { nodeId: Schema.Int })
 
-export const CreateTenant = command("CreateTenant", { tenant, quota: TenantQuota })
-export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota })
+export const CreateTenant = command("CreateTenant", { tenant, quota: TenantQuota, defaultQueueType })
+export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota, defaultQueueType })
 /** Refused while the tenant has topics or users; its rules and bans go with it. */
 export const DeleteTenant = command("DeleteTenant", { tenant })
 

@@ -10,7 +10,7 @@ import { Ban, BanKind } from "./Ban.js"
 import { ConfigValue } from "./MetadataCommand.js"
 import { MetadataReply } from "./MetadataReply.js"
 import { Node } from "./Node.js"
-import { AclEffect, TenantQuota } from "./Tenant.js"
+import { AclEffect, defaultQueueType, TenantQuota } from "./Tenant.js"
 import { Topic, topicConfigFields } from "./Topic.js"
 import { User } from "./User.js"
 
@@ -27,8 +27,8 @@ export const NodeFenced = event("NodeFenced", { nodeId: Schema.Int, fencedAtMs: 
 export const NodeUnfenced = event("NodeUnfenced", { nodeId: Schema.Int })
 export const NodeUnregistered = event("NodeUnregistered", { nodeId: Schema.Int })
 
-export const TenantCreated = event("TenantCreated", { tenant, quota: TenantQuota, createdAtMs: Schema.Int })
-export const TenantConfigured = event("TenantConfigured", { tenant, quota: TenantQuota })
+export const TenantCreated = event("TenantCreated", { tenant, quota: TenantQuota, defaultQueueType, createdAtMs: Schema.Int })
+export const TenantConfigured = event("TenantConfigured", { tenant, quota: TenantQuota, defaultQueueType })
 export const TenantDeleted = event("TenantDeleted", { tenant })
 
 export const TopicCreated = event("TopicCreated", Topic.fields)

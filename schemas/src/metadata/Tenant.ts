@@ -18,9 +18,16 @@ export type TenantQuota = typeof TenantQuota.Type
 export const AclEffect = Schema.Literal("allow", "deny")
 export type AclEffect = typeof AclEffect.Type
 
+export const QueueType = Schema.Literal("classic", "quorum", "stream")
+export type QueueType = typeof QueueType.Type
+
+/** Of AMQP queues that name no type. Absent: classic, or in a change, as before. */
+export const defaultQueueType = Schema.optional(QueueType)
+
 export interface Tenant {
   readonly tenant: string
   readonly quota: TenantQuota
+  readonly defaultQueueType?: QueueType | undefined
   readonly createdAtMs: number
   /** undefined: nobody has decided, the broker's configuration does. */
   readonly aclDefault: AclEffect | undefined

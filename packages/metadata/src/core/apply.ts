@@ -69,7 +69,7 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
     case "TenantCreated":
       return { tenantsById: image.tenantsById.set(event.tenant, { ...body(event), aclDefault: undefined }) }
     case "TenantConfigured":
-      return { tenantsById: image.tenantsById.set(event.tenant, { ...tenantOf(image, event.tenant), quota: event.quota }) }
+      return { tenantsById: image.tenantsById.set(event.tenant, { ...tenantOf(image, event.tenant), ...body(event) }) }
     case "TenantDeleted":
       return { tenantsById: image.tenantsById.delete(event.tenant) }
     case "TopicCreated":

@@ -72,25 +72,38 @@ export const deleteUser: DecideOne<"DeleteUser"> = (image, { tenant, name }) =>
     ? refuse(new UnknownUser({ tenant, name }))
     : done({ _tag: "UserDeleted", tenant, name })
 
-const checkAcl = ({ id, position, who, filter, names }: AclRule) =>
+const checkAcl = ({ id, position, who, filter, names, keys, action, retain }: AclRule) =>
   checkText("id", id, 1, 256) ??
   checkInt("position", position, -2147483648, 2147483647) ??
   (who.user === undefined ? undefined : checkPrincipalName("who.user", who.user)) ??
   (who.clientId === undefined ? undefined : checkText("who.clientId", who.clientId, 1, limits.filterBytesMax)) ??
   checkAddress("who.address", who.address) ??
   checkFilter("filter", filter) ??
-  checkNames(names, filter)
+  checkNames(names, filter) ??
+  checkKeys({ action, keys, names, retain })
 
 /** A rule for names says nothing of topics. */
 const checkNames = (names: string | undefined, filter: string) => {
   if (names === undefined) return undefined
   if (filter !== "#") return invalid("filter", filter, "# where the rule is for names")
+  return checkExpression("names", names)
+}
+
+const checkKeys = ({ action, keys, names, retain }: Pick<AclRule, "action" | "keys" | "names" | "retain">) => {
+  if (keys === undefined) return undefined
+  if (names === undefined) return invalid("keys", keys, "a rule for keys needs the names of its exchanges")
+  if (action === "configure") return invalid("action", action, "publish, subscribe or all where the rule is for keys")
+  if (retain !== undefined) return invalid("retain", retain, "a routing key has no retain flag")
+  return checkExpression("keys", keys)
+}
+
+const checkExpression = (field: string, expression: string) => {
   try {
-    new RegExp(names)
+    new RegExp(expression)
   } catch {
-    return invalid("names", names, "a regular expression")
+    return invalid(field, expression, "a regular expression")
   }
-  return checkText("names", names, 0)
+  return checkText(field, expression, 0)
 }
 
 /** Why there can be no such rule; undefined where there can. */

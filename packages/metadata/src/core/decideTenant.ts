@@ -17,19 +17,19 @@ const checkQuota = (quota: TenantQuota) =>
   checkInt("quota.publishBytesPerSecondMax", quota.publishBytesPerSecondMax, 1) ??
   checkInt("quota.subscriptionsMax", quota.subscriptionsMax, 0)
 
-export const createTenant: DecideOne<"CreateTenant"> = (image, { tenant, quota, atMs }) => {
+export const createTenant: DecideOne<"CreateTenant"> = (image, { tenant, quota, defaultQueueType, atMs }) => {
   const wrong = checkTenant(tenant) ?? checkQuota(quota)
   if (wrong !== undefined) return refuse(wrong)
   if (image.tenantsById.has(tenant)) return refuse(new TenantExists({ tenant }))
   if (image.tenantsById.size >= limits.tenantsMax) return refuse(new LimitReached({ what: "tenants", max: limits.tenantsMax }))
-  return done({ _tag: "TenantCreated", tenant, quota: defined(quota), createdAtMs: atMs })
+  return done(defined({ _tag: "TenantCreated", tenant, quota: defined(quota), defaultQueueType, createdAtMs: atMs }))
 }
 
-export const configureTenant: DecideOne<"ConfigureTenant"> = (image, { tenant, quota }) => {
+export const configureTenant: DecideOne<"ConfigureTenant"> = (image, { tenant, quota, defaultQueueType }) => {
   const wrong = checkQuota(quota)
   if (wrong !== undefined) return refuse(wrong)
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
-  return done({ _tag: "TenantConfigured", tenant, quota: defined(quota) })
+  return done(defined({ _tag: "TenantConfigured", tenant, quota: defined(quota), defaultQueueType }))
 }
 
 const holdsAny = <V>(table: Table<V>, tenant: string): boolean => {
