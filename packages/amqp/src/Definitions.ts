@@ -20,6 +20,8 @@ export interface DefinitionsService {
   tenantsOfUser(name: string): ReadonlyArray<string>
   /** Clients that may be connected to the tenant; undefined: no limit. */
   connectionsMax(tenant: string): number | undefined
+  /** Of queues that name no type; undefined: classic. */
+  defaultQueueType?(tenant: string): string | undefined
   /** Answers when the changes are durable, and `onChange` has told them. */
   submit(tenant: string, changes: ReadonlyArray<DefinitionChange>): Effect.Effect<void, DefinitionsError>
   /** Called inside the change, also when a tenant is deleted; must be quick and not throw. Returns how to stop that. */

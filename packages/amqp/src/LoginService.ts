@@ -112,7 +112,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       const host = yield* parts.host(tenant)
       if (host === undefined) return { refused: `vhost '${name}' is down` }
       count(tenant, 1)
-      const subject = { principal, clientId: request.clientId, address: request.address }
+      const subject = { principal, clientId: request.clientId, address: request.address, virtualHost: host.name }
       return {
         host,
         rights: nameRights(parts.authorizer.permissions(subject), (topic) => host.rewritten(topic)),

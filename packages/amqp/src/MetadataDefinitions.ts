@@ -9,8 +9,8 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { emptyTable, type FieldTable, readTable, writeTable } from "./codec/FieldTable.js"
-import { Definitions, DefinitionsError, policyKind } from "./Definitions.js"
+import { emptyTable, type FieldTable, isInteger, readTable, writeTable } from "./codec/FieldTable.js"
+import { Definitions, DefinitionsError, definitionKey, policyKind } from "./Definitions.js"
 import type { Definition, DefinitionChange } from "./exchanges/Definitions.js"
 
 const tableText = (table: FieldTable): string => {
@@ -82,6 +82,25 @@ const ofTenant = (image: Image, tenant: string): ReadonlyArray<Definition> | und
   return inOrder(found).map(fromStored)
 }
 
+const hasSpellings = (table: FieldTable): boolean =>
+  [...table.values()].some((field) => isInteger(field) || field.type === "A" || field.type === "F")
+
+/** Keys of what equals a deleted binding. Earlier releases stored one for each width of its integers, and a restart would bring those back. */
+const equalBindings = (image: Image, tenant: string, changes: ReadonlyArray<DefinitionChange>): ReadonlyArray<string> => {
+  const deleted = changes.flatMap(({ change, definition }) =>
+    change === "deleted" && definition.kind === "binding" && hasSpellings(definition.binding.arguments) ? [definition] : []
+  )
+  if (deleted.length === 0) return []
+  const destinations = new Set(deleted.map(({ binding }) => binding.destination))
+  const identities = new Set(deleted.map(definitionKey))
+  const keys: Array<string> = []
+  for (const [key, stored] of image.amqpByKey) {
+    if (stored.kind !== "binding" || !destinations.has(stored.destination) || tenantOfKey(key) !== tenant) continue
+    if (identities.has(definitionKey(fromStored(stored)))) keys.push(amqpDefinitionKey(stored))
+  }
+  return keys
+}
+
 export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Layer.effect(
   Definitions,
   Effect.gen(function* () {
@@ -95,6 +114,7 @@ export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Lay
         return [...tenantsById.keys()].filter((tenant) => usersByName.has(`${tenant}/${name}`))
       },
       connectionsMax: (tenant) => metadata.image().tenantsById.get(tenant)?.quota.connectionsMax,
+      defaultQueueType: (tenant) => metadata.image().tenantsById.get(tenant)?.defaultQueueType,
       submit: (tenant, changes) =>
         Effect.gen(function* () {
           const stored = changes.map(({ change, definition }) => ({ change, definition: toStored(definition) }))
@@ -102,6 +122,7 @@ export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Lay
           const deleted = stored
             .filter(({ change }) => change === "deleted")
             .map(({ definition }) => amqpDefinitionKey(definition))
+            .concat(equalBindings(metadata.image(), tenant, changes))
           yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put, deleted })
         }).pipe(Effect.mapError((error) => new DefinitionsError({ message: error.message }))),
       onChange: (listener) =>

@@ -1,5 +1,5 @@
 /**
- * Rights by names, and on the topics that `amq.topic` shares with other protocols; other topic exchanges have topics of their own.
+ * Rights by names and keys, and on the topics that `amq.topic` and streams share with other protocols.
  */
 import type { Permissions, Subject } from "@effectmq/security/Authorizer"
 import type { NameRights } from "./connection/ConnectionContext.js"
@@ -28,6 +28,14 @@ export const nameRights = (permissions: Permissions, rewritten: (topic: string) 
     read: (name) => permissions.name?.("subscribe", name) ?? true,
     writeTopic: (exchange, routingKey) => mayWrite(permissions, exchange, routingKey),
     readTopic: (exchange, pattern) => exchange !== sharedExchange || permissions.subscribe(filterOfKey(pattern)),
+    limitsKeys: () => permissions.limitsKeys?.() ?? permissions.key !== undefined,
+    writeKey: (exchange, key) => permissions.key?.("publish", exchange, key) ?? true,
+    readKey: (exchange, key) => permissions.key?.("subscribe", exchange, key) ?? true,
+    writeStream: (topic) => permissions.publish(topic, false),
+    readStream: (topic) => permissions.subscribe(topic),
+    seeStream: ({ mqttFilter, name }) =>
+      (mqttFilter === undefined && (permissions.quietly ?? permissions).publish(name, false)) ||
+      permissions.subscribe(mqttFilter ?? name),
     quietly: { writeTopic: (exchange, routingKey) => mayWrite(permissions.quietly ?? permissions, exchange, routingKey) }
   }
 }

@@ -17,7 +17,7 @@ import type { Policy, QueueDefinition } from "./exchanges/Definitions.js"
 import { MemoryBudget } from "./queue/MemoryBudget.js"
 import { MessageQueue } from "./queue/MessageQueue.js"
 import { NodeQueues } from "./queue/NodeQueues.js"
-import type { Queue, QueueDeclaration, QueueHost } from "./queue/Queue.js"
+import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "./queue/Queue.js"
 import { declarationOf, engineArgument } from "./queue/QueueArguments.js"
 import { noStorage } from "./queue/QueueStorage.js"
 import { Turns } from "./queue/Turns.js"
@@ -31,6 +31,8 @@ export interface QueuesService {
   declaration(definition: QueueDefinition, policy: Policy | undefined): QueueDeclaration
   /** @throws AmqpError where something else has the name, so that there can be no such queue */
   check?(tenant: string, declaration: QueueDeclaration): void
+  /** That which a stream of this name has, or would have. */
+  foreignTopic?(tenant: string, queue: string): ForeignTopic | undefined
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError>
 }
 
@@ -82,6 +84,7 @@ export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageE
         check: (tenant, { kind, name, settings }) => {
           if (kind === "stream") streams?.check(tenant, name, settings)
         },
+        foreignTopic: (tenant, queue) => streams?.foreignTopic(tenant, queue),
         open: (tenant, declared, host) => queues.open(tenant, declared, host)
       }
     })

@@ -165,7 +165,7 @@ class Joined implements SharedTopics {
     const { message, routingKeys } = new RoutedMessage(given, given.routingKey).addressed()
     const denied = new Set(waiting.properties?.userProperties?.map(([, key]) => key))
     const route = host.router.allowedRoute(exchange, message, routingKeys, { writeTopic: (_, key) => !denied.has(key) })
-    this.deliverDelayed(waiting, message, route, pending)
+    this.deliverDelayed(waiting, message, host.router.forAnybody(route), pending)
   }
 
   /** Its publisher has been answered long ago: an error for `pending` makes the delayed delivery try again. */

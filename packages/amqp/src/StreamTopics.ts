@@ -33,6 +33,9 @@ export const streamTopicOf = (queue: string): string =>
 /** The setting of a topic that was made for a stream: the stream's name. */
 const madeFor = "effectmq.amqp.stream"
 
+const isMadeFor = ({ settings }: Topic, queue: string): boolean =>
+  settings?.some(({ key, value }) => key === madeFor && value === queue) === true
+
 /** Whether the topic was made for a stream, or has the name of a queue, which may be one. */
 export const isStreamTopic = (image: Image, { name, settings, tenant }: Topic): boolean =>
   settings?.some(({ key }) => key === madeFor) === true || image.amqpByKey.has(nameKey(tenant, `queue/${name}`))
@@ -40,6 +43,8 @@ export const isStreamTopic = (image: Image, { name, settings, tenant }: Topic): 
 /** A stream's part of the world, open. */
 export interface OpenStream {
   readonly shard: Shard
+  /** The name of the topic, unless it was made for this stream. */
+  readonly foreignTopic?: string | undefined
   /** The filter whose MQTT messages come into the topic. */
   mqttFilter(): string | undefined
   /** Its arguments or policies say otherwise now. */
@@ -98,6 +103,11 @@ export class StreamTopics {
     return topicOf(this.metadata.image(), tenant, streamTopicOf(queue))
   }
 
+  foreignTopic(tenant: string, queue: string): Topic | undefined {
+    const topic = this.topicOf(tenant, queue)
+    return topic === undefined || isMadeFor(topic, queue) ? undefined : topic
+  }
+
   /** An import checks the streams of other nodes too. */
   private nodeOfHost(tenant: string): number {
     const image = this.metadata.image()
@@ -137,6 +147,7 @@ export class StreamTopics {
       let last = settings
       return {
         shard,
+        foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
         mqttFilter: () => known.topic.mqttFilter,
         configure: (now) => {
           const change = retentionChange(last, now)
@@ -194,9 +205,10 @@ export class StreamTopics {
   }
 
   /** Every node that had the stream wishes this, under one id: it is done once, and never to a topic that has taken its name since. */
-  private remove({ engine, name, settings, tenant, topicId }: Topic, queue: string): Effect.Effect<void, StorageError> {
+  private remove(topic: Topic, queue: string): Effect.Effect<void, StorageError> {
+    const { engine, name, tenant, topicId } = topic
     return Effect.gen(this, function* () {
-      if (settings?.some(({ key, value }) => key === madeFor && value === queue) !== true) return
+      if (!isMadeFor(topic, queue)) return
       if (topicOf(this.metadata.image(), tenant, name)?.topicId === topicId) {
         const { atMs } = yield* stamp
         yield* this.controller.submit({ _tag: "DeleteTopic", commandId: `stream-${topicId}`, atMs, tenant, name }).pipe(

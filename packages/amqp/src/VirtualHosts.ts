@@ -156,6 +156,8 @@ export class VirtualHosts {
       },
       settingsOf: (definition, policy) => queues.declaration(definition, policy).settings,
       checkQueue: (definition) => queues.check?.(tenant, queues.declaration(definition, undefined)),
+      foreignTopic: (queue) => queues.foreignTopic?.(tenant, queue),
+      defaultQueueType: () => definitions.defaultQueueType?.(tenant),
       keep: (changes, done) => {
         const submit = definitions.submit(tenant, changes)
         run(

@@ -27,6 +27,7 @@ import {
 } from "./core/AclRules.js"
 import { aclChanges } from "./core/aclChanges.js"
 import { DecisionCache } from "./core/DecisionCache.js"
+import { KeyRules } from "./core/KeyRules.js"
 
 export interface AclAuthorizerOptions {
   /** What holds where no rule matches and the tenant has not decided otherwise. */
@@ -64,6 +65,7 @@ class AclPermissions implements Permissions {
   private tenant: Tenant | undefined
   private user: User | undefined
   private rules: ReadonlyArray<SubjectRule> = []
+  private keyRules: KeyRules | undefined
   private superuser = false
   private allowedByDefault = false
   private readonly plain: DecisionCache
@@ -117,6 +119,19 @@ class AclPermissions implements Permissions {
     return allowed
   }
 
+  key(action: "publish" | "subscribe", exchange: string, key: string): boolean {
+    this.follow()
+    if (this.keyRules === undefined) return true
+    const { allowed, rule } = this.keyRules.judge(action, exchange, key)
+    if (!allowed) this.denied(action, `${key} in ${exchange}`, rule)
+    return allowed
+  }
+
+  limitsKeys(): boolean {
+    this.follow()
+    return this.keyRules !== undefined
+  }
+
   /** Made where somebody asks: most clients have no need of it. */
   get quietly(): Pick<Permissions, "publish" | "subscribe"> {
     this.follow()
@@ -146,12 +161,14 @@ class AclPermissions implements Permissions {
     this.tenant = tenant
     this.user = user
     this.allowedByDefault = (tenant?.aclDefault ?? options.defaultEffect) === "allow"
-    const { address, clientId, isAnybody, isAway } = this.subject
+    const { address, clientId, isAnybody, isAway, virtualHost } = this.subject
     // A right that was taken away is gone at once; one that was given holds from the next login.
     this.superuser = isAway === true ? user?.superuser === true : principal.superuser && (user === undefined || user.superuser)
     const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address }
     if (isAnybody === true) this.rules = rulesOfAnybody(rulesOfTenant, principal.user)
     else this.rules = rulesOfTenant.length === 0 ? [] : compiled(this.shared, rulesOfTenant).of(asked)
+    const limitsKeys = !this.superuser && this.rules.some(({ rule }) => rule.keys !== undefined)
+    this.keyRules = limitsKeys ? new KeyRules(this.rules, { ...asked, virtualHost }) : undefined
     this.plain.clear()
     this.retained.clear()
     this.names.clear()

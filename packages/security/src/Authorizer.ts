@@ -10,6 +10,8 @@ export interface Subject {
   readonly principal: Principal
   readonly clientId: string
   readonly address: string
+  /** Of an AMQP client, as it names it. */
+  readonly virtualHost?: string
   /** It is not connected: its address says nothing, and rules that name one are judged in its favour until it returns. */
   readonly isAway?: boolean
   /** It may act for any client: every deny rule applies to it, whomever that names. */
@@ -28,6 +30,10 @@ export interface Permissions {
   readonly quietly?: Pick<Permissions, "publish" | "subscribe">
   /** Of an exchange or a queue, by its name: publish is to write to it, subscribe to read from it. Absent: all is allowed. */
   name?(action: "publish" | "subscribe" | "configure", name: string): boolean
+  /** Of a topic exchange: publish is to use the routing key, subscribe to bind with the key. Absent: all is allowed. */
+  key?(action: "publish" | "subscribe", exchange: string, key: string): boolean
+  /** False: `key` allows all for now, so nobody has to look for the keys of a message. */
+  limitsKeys?(): boolean
 }
 
 export interface AuthorizerService {

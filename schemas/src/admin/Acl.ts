@@ -25,7 +25,9 @@ export const PutAclBody = Schema.Struct({
   retain: Schema.optional(Schema.Boolean),
   filter: Schema.String,
   /** For exchanges and queues of these names instead of topics: a regular expression. */
-  names: Schema.optional(Schema.String)
+  names: Schema.optional(Schema.String),
+  /** With `names`: for these routing and binding keys of topic exchanges instead: a regular expression. */
+  keys: Schema.optional(Schema.String)
 })
 export type PutAclBody = typeof PutAclBody.Type
 
@@ -38,6 +40,8 @@ export const TryAclBody = Schema.Struct({
   /** A topic, a topic filter, or with `isName` the name of an exchange or queue. */
   target: Schema.String.pipe(Schema.minLength(1)),
   isName: Schema.optionalWith(Schema.Boolean, { default: () => false }),
+  /** A routing key (publish) or binding key (subscribe); `target` is a topic exchange then. */
+  key: Schema.optional(Schema.String),
   retain: Schema.optionalWith(Schema.Boolean, { default: () => false }),
   /** Absent: a client without a user name. */
   user: Schema.optional(Schema.String),

@@ -2,12 +2,13 @@
  * `/api/v1/tenants`: `GET` lists, `GET`, `PUT` (makes or changes) and `DELETE /<name>`.
  */
 import * as Schema from "effect/Schema"
-import { TenantQuota } from "../metadata/Tenant.js"
+import { defaultQueueType, TenantQuota } from "../metadata/Tenant.js"
 
 /** An absent limit is none. */
 export const TenantSummary = Schema.Struct({
   name: Schema.String,
   ...TenantQuota.fields,
+  defaultQueueType,
   createdAtMs: Schema.Number
 })
 export type TenantSummary = typeof TenantSummary.Type
@@ -21,6 +22,7 @@ export const PutTenantBody = Schema.Struct({
   connectionsMax: limit,
   subscriptionsMax: limit,
   publishMessagesPerSecondMax: limit,
-  publishBytesPerSecondMax: limit
+  publishBytesPerSecondMax: limit,
+  defaultQueueType
 })
 export type PutTenantBody = typeof PutTenantBody.Type

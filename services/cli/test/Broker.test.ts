@@ -315,6 +315,10 @@ describe("user and acl", () => {
     expect((await own.run(["acl", "try", "publish", "a", "--user", "alice"])).stdout).toMatch(/^Yes: /)
     expect((await own.run(["acl", "try", "deny", "subscribe", "#"])).stdout).toMatch(/^Nobody who is there now/)
     expect((await own.run(["acl", "try", "deny", "#"])).code).toBe(2)
+    await own.run(["acl", "add", "deny", "publish", "#", "--names", "^events$", "--keys", "^a"])
+    expect((await own.run(["acl", "try", "publish", "events", "--key", "a.b"])).stdout).toContain(
+      "denies publish names ^events$ keys ^a"
+    )
   })
 
   it("a restart keeps user, rule and retained message, and then listens on every address", async () => {

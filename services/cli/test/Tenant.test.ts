@@ -42,8 +42,21 @@ describe("tenant", () => {
       stderr: expect.stringContaining("exists already")
     })
     expect((await broker.run(["tenant", "list"])).stdout).toMatch(/^shop +5 +- +100 +- +\d{4}-/m)
-    const altered = await broker.run(["tenant", "alter", "shop", "--connections-max", "none", "--json"])
-    expect(JSON.parse(altered.stdout)).toMatchObject({ name: "shop", publishMessagesPerSecondMax: 100 })
+    const altered = await broker.run([
+      "tenant",
+      "alter",
+      "shop",
+      "--connections-max",
+      "none",
+      "--default-queue-type",
+      "quorum",
+      "--json"
+    ])
+    expect(JSON.parse(altered.stdout)).toMatchObject({
+      name: "shop",
+      publishMessagesPerSecondMax: 100,
+      defaultQueueType: "quorum"
+    })
     expect(altered.stdout).not.toContain("connectionsMax")
     expect((await broker.run(["tenant", "alter", "absent"])).code).toBe(1)
     expect((await broker.run(["tenant", "delete", "shop"])).code).toBe(0)

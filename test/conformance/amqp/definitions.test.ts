@@ -33,6 +33,38 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
     expect(await get("amqp/queues/end")).toMatchObject({ durable: true, ready: 1 })
   })
 
+  it("bring the default queue type for clients too", async () => {
+    await send({ vhosts: [{ name: "safe" }], queues: [{ name: "before", vhost: "safe" }] })
+    await send({ vhosts: [{ name: "safe", default_queue_type: "quorum" }], queues: [{ name: "imported", vhost: "safe" }] })
+    expect((await api("PUT", "tenants/safe", { connectionsMax: 9 })).body).toMatchObject({ defaultQueueType: "quorum" })
+    const channel = await open("safe")
+    const kindOf = async (name: string, options = {}) => {
+      const { queue } = await channel.assertQueue(name, options)
+      return (await get(`amqp/queues/${queue}?tenant=safe`)).kind
+    }
+    for (const name of ["imported", "new"]) expect(await kindOf(name)).toBe("quorum")
+    const classic = { before: {}, "": {}, own: { exclusive: true }, brief: { durable: false }, auto: { autoDelete: true } }
+    for (const [name, options] of Object.entries(classic)) expect(await kindOf(name, options)).toBe("classic")
+    await api("PUT", "tenants/safe", { defaultQueueType: "classic" })
+    expect(await kindOf("after")).toBe("classic")
+  })
+
+  it.each(["quorum", "stream"])("of a server-named %s queue are refused", async (type) => {
+    await expect((await open()).assertQueue("", { arguments: { "x-queue-type": type } })).rejects.toThrow("406")
+  })
+
+  it("bring bindings that a client unbinds with integers of another width", async () => {
+    const table = { size: 1, list: [2] }
+    const binding = { source: "amq.headers", destination: "wide", destination_type: "queue", arguments: table }
+    await send({ queues: [{ name: "wide" }], bindings: [binding] })
+    const bound = async () => (await get("amqp/bindings")).filter(({ source }: typeof binding) => source === binding.source)
+    const channel = await open()
+    await channel.bindQueue("wide", "amq.headers", "", table)
+    expect(await bound()).toHaveLength(1)
+    await channel.unbindQueue("wide", "amq.headers", "", table)
+    expect(await bound()).toEqual([])
+  })
+
   describe("of users", () => {
     const salt = Buffer.alloc(4)
     const hash = Buffer.concat([salt, createHash("sha256").update(salt).update("secret").digest()]).toString("base64")
@@ -70,6 +102,17 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
       expect(await mayPublish("ann", "amq.topic", "up.bob.1")).toBe(false)
     })
 
+    it("bring topic permissions on other exchanges exactly, and replace them", async () => {
+      const file = fileOf("gus", ".*", { exchange: "events", write: "^{username}\\d+$", read: "" })
+      expect(await send({ ...file, exchanges: ["events", "events2"].map((name) => ({ name, type: "topic" })) })).toBe("")
+      expect(await mayPublish("gus", "events", "gus1")).toBe(true)
+      expect(await mayPublish("gus", "events", "gusx")).toBe(false)
+      expect(await mayPublish("gus", "events2", "gusx")).toBe(true)
+      await expect((await open("", "gus:secret")).bindExchange("events2", "events", "a")).rejects.toThrow("403")
+      await send(fileOf("gus", ".*"))
+      expect(await mayPublish("gus", "events", "gusx")).toBe(true)
+    })
+
     it("replace the topics of an earlier import", async () => {
       await send(fileOf("bob", ".*", { write: "^(a|b)$", read: "" }))
       await send(fileOf("bob", ".*", { write: "^c$", read: ".*" }))
@@ -104,7 +147,6 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
     })
 
     it("list each right that is wider here", async () => {
-      expect(await send(fileOf("gus", ".*", { exchange: "events", write: "^a", read: ".*" }))).toMatch(/wider.*events/)
       expect(await send(fileOf("hal", "^jobs$", undefined, { tags: "administrator" }))).toMatch(/wider.*superuser/)
       const queues = [{ name: "payroll", vhost: "/", durable: true, arguments: { "x-queue-type": "stream" } }]
       expect(await send({ ...fileOf("ida", "^amq\\.topic$"), queues })).toMatch(/wider.*Kafka.*payroll/)
@@ -128,7 +170,7 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
       vhosts,
       queues: vhosts.flatMap(({ name }) => queues.map((queue) => ({ ...queue, vhost: name })))
     })
-    expect(listed).toMatch(/three: default_queue_type.*\n.*four: default_queue_type/)
+    expect(listed).toBe("")
     expect(await send({ vhosts: [{ name: "single", metadata: { default_queue_type: "undefined" } }] })).toBe("")
     await send({ metadata: quorum, queues }, "?tenant=single")
     for (const tenant of ["three", "four", "single"]) {

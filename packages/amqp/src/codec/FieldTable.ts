@@ -203,6 +203,8 @@ export const writeTable = (writer: ByteWriter, table: FieldTable): void =>
 
 const integerTypes = "bBsuIilL"
 
+export const isInteger = ({ type }: Field): boolean => integerTypes.includes(type)
+
 /**
  * Equal as RabbitMQ compares arguments and headers: integers of all widths are one type (clients choose the width by the value), floats
  * are another, text is never a number.

@@ -82,6 +82,8 @@ export class Channel {
     const { connection, rights } = this
     if (!rights.read(queue.name)) return connection.refused("read", `queue '${queue.name}'`)
     const filter = queue.mqttFilter?.()
+    const topic = filter === undefined ? queue.foreignTopic : undefined
+    if (topic !== undefined && rights.readStream?.(topic) === false) return connection.refused("read", `topic '${topic}'`)
     if (filter === undefined || rights.readTopic(sharedExchange, patternOfFilter(filter))) return undefined
     return connection.refused("read", `topic '${filter}'`)
   }

@@ -9,6 +9,7 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import type { PublisherRights } from "../exchanges/Router.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import type { AmqpOptions } from "./AmqpOptions.js"
+import type { ForeignTopic } from "../queue/Queue.js"
 import type { WritePressure } from "../queue/WritePressure.js"
 
 /** What a client may do with exchanges and queues, by their names, and with the topics of a topic exchange. */
@@ -20,6 +21,15 @@ export interface NameRights extends PublisherRights {
   writeTopic(exchange: string, routingKey: string): boolean
   /** May it bind with this key to a topic exchange? */
   readTopic(exchange: string, routingKey: string): boolean
+  /** Whether `writeKey` can refuse anything for now. */
+  limitsKeys?(): boolean
+  /** By the rules for keys. They hold at the topic exchange that a client names, not at those behind it. */
+  writeKey?(exchange: string, routingKey: string): boolean
+  readKey?(exchange: string, bindingKey: string): boolean
+  /** May it read the topic of this name, as a Kafka client would? */
+  readStream?(topic: string): boolean
+  /** May it read or write the topic? */
+  seeStream?(topic: ForeignTopic): boolean
 }
 
 export interface LoginRequest {

@@ -7,6 +7,7 @@ import { readProperties, type ScannedHeader, writeProperties } from "../codec/Co
 import type { PublishHead } from "../codec/PublishReader.js"
 import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
+import { RoutedMessage } from "../exchanges/RoutedMessage.js"
 import type { Publisher } from "../queue/Queue.js"
 import type { Channel } from "./Channel.js"
 
@@ -18,7 +19,8 @@ export class PublishTarget {
     readonly head: PublishHead,
     readonly exchange: Exchange,
     readonly epoch: number,
-    readonly rightsEpoch: number
+    readonly rightsEpoch: number,
+    readonly limitsKeys = false
   ) {}
 }
 
@@ -35,14 +37,27 @@ const targetOf = (channel: Channel, head: PublishHead): PublishTarget => {
   if (exchange.declaration.type === "topic" && !rights.writeTopic(head.exchange, head.routingKey)) {
     throw connection.refused("write", `topic '${head.routingKey}' in exchange '${head.exchange}'`)
   }
-  const target = new PublishTarget(head, exchange, host.epoch, connection.rightsEpoch)
+  const limitsKeys = exchange.declaration.type === "topic" && rights.limitsKeys?.() === true
+  if (limitsKeys) checkKey(channel, head.exchange, head.routingKey)
+  const target = new PublishTarget(head, exchange, host.epoch, connection.rightsEpoch, limitsKeys)
   connection.lastTarget = target
   return target
 }
 
+const checkKey = ({ connection, rights }: Channel, exchange: string, key: string): void => {
+  if (rights.writeKey?.(exchange, key) === false) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
+}
+
+/** The keys in CC and BCC. */
+const checkCopies = (channel: Channel, message: AmqpMessage): void => {
+  const { routingKeys } = new RoutedMessage(message, message.routingKey).addressed()
+  for (const key of routingKeys) checkKey(channel, message.exchange, key)
+}
+
 export const publish = (channel: Channel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {
   const { connection } = channel
-  const { exchange } = targetOf(channel, head)
+  const { exchange, limitsKeys } = targetOf(channel, head)
+  if (limitsKeys && header.hasHeaders) checkCopies(channel, given)
   const { counters } = connection.context
   counters.published++
   counters.publishedBytes += given.bodyEnd - given.bodyStart

@@ -2,7 +2,7 @@
  * From an exchange to a queue or to another exchange.
  */
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { type FieldTable, writeTable } from "../codec/FieldTable.js"
+import { type Field, type FieldTable, isInteger, writeTable } from "../codec/FieldTable.js"
 
 export interface Binding {
   readonly source: string
@@ -12,10 +12,20 @@ export interface Binding {
   readonly arguments: FieldTable
 }
 
+/** Clients choose the width of an integer, and the order of a table. */
+const canonical = (field: Field): Field => {
+  if (field.type === "F") return { type: "F", value: canonicalTable(field.value) }
+  if (field.type === "A") return { type: "A", value: field.value.map(canonical) }
+  return isInteger(field) ? { type: "l", value: field.value as number | bigint } : field
+}
+
+const canonicalTable = (table: FieldTable): FieldTable =>
+  new Map([...table].sort(([left], [right]) => (left < right ? -1 : 1)).map(([name, field]) => [name, canonical(field)]))
+
 const argumentsKey = (table: FieldTable): string => {
   if (table.size === 0) return ""
   const writer = new ByteWriter()
-  writeTable(writer, new Map([...table].sort(([left], [right]) => (left < right ? -1 : 1))))
+  writeTable(writer, canonicalTable(table))
   return writer.view().toString("base64")
 }
 

@@ -24,7 +24,7 @@ export const checkSameQueue = (host: string, known: QueueDefinition, asked: Queu
 }
 
 /** Definitions files often name the type `classic`, and clients seldom do. */
-const typeOf = (queue: QueueDefinition) => queue.arguments.get("x-queue-type")?.value ?? "classic"
+export const typeOf = (queue: QueueDefinition) => queue.arguments.get("x-queue-type")?.value ?? "classic"
 
 /** Others may differ: nobody acts on them. */
 const comparedArguments = [

@@ -13,6 +13,8 @@ export interface Route {
   readonly queues: ReadonlyArray<Queue>
   /** It passes `amq.topic`, whose messages MQTT clients get as well. */
   readonly isShared: boolean
+  /** One of its queues is a stream on a `ForeignTopic`. */
+  readonly hasForeignTopic?: boolean
   /** The same for every message with this key. */
   readonly isKept: boolean
 }
@@ -28,6 +30,8 @@ export const sharedExchange = "amq.topic"
 /** Whose message it is. */
 export interface TopicRights {
   writeTopic(exchange: string, routingKey: string): boolean
+  /** May it write to the topic of this name, as a Kafka client would? */
+  writeStream?(topic: string): boolean
 }
 
 export interface RouteOptions {
@@ -45,6 +49,7 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
   const visited = new Set<Exchange>()
   let isKept = true
   let isShared = false
+  let hasForeignTopic = false
   const visit = (exchange: Exchange | undefined): void => {
     if (exchange === undefined || visited.has(exchange)) return
     visited.add(exchange)
@@ -58,6 +63,7 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
     const enter = (queue: Queue | undefined): void => {
       if (queue === undefined) return
       queues.add(queue)
+      if (queue.foreignTopic !== undefined) hasForeignTopic = true
       isTaken = true
     }
     const follow = (binding: Binding): void => {
@@ -72,5 +78,5 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
     if (!isTaken && exchange.alternate !== undefined) visit(topology.exchange(exchange.alternate))
   }
   visit(from)
-  return { epoch: topology.epoch, queues: [...queues], isShared, isKept }
+  return { epoch: topology.epoch, queues: [...queues], isShared, hasForeignTopic, isKept }
 }

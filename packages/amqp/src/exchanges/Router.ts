@@ -81,7 +81,27 @@ export class Router {
     rights: PublisherRights | undefined
   ): number {
     if (hasHeaders) return this.publishByHeaders(exchange, message, publisher, tag, rights)
-    return this.deliver(message, this.publishedRoute(exchange, message, rights), publisher, tag)
+    return this.deliverAs(rights, message, this.publishedRoute(exchange, message, rights), publisher, tag)
+  }
+
+  /** A stream whose topic the publisher may not write refuses the message. The other queues get it, as when one is full. */
+  private deliverAs(
+    rights: TopicRights | undefined,
+    message: AmqpMessage,
+    route: Route,
+    publisher: Publisher | undefined,
+    tag: number
+  ): number {
+    const allowed = route.hasForeignTopic === true ? writable(route, rights) : route
+    if (allowed === route) return this.deliver(message, route, publisher, tag)
+    this.deliver(message, allowed, undefined, 0)
+    publisher?.settled(tag, false, true)
+    return route.queues.length
+  }
+
+  /** Without the streams that a message may not enter when its publisher is no longer known. */
+  forAnybody(route: Route): Route {
+    return route.hasForeignTopic === true ? writable(route, this.ports.anybody) : route
   }
 
   private publishedRoute(exchange: Exchange, message: AmqpMessage, rights: TopicRights | undefined): Route {
@@ -108,12 +128,12 @@ export class Router {
       routingKeys.length === 0
         ? this.publishedRoute(exchange, message, rights)
         : this.allowedRoute(exchange, message, routingKeys, rights)
-    return this.deliver(message, route, publisher, tag)
+    return this.deliverAs(rights, message, route, publisher, tag)
   }
 
   /** A message that an exchange has remembered goes to one that is bound to it now. */
   replay(exchange: Exchange, message: AmqpMessage): void {
-    this.deliver(message, this.allowedRoute(exchange, message, [], this.ports.anybody), undefined, 0)
+    this.deliver(message, this.forAnybody(this.allowedRoute(exchange, message, [], this.ports.anybody)), undefined, 0)
   }
 
   /** Rights keep a dead letter from other protocols, not from queues: a rule against one user must not lose the letters of all. */
@@ -123,7 +143,7 @@ export class Router {
       publisher?.settled(tag, false)
       return
     }
-    const found = this.allowedRoute(exchange, message, routingKeys.slice(1), undefined)
+    const found = this.forAnybody(this.allowedRoute(exchange, message, routingKeys.slice(1), undefined))
     const isShared = found.isShared && this.ports.anybody?.writeTopic(sharedExchange, message.routingKey) !== false
     const route = { ...found, isShared, queues: found.queues.filter(({ name }) => mayEnter(name)) }
     const taken =
@@ -181,6 +201,14 @@ export class Router {
     if (count > 0) all.settled(0, true)
     return count
   }
+}
+
+/** The same route where the rights allow all its streams. */
+const writable = (route: Route, rights: TopicRights | undefined): Route => {
+  const queues = route.queues.filter(
+    ({ foreignTopic }) => foreignTopic === undefined || rights?.writeStream?.(foreignTopic) !== false
+  )
+  return queues.length === route.queues.length ? route : { ...route, queues }
 }
 
 const noRights: TopicRights = { writeTopic: () => false }

@@ -6,11 +6,11 @@
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { DeadLetter, Publisher, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
+import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
 import { type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
 import { Deletions } from "./Deletions.js"
-import { checkSameExchange, checkSameQueue } from "./Equivalence.js"
+import { checkSameExchange, checkSameQueue, typeOf } from "./Equivalence.js"
 import { checkExchange, type Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import { checkPolicy, isSamePolicy, policyFor } from "./Policies.js"
 import { type Route, sharedExchange } from "./Route.js"
@@ -32,6 +32,8 @@ export interface HostPorts extends RouterPorts {
   readonly settingsOf: (definition: QueueDefinition, policy: Policy | undefined) => QueueDeclaration["settings"]
   /** Whether there may be such a queue, beside what its arguments say. @throws AmqpError */
   readonly checkQueue?: (definition: QueueDefinition) => void
+  readonly foreignTopic?: (queue: string) => ForeignTopic | undefined
+  readonly defaultQueueType?: () => string | undefined
   /** Keeps durable definitions, or forgets them. */
   readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done) => void
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
@@ -142,7 +144,7 @@ export class VirtualHost implements QueueHost {
     })
   }
 
-  /** An equal binding may be stored with its arguments in another order, and so under another key. */
+  /** An equal binding may be stored with its arguments in another order or width, and so under another key. */
   private asKnown(binding: Binding): Binding {
     return this.topology.exchange(binding.source)?.bindingsByKey.get(bindingKey(binding)) ?? binding
   }
@@ -178,6 +180,21 @@ export class VirtualHost implements QueueHost {
     const policy = this.policies.find((one) => isSamePolicy(one, { name, isOperator }))
     if (policy === undefined) done(undefined)
     else this.change({ change: "deleted", definition: { kind: "policy", policy } }, true, done)
+  }
+
+  /** The topic that the queue would use though it was not made for it. */
+  foreignTopic(definition: QueueDefinition): ForeignTopic | undefined {
+    return typeOf(definition) === "stream" ? this.ports.foreignTopic?.(definition.name) : undefined
+  }
+
+  /** With the host's default type, where it names none and can have one. A queue that is there keeps its type. */
+  withDefaultType(definition: QueueDefinition): QueueDefinition {
+    const { arguments: given, autoDelete, durable, name } = definition
+    const type = this.ports.defaultQueueType?.() ?? "classic"
+    if (type === "classic" || given.has("x-queue-type") || !durable || autoDelete) return definition
+    const known = this.topology.queuesByName.get(name)
+    if (known !== undefined && typeOf(known.definition) !== type) return definition
+    return { ...definition, arguments: new Map(given).set("x-queue-type", { type: "S", value: type }) }
   }
 
   /** `owner`: the connection that wants it for itself. */

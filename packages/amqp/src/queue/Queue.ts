@@ -94,10 +94,18 @@ export interface QueueCounts {
   readonly readyBytes: number
 }
 
+/** A topic that a stream uses and that was not made for it. Clients need the rights to it that a Kafka client needs. */
+export interface ForeignTopic {
+  readonly name: string
+  readonly mqttFilter?: string | undefined
+}
+
 export interface Queue {
   readonly name: string
   readonly kind: QueueKind
   readonly settings: QueueSettings
+  /** Of a stream that has a `ForeignTopic`: its name. */
+  readonly foreignTopic?: string | undefined
   counts(): QueueCounts
   /** Of a stream whose topic is bound to one: its consumers must be allowed to subscribe to this MQTT filter. */
   mqttFilter?(): string | undefined

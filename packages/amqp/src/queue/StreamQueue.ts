@@ -88,6 +88,7 @@ class StreamReader implements Subscription {
 export class StreamQueue implements Queue, TurnTaker {
   readonly name: string
   readonly kind = "stream"
+  readonly foreignTopic: string | undefined
   settings: QueueSettings
   readonly readers = new Set<StreamReader>()
   private readonly builder = new RecordBatchBuilder()
@@ -109,10 +110,11 @@ export class StreamQueue implements Queue, TurnTaker {
       /** Bytes on their way to the disk, of all queues together. */
       readonly pressure?: WritePressure
       /** The topic that the stream is. */
-      readonly topic?: Pick<OpenStream, "configure" | "mqttFilter">
+      readonly topic?: Pick<OpenStream, "configure" | "foreignTopic" | "mqttFilter">
     } = {}
   ) {
     this.name = declaration.name
+    this.foreignTopic = more.topic?.foreignTopic
     this.settings = declaration.settings
     this.stopListening = shard.onCommitted(() => {
       if (this.readers.size > 0) this.wake()

@@ -172,7 +172,7 @@ const isForNames = ({ action, names }: AclRule): boolean => names !== undefined 
 
 const expressions = new WeakMap<AclRule, RegExp>()
 
-const findsName = (rule: AclRule, name: string): boolean => {
+export const findsName = (rule: AclRule, name: string): boolean => {
   if (rule.names === undefined) return rule.filter === "#"
   let expression = expressions.get(rule)
   if (expression === undefined) {
@@ -191,7 +191,7 @@ export const judgeName = (
 ): Verdict => {
   for (const { rule } of rules) {
     if (rule.retain !== undefined || (rule.action !== "all" && rule.action !== action)) continue
-    if (findsName(rule, name)) return { allowed: rule.effect === "allow", rule }
+    if (rule.keys === undefined && findsName(rule, name)) return { allowed: rule.effect === "allow", rule }
   }
   return { allowed: allowedByDefault, rule: undefined }
 }

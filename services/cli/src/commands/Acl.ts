@@ -2,6 +2,7 @@
  * `effectmq acl`: who may publish and subscribe what.
  */
 import { AclView } from "@effectmq/schemas/admin/Acl"
+import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AclAction, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
@@ -33,6 +34,10 @@ const add = Command.make(
       "names",
       "for AMQP's exchanges and queues whose names this regular expression finds, not for topics; the filter is # then"
     ),
+    keys: optional(
+      "keys",
+      "with --names: for the routing and binding keys of those topic exchanges that this regular expression finds"
+    ),
     filter: Args.text({ name: "filter" }).pipe(
       Args.withDescription("topic filter with + and #; %c is the client id, %u the user")
     ),
@@ -57,6 +62,7 @@ const add = Command.make(
         action: options.action,
         filter: options.filter,
         names: Option.getOrUndefined(options.names),
+        keys: Option.getOrUndefined(options.keys),
         who: {
           user: Option.getOrUndefined(options.user),
           clientId: Option.getOrUndefined(options.clientId),
@@ -82,7 +88,7 @@ const listRules = Command.make("list", adminOptions, (options) =>
       rule.id,
       rule.effect,
       rule.action,
-      rule.names === undefined ? rule.filter : `names ${rule.names}`,
+      aclTarget(rule),
       rule.retain,
       whoToString(rule)
     ])

@@ -2,6 +2,7 @@
  * `effectmq acl try`: what the rules say before anybody does it, and whom a rule would shut out before it holds.
  */
 import { AclVerdict, ShutOut, type ShutOutClient } from "@effectmq/schemas/admin/Acl"
+import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AclAction } from "@effectmq/schemas/metadata/AclRule"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
@@ -30,9 +31,9 @@ const sentenceOf = (verdict: AclVerdict, action: keyof typeof deeds, target: str
   const why =
     by === "superuser"
       ? "no rule applies to this user"
-      : by === "default"
+      : rule === null
         ? "no rule decides, and the default does"
-        : `rule ${rule?.id} ${rule?.effect === "allow" ? "allows" : "denies"} ${rule?.action} ${rule?.names === undefined ? rule?.filter : `names ${rule.names}`}`
+        : `rule ${rule.id} ${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${aclTarget(rule)}`
   const unknown = user !== null && !userExists ? ` There is no user ${user} yet.` : ""
   return `${allowed ? "Yes" : "No"}: ${who} may ${allowed ? "" : "not "}${deeds[action]} ${target}; ${why}. Asked for the client id ${clientId} at ${address}.${unknown}`
 }
@@ -57,7 +58,9 @@ export const tryAcl = Command.make(
     address: optional("address", "for a client at this address"),
     retain: Options.boolean("retain").pipe(Options.withDescription("for a publish with the retain flag")),
     name: Options.boolean("name").pipe(Options.withDescription("ask about an AMQP exchange or queue of that name")),
+    key: optional("key", "ask about this routing or binding key of the topic exchange of that name"),
     names: optional("names", "of a rule: for exchanges and queues whose names this regular expression finds"),
+    keys: optional("keys", "of a rule with --names: for the keys that this regular expression finds"),
     position: Options.integer("position").pipe(Options.withDescription("of a rule: where it would stand"), Options.optional),
     id: optional("id", "of a rule: the one that it would replace"),
     ...adminOptions
@@ -73,9 +76,11 @@ export const tryAcl = Command.make(
       if (action !== undefined) {
         if (Option.isSome(options.filter))
           return yield* Effect.fail(usage(`${options.filter.value}: one thing can be asked at a time`))
-        const body = { action, target: options.second, isName: options.name, retain: options.retain, ...who }
+        const key = Option.getOrUndefined(options.key)
+        const body = { action, key, target: options.second, isName: options.name, retain: options.retain, ...who }
         const verdict = yield* call(options, { method: "POST", path: ["acl", "try"], body }, AclVerdict)
-        return yield* done(options.json, sentenceOf(verdict, action, options.second), verdict)
+        const target = key === undefined ? options.second : `${options.second} with the key ${key}`
+        return yield* done(options.json, sentenceOf(verdict, action, target), verdict)
       }
       const ruled = AclAction.literals.find((word) => word === options.second)
       if (ruled === undefined || Option.isNone(options.filter)) {
@@ -86,6 +91,7 @@ export const tryAcl = Command.make(
         action: ruled,
         filter: options.filter.value,
         names: Option.getOrUndefined(options.names),
+        keys: Option.getOrUndefined(options.keys),
         position: Option.getOrUndefined(options.position),
         id: Option.getOrUndefined(options.id),
         retain: options.retain ? true : undefined,

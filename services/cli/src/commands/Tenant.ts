@@ -2,6 +2,7 @@
  * `effectmq tenant`: namespaces, and what may be used within them.
  */
 import { TenantList, TenantSummary } from "@effectmq/schemas/admin/Tenants"
+import { QueueType } from "@effectmq/schemas/metadata/Tenant"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -24,6 +25,11 @@ const limits = {
   publishBytesPerSecondMax: limit("bytes-per-second-max", "bytes a second received from all clients together")
 }
 
+const queueType = Options.choice("default-queue-type", QueueType.literals).pipe(
+  Options.withDescription("of durable AMQP queues that name no type"),
+  Options.optional
+)
+
 const limitOf = (option: string, given: Option.Option<string>) => {
   if (Option.isNone(given)) return Effect.succeed(undefined)
   if (given.value === "none") return Effect.succeed(null)
@@ -33,12 +39,15 @@ const limitOf = (option: string, given: Option.Option<string>) => {
 }
 
 /** undefined leaves a limit as it is, null takes it away. */
-const bodyOf = (given: Readonly<Record<keyof typeof limits, Option.Option<string>>>) =>
+const bodyOf = (
+  given: Readonly<Record<keyof typeof limits, Option.Option<string>>> & { readonly queueType: Option.Option<QueueType> }
+) =>
   Effect.all({
     connectionsMax: limitOf("connections-max", given.connectionsMax),
     subscriptionsMax: limitOf("subscriptions-max", given.subscriptionsMax),
     publishMessagesPerSecondMax: limitOf("messages-per-second-max", given.publishMessagesPerSecondMax),
-    publishBytesPerSecondMax: limitOf("bytes-per-second-max", given.publishBytesPerSecondMax)
+    publishBytesPerSecondMax: limitOf("bytes-per-second-max", given.publishBytesPerSecondMax),
+    defaultQueueType: Effect.succeed(Option.getOrUndefined(given.queueType))
   })
 
 const show = (asJson: boolean, tenant: TenantSummary) =>
@@ -48,10 +57,11 @@ const show = (asJson: boolean, tenant: TenantSummary) =>
     ["subscriptions", tenant.subscriptionsMax ?? "no limit"],
     ["messages/s", tenant.publishMessagesPerSecondMax ?? "as configured"],
     ["bytes/s", tenant.publishBytesPerSecondMax ?? "as configured"],
+    ["queue type", tenant.defaultQueueType ?? "classic"],
     ["created", date(tenant.createdAtMs)]
   ])
 
-const create = Command.make("create", { name, ...limits, ...nodeOptions }, (options) =>
+const create = Command.make("create", { name, ...limits, queueType, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const body = yield* bodyOf(options)
     const known = yield* call(options, { path: ["tenants"] }, TenantList)
@@ -67,7 +77,7 @@ const create = Command.make("create", { name, ...limits, ...nodeOptions }, (opti
   })
 ).pipe(Command.withDescription("make a tenant"))
 
-const alter = Command.make("alter", { name, ...limits, ...nodeOptions }, (options) =>
+const alter = Command.make("alter", { name, ...limits, queueType, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const body = yield* bodyOf(options)
     yield* call(options, { path: ["tenants", options.name] }, TenantSummary)

@@ -2,6 +2,7 @@
  * Rules, and what they say before anybody does it: a rule that would shut out clients that are there is asked about first.
  */
 import type { AclVerdict, AclView, ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
+import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
@@ -12,8 +13,7 @@ import { Field, Form, More, Name, Problem, Table } from "../ui.js"
 
 const whomOf = ({ who }: AclRule) => [who.user, who.clientId, who.address].filter(Boolean).join(", ")
 
-const whatOf = (rule: AclRule) =>
-  `${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${short(rule.names === undefined ? rule.filter : `names ${rule.names}`)}`
+const whatOf = (rule: AclRule) => `${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${short(aclTarget(rule))}`
 
 const Lost = ({ shutOut }: { readonly shutOut: ShutOut }) => (
   <Table<ShutOutClient>
@@ -118,7 +118,7 @@ export const Rules = () => {
         columns={[
           { head: "Effect", cell: (each) => each.effect },
           { head: "Action", cell: (each) => each.action },
-          { head: "Filter", cell: (each) => <Name text={each.names === undefined ? each.filter : `names ${each.names}`} /> },
+          { head: "Filter", cell: (each) => <Name text={aclTarget(each)} /> },
           { head: "Who", cell: (each) => <Name text={whomOf(each) || "everybody"} /> },
           {
             head: "Actions",

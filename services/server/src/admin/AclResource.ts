@@ -1,8 +1,10 @@
 /**
  * `/acl`: rules and default.
  */
+import { hostOfTenant } from "@effectmq/amqp/VirtualHostName"
 import type { AclView } from "@effectmq/schemas/admin/Acl"
 import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectmq/schemas/admin/Acl"
+import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { ruleError } from "@effectmq/metadata/core/decideAccess"
@@ -13,7 +15,7 @@ import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
 import { sessionsOf } from "./SessionsResource.js"
 import { judge, shutOut } from "./AclTrial.js"
-import { audited, body, created, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
+import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
 
 /** Room between positions, so that a rule can be put between two. */
 const positionStep = 10
@@ -35,9 +37,9 @@ const show = (tenantId: string) =>
 const positionOf = (rules: ReadonlyArray<AclRule>, id: string | undefined, wished: number | undefined): number =>
   wished ?? rules.find((rule) => rule.id === id)?.position ?? (rules.at(-1)?.position ?? 0) + positionStep
 
-const wordsOf = ({ action, effect, filter, names, who }: PutAclBody): string => {
+const wordsOf = ({ action, effect, who, ...target }: PutAclBody): string => {
   const whom = [who.user, who.clientId, who.address].filter((each) => each !== undefined).join(", ")
-  return `${effect} ${action} ${names === undefined ? filter : `names ${names}`}${whom === "" ? "" : ` for ${whom}`}`
+  return `${effect} ${action} ${aclTarget(target)}${whom === "" ? "" : ` for ${whom}`}`
 }
 
 const putRule = (tenantId: string, id: string | undefined) =>
@@ -83,10 +85,12 @@ const setDefault = Effect.gen(function* () {
 const tryAction = Effect.gen(function* () {
   const tenantId = yield* tenant
   const asked = yield* body(TryAclBody)
+  if (asked.key !== undefined && asked.action === "configure") return yield* badRequest("a key goes with publish or subscribe")
   const { default: defaultEffect, rules } = yield* show(tenantId)
   const image = (yield* Metadata).image()
   const user = asked.user === undefined ? undefined : userOf(image, tenantId, asked.user)
-  return ok(judge(asked, { rules, defaultEffect }, user))
+  const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
+  return ok(judge(asked, { rules, defaultEffect }, user, virtualHost))
 })
 
 const tryRule = Effect.gen(function* () {

@@ -1,6 +1,8 @@
 /**
  * What rules say before anybody does it, and what a rule would change before it holds. Nothing here changes anything.
  */
+import { sharedExchange } from "@effectmq/amqp/exchanges/Route"
+import { filterOfKey, topicOfKey } from "@effectmq/amqp/TopicMessage"
 import type { AclVerdict, ShutOut, ShutOutClient, TryAclBody } from "@effectmq/schemas/admin/Acl"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect } from "@effectmq/schemas/metadata/Tenant"
@@ -16,6 +18,7 @@ import {
   type SubjectRule,
   type Verdict
 } from "@effectmq/security/core/AclRules"
+import { KeyRules, type KeySubject } from "@effectmq/security/core/KeyRules"
 import * as Effect from "effect/Effect"
 import { lookThrough } from "./NamePages.js"
 import type { SessionFacts } from "./Sessions.js"
@@ -39,13 +42,40 @@ const verdictOf = (
       ? judgePublish(rules, publishedTopic(target), retain, isAllowed)
       : judgeSubscribe(rules, deliveredFilter(target), isAllowed)
 
+/** A key needs the right to its exchange too, and on `amq.topic` that to its topic. */
+const verdictWithKey = (
+  asked: TryAclBody,
+  rules: ReadonlyArray<SubjectRule>,
+  isAllowed: boolean,
+  subject: KeySubject
+): Verdict => {
+  const { action, key, target } = asked
+  if (key === undefined || action === "configure") return verdictOf(asked, rules, isAllowed)
+  let verdict = judgeName(rules, action, target, isAllowed)
+  if (verdict.allowed && target === sharedExchange) {
+    const topic = action === "publish" ? topicOfKey(key) : filterOfKey(key)
+    verdict = verdictOf({ action, target: topic, isName: false, retain: false }, rules, isAllowed)
+  }
+  const ofKey = new KeyRules(rules, subject).judge(action, target, key)
+  return verdict.allowed && ofKey.rule !== undefined ? ofKey : verdict
+}
+
 /** `user`: as it is in the metadata; undefined where there is none. */
-export const judge = (asked: TryAclBody, { defaultEffect, rules }: RulesOfTenant, user: User | undefined): AclVerdict => {
+export const judge = (
+  asked: TryAclBody,
+  { defaultEffect, rules }: RulesOfTenant,
+  user: User | undefined,
+  virtualHost?: string
+): AclVerdict => {
   const { address = thisMachine, clientId = asked.user ?? "client" } = asked
   const whom = { user: asked.user ?? null, clientId, address, userExists: user !== undefined }
   if (user?.superuser === true) return { allowed: true, by: "superuser", rule: null, ...whom }
   const ofSubject = new AclRules(rules).of({ user: asked.user, clientId, address })
-  const { allowed, rule } = verdictOf(asked, ofSubject, defaultEffect === "allow")
+  const { allowed, rule } = verdictWithKey(asked, ofSubject, defaultEffect === "allow", {
+    user: asked.user,
+    clientId,
+    virtualHost
+  })
   return { allowed, by: rule === undefined ? "default" : "rule", rule: rule ?? null, ...whom }
 }
 

@@ -55,7 +55,7 @@ export const declareQueue = (host: VirtualHost, given: FromJson<QueueDefinition>
   Effect.flatMap(checkedTable(given.arguments, given.name), (table) =>
     asked<HostedQueue>((done) => {
       if (host.topology.queue(given.name) === undefined) checkReserved("queue", given.name)
-      host.declareQueue({ ...given, arguments: table }, undefined, nobody, done)
+      host.declareQueue(host.withDefaultType({ ...given, arguments: table }), undefined, nobody, done)
     })
   )
 

@@ -25,7 +25,7 @@ export const importDefinitions = Effect.gen(function* () {
   const defaultTenant = (yield* ServerSettings).live.current["amqp.tenant"]
   const tenantOf: TenantOf = (vhost) => (vhost === undefined ? into : tenantOfHost(vhost, defaultTenant))
   const report = new Report()
-  const given = withQueueTypes(read, report, tenantOf)
+  const given = withQueueTypes(read, tenantOf)
   yield* importTenants(given, report, tenantOf)
   yield* importUsers(given, report, tenantOf)
   yield* importTopology(given, report, tenantOf)

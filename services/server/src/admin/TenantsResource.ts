@@ -11,7 +11,12 @@ import * as Effect from "effect/Effect"
 import { clear } from "../TenantRemoval.js"
 import { audited, body, created, done, notFound, ofMetadata, ok, pathPart } from "./AdminRequest.js"
 
-const summaryOf = ({ tenant, quota, createdAtMs }: Tenant): TenantSummary => ({ name: tenant, ...quota, createdAtMs })
+const summaryOf = ({ tenant, quota, defaultQueueType, createdAtMs }: Tenant): TenantSummary => ({
+  name: tenant,
+  ...quota,
+  defaultQueueType,
+  createdAtMs
+})
 
 const find = (name: string) => Effect.map(Metadata, (metadata) => metadata.image().tenantsById.get(name))
 
@@ -34,10 +39,10 @@ const showTenant = Effect.gen(function* () {
 
 const putTenant = Effect.gen(function* () {
   const name = yield* pathPart("name")
-  const wished = yield* body(PutTenantBody)
+  const { defaultQueueType, ...wished } = yield* body(PutTenantBody)
   const known = yield* find(name)
   const _tag = known === undefined ? ("CreateTenant" as const) : ("ConfigureTenant" as const)
-  const command = { _tag, ...(yield* stamp), tenant: name, quota: quotaOf(wished, known?.quota ?? {}) }
+  const command = { _tag, ...(yield* stamp), tenant: name, quota: quotaOf(wished, known?.quota ?? {}), defaultQueueType }
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   yield* audited(name, known === undefined ? "tenant-create" : "tenant-configure", name)
   const summary = yield* show(name)

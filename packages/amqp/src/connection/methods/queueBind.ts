@@ -13,7 +13,10 @@ import { checkNotDefault, cleanName, queueNameOf } from "../names.js"
 export const checkSource = ({ connection, host, rights }: Channel, source: string, routingKey: string): void => {
   const exchange = host.exchangeNamed(source)
   if (!rights.read(source)) throw connection.refused("read", `exchange '${source}'`)
-  if (exchange.declaration.type === "topic" && !rights.readTopic(source, routingKey)) {
+  if (
+    exchange.declaration.type === "topic" &&
+    (!rights.readTopic(source, routingKey) || rights.readKey?.(source, routingKey) === false)
+  ) {
     throw connection.refused("read", `topic '${routingKey}' in exchange '${source}'`)
   }
 }
@@ -32,6 +35,9 @@ const bindingOf = (channel: Channel, method: MethodOf<"queue.bind"> | MethodOf<"
 
 export const queueBind: Handler<"queue.bind"> = (channel, method) => {
   const binding = bindingOf(channel, method)
+  const topic = channel.host.topology.queue(binding.destination)?.foreignTopic
+  if (topic !== undefined && channel.rights.writeStream?.(topic) === false)
+    throw channel.connection.refused("write", `topic '${topic}'`)
   const answer = () => method.nowait || channel.send("queue.bind-ok", {})
   channel.wait((done) => channel.host.bind(binding, (error) => done(error, answer)), "queue.bind")
 }

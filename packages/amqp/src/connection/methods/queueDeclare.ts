@@ -6,6 +6,8 @@
  */
 import type { MethodOf } from "../../codec/Methods.js"
 import { AmqpError } from "../../codec/ReplyCode.js"
+import type { QueueDefinition } from "../../exchanges/Definitions.js"
+import { typeOf } from "../../exchanges/Equivalence.js"
 import type { Queue } from "../../queue/Queue.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../methodHandlers.js"
@@ -19,12 +21,18 @@ const answer = (channel: Channel, queue: Queue, nowait: boolean): void => {
   channel.send("queue.declare-ok", { queue: queue.name, messageCount: ready, consumerCount: consumers })
 }
 
+const checkTopic = ({ connection, host, rights }: Channel, definition: QueueDefinition): void => {
+  const topic = host.foreignTopic(definition)
+  if (topic !== undefined && rights.seeStream?.(topic) === false) throw connection.refused("read", `topic '${topic.name}'`)
+}
+
 const declarePassively = (channel: Channel, { nowait, queue: given }: MethodOf<"queue.declare">): void => {
   const { connection, host, rights } = channel
   const name = queueNameOf(channel, given)
-  const { queue } = host.queueNamed(name, connection)
+  const { definition, queue } = host.queueNamed(name, connection)
   if (!rights.configure(name) && !rights.write(name) && !rights.read(name))
     throw connection.refused("configure", `queue '${name}'`)
+  checkTopic(channel, definition)
   queue.touch()
   answer(channel, queue, nowait)
 }
@@ -49,7 +57,13 @@ export const queueDeclare: Handler<"queue.declare"> = (channel, method) => {
     if (!rights.read(name)) throw connection.refused("read", `queue '${name}'`)
     if (!rights.write(deadLetters.value)) throw connection.refused("write", `exchange '${deadLetters.value}'`)
   }
-  const definition = { name, durable, autoDelete, arguments: given }
+  const declared = { name, durable, autoDelete, arguments: given }
+  const type = typeOf(declared)
+  if (asked === "" && (type === "quorum" || type === "stream")) {
+    throw new AmqpError("preconditionFailed", `Cannot declare a queue of type ${type} without a name: it cannot be server-named`)
+  }
+  const definition = exclusive || asked === "" ? declared : host.withDefaultType(declared)
+  checkTopic(channel, definition)
   const owner = exclusive ? connection : undefined
   channel.wait(
     (done) =>

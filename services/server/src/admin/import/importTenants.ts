@@ -3,6 +3,7 @@
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
+import { QueueType } from "@effectmq/schemas/metadata/Tenant"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
 import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
@@ -13,22 +14,23 @@ const hostsOf = (given: RabbitDefinitions) => [{ ...given, name: undefined }, ..
 /** Some releases export the lack of a type as the text `undefined`. */
 const isType = (type: unknown): type is string => typeof type === "string" && type !== "" && type !== "undefined"
 
-/** The file with `x-queue-type` in the arguments of every queue that is not classic. */
-export const withQueueTypes = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf): RabbitDefinitions => {
-  const typeByTenant = new Map<string, string>()
-  for (const { default_queue_type: outer, metadata, name } of hostsOf(given)) {
-    const type = [metadata?.default_queue_type, outer].find(isType) ?? "classic"
-    if (type === "classic") continue
-    typeByTenant.set(tenantOf(name), type)
-    const why = "a client that names no x-queue-type asks for a classic queue, and gets 406 where the queue has another type"
-    report.list("vhosts", name ?? tenantOf(name), `default_queue_type ${type} holds for the queues of this file only: ${why}`)
-  }
+const defaultTypesOf = (given: RabbitDefinitions, tenantOf: TenantOf): ReadonlyMap<string, string> =>
+  new Map(
+    hostsOf(given).flatMap(({ default_queue_type: outer, metadata, name }) => {
+      const type = [metadata?.default_queue_type, outer].find(isType)
+      return type === undefined ? [] : [[tenantOf(name), type] as const]
+    })
+  )
+
+/** The file with `x-queue-type` in the arguments of every queue whose type it tells. */
+export const withQueueTypes = (given: RabbitDefinitions, tenantOf: TenantOf): RabbitDefinitions => {
+  const typeByTenant = defaultTypesOf(given, tenantOf)
   const queues = given.queues.map((queue) => {
     const { "x-queue-type": named, ...others } = queue.arguments
     if (isType(named)) return queue
     const usual = queue.durable && !queue.auto_delete ? typeByTenant.get(tenantOf(queue.vhost)) : undefined
-    const type = [queue.type, usual].find(isType) ?? "classic"
-    return { ...queue, arguments: type === "classic" ? others : { ...others, "x-queue-type": type } }
+    const type = [queue.type, usual].find(isType)
+    return { ...queue, arguments: type === undefined ? others : { ...others, "x-queue-type": type } }
   })
   return { ...given, queues }
 }
@@ -44,6 +46,20 @@ const importLimits = (tenant: string, limits: object, report: Report) =>
         yield* report.try("limits", tenant, submit({ _tag: "ConfigureTenant", tenant, quota }))
       }
     }
+  })
+
+const importDefaultType = (tenant: string, type: string, report: Report) =>
+  Effect.gen(function* () {
+    const known = (yield* Metadata).image().tenantsById.get(tenant)
+    if (known === undefined || type === (known.defaultQueueType ?? "classic")) return
+    const defaultQueueType = QueueType.literals.find((one) => one === type)
+    if (defaultQueueType === undefined) report.list("default_queue_type", tenant, `${type} is no queue type here`)
+    else
+      yield* report.try(
+        "default_queue_type",
+        tenant,
+        submit({ _tag: "ConfigureTenant", tenant, quota: known.quota, defaultQueueType })
+      )
   })
 
 export const importTenants = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
@@ -63,4 +79,5 @@ export const importTenants = (given: RabbitDefinitions, report: Report, tenantOf
       else report.list("parameters", nameIn(name, vhost), `${component || "it"} has no counterpart here`)
     }
     for (const [tenant, limits] of limitsByTenant) yield* importLimits(tenant, limits, report)
+    for (const [tenant, type] of defaultTypesOf(given, tenantOf)) yield* importDefaultType(tenant, type, report)
   })

@@ -7,6 +7,7 @@ import { streamTopicOf } from "@effectmq/amqp/StreamTopics"
 import type { RabbitPermission, RabbitTopicPermission } from "@effectmq/schemas/admin/RabbitDefinitions"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { matches } from "@effectmq/security/core/FilterRelation"
+import { literally } from "@effectmq/security/core/KeyRules"
 import { allTopics, topicFilters } from "./topicFilters.js"
 
 type Permission = typeof RabbitPermission.Type
@@ -20,7 +21,8 @@ const actionByRight = { configure: "configure", write: "publish", read: "subscri
 
 export const isImportedRule = ({ id, who }: AclRule, user: string): boolean =>
   who.user === user &&
-  id.replace(/-(others|no-write|no-read|configure|(publish|subscribe)(-topics(-\d+)?)?)$/, "-") === `amqp-${user}-`
+  id.replace(/-(others|no-write|no-read|configure|(publish|subscribe)(-topics(-\d+)?|-(other-)?keys-\d+)?)$/, "-") ===
+    `amqp-${user}-`
 
 /** undefined where JavaScript refuses it, or would read it otherwise than RabbitMQ does. */
 export const expressionOf = (pattern: string): RegExp | undefined => {
@@ -42,6 +44,9 @@ const withDefaultExchange = (names: string): string => {
   if (isAllowed === finds(names, "")) return names
   return isAllowed ? `${names}|^$` : `(?!^$)(?:${names})`
 }
+
+/** RabbitMQ reads an empty pattern as `^$`, and fills in `{client_id}` for MQTT clients only. */
+const keysOf = (pattern: string): string => (pattern === "" ? "^$" : pattern.replaceAll("{client_id}", literally))
 
 /** What the user may do with the topics that `amq.topic` shares with MQTT. */
 const filtersOf = (
@@ -69,7 +74,7 @@ export const permissionRules = (
   const { user } = permission
   const rules: Array<Rule> = []
   const notes: Array<string> = []
-  const add = (id: string, rule: Pick<Rule, "effect" | "action" | "filter" | "names">) => {
+  const add = (id: string, rule: Pick<Rule, "effect" | "action" | "filter" | "names" | "keys">) => {
     const position = rule.effect === "allow" ? importedPosition : importedPosition + 1
     rules.push({ id: `amqp-${user}-${id}`, position, who: { user }, ...rule })
   }
@@ -85,9 +90,13 @@ export const permissionRules = (
     for (const [at, filter] of filters.entries())
       add(`${action}-topics${at === 0 ? "" : `-${at + 1}`}`, { effect: "allow", action, filter })
     if (!filters.includes(allTopics)) add(`no-${right}`, { effect: "deny", action, filter: allTopics })
-    for (const { exchange, [right]: pattern } of topics) {
+    for (const [at, { exchange, [right]: pattern }] of topics.entries()) {
       if (exchange === sharedExchange || findsAll(pattern) || !finds(names, exchange)) continue
-      notes.push(`wider here: it may ${right} every key of ${exchange}, since topic permissions hold on ${sharedExchange} only`)
+      const ofExchange = { action, filter: "#", names: `^${literally(exchange)}$` }
+      if (expressionOf(pattern) === undefined)
+        notes.push(`narrower here: ${right} '${pattern}' cannot be read, and allows no key of ${exchange}`)
+      else add(`${action}-keys-${at + 1}`, { effect: "allow", ...ofExchange, keys: keysOf(pattern) })
+      add(`${action}-other-keys-${at + 1}`, { effect: "deny", ...ofExchange, keys: "" })
     }
     const open = streams.filter((name) => !finds(names, name) && filters.some((filter) => matches(filter, streamTopicOf(name))))
     if (open.length > 0) notes.push(`wider here: its rights to topics let it ${right} these streams by Kafka: ${open.join(", ")}`)

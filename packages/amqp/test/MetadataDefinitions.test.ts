@@ -1,0 +1,31 @@
+/**
+ * Definitions as earlier releases have stored them.
+ */
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { expect, it } from "vitest"
+import type { IntegerType } from "../src/codec/FieldTable.js"
+import { Definitions } from "../src/Definitions.js"
+import type { Definition } from "../src/exchanges/Definitions.js"
+import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
+
+const bindingOf = (type: IntegerType, value: number): Definition => ({
+  kind: "binding",
+  binding: {
+    source: "amq.headers",
+    destination: "q",
+    destinationKind: "queue",
+    routingKey: "",
+    arguments: new Map([["n", { type, value }]])
+  }
+})
+
+it("a binding that is stored in several integer widths is deleted in all", () =>
+  Effect.gen(function* () {
+    const definitions = yield* Definitions
+    for (const definition of [bindingOf("b", 1), bindingOf("l", 1), bindingOf("b", 2)])
+      yield* definitions.submit("default", [{ change: "put", definition }])
+    yield* definitions.submit("default", [{ change: "deleted", definition: bindingOf("b", 1) }])
+    expect(definitions.of("default")).toEqual([bindingOf("b", 2)])
+  }).pipe(Effect.provide(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory())), Effect.runPromise))
