@@ -10,6 +10,7 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { type Live, liveOf, type Options, sameData } from "@effectmq/schemas/config/Live"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { Durability, ShardOptions } from "@effectmq/storage/Shard"
@@ -181,7 +182,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
     /** Tenants whose bindings are tried again with the next upkeep. */
     const unbound = new Set<TenantSpace>()
     const followStreams = (space: TenantSpace) =>
-      space.streams.follow(metadata.image()).pipe(
+      Effect.suspend(() => space.streams.follow(metadata.image())).pipe(
         Effect.tapError((error) => Effect.sync(() => isWorthRetry(error) && unbound.add(space))),
         Effect.catchAll((error) =>
           Effect.logError("a stream binding cannot be opened").pipe(
@@ -189,6 +190,11 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
           )
         )
       )
+    /** Publishes wait at once: other topics and tenants may take long to open before it is the turn of these. */
+    const topicsChanged = (space: TenantSpace, topics: Iterable<Topic>) => {
+      for (const topic of topics) space.streams.beginOpening(topic)
+      run(opening.withPermits(1)(followStreams(space)))
+    }
 
     const configure = (space: TenantSpace) => {
       space.retained.limits = options.retained
@@ -223,7 +229,9 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
 
     const stopFollowing = metadata.onChange((delta) => {
       if (delta.before.topicsByName === delta.after.topicsByName) return
-      for (const space of spacesByTenant.values()) run(opening.withPermits(1)(followStreams(space)))
+      const { added, changed } = delta.topics
+      const topics = [...added.values(), ...Array.from(changed.values(), ({ after }) => after)]
+      for (const space of spacesByTenant.values()) topicsChanged(space, topics)
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
@@ -234,7 +242,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
     )
 
     const maintain = (space: TenantSpace) => {
-      if (unbound.delete(space)) run(opening.withPermits(1)(Effect.suspend(() => followStreams(space))))
+      if (unbound.delete(space)) run(opening.withPermits(1)(followStreams(space)))
       return Effect.zipRight(tellOfRefusals(space), space.maintain)
     }
     yield* Effect.suspend(() => Effect.forEach([...spacesByTenant.values()], maintain, { discard: true })).pipe(
@@ -277,11 +285,14 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
           Effect.suspend(() => {
             const opened = spacesByTenant.get(tenant)
             if (opened !== undefined) return Effect.succeed(opened)
+            const topicsBefore = metadata.image().topicsByName
             return Effect.tap(open(tenant), (space) =>
               Effect.sync(() => {
                 spacesByTenant.set(tenant, space)
-                // They may have changed while it was opened.
+                // Options and topics may have changed while it was opened.
                 configure(space)
+                const { topicsByName } = metadata.image()
+                if (topicsByName !== topicsBefore) topicsChanged(space, topicsByName.values())
                 for (const listener of openListeners) listener(space)
               })
             )

@@ -135,6 +135,15 @@ export class Streams {
     this.following?.positions.flush()
   }
 
+  /** If the topic is to be bound here, what is published for it waits from now on. The caller must call `follow` next. */
+  beginOpening({ mqttFilter, name, tenant }: Topic): void {
+    if (tenant !== this.tenant || mqttFilter === undefined) return
+    if (this.boundByTopic.has(name) || this.openingByTopic.has(name)) return
+    const opening = new OpeningTopic({ topic: name, filter: mqttFilter })
+    this.openingByTopic.set(name, opening)
+    this.routes.bindStream(opening.binding)
+  }
+
   /** Makes the bindings what the image says. One that fails holds up no other. */
   follow(image: Image): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
@@ -183,13 +192,6 @@ export class Streams {
     let sum = 0
     for (const { partitions } of this.boundByTopic.values()) for (const partition of partitions) sum += of(partition)
     return sum
-  }
-
-  private beginOpening({ mqttFilter, name }: Topic): void {
-    if (this.boundByTopic.has(name) || this.openingByTopic.has(name)) return
-    const opening = new OpeningTopic({ topic: name, filter: mqttFilter as string })
-    this.openingByTopic.set(name, opening)
-    this.routes.bindStream(opening.binding)
   }
 
   /** What has waited goes to the topic, if that is bound now. */
