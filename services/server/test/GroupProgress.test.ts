@@ -1,12 +1,14 @@
 /** The lag of a consumer group, one of whose partitions is on a lost node. */
 import { GroupOffsets } from "@effectmq/kafka/groups/core/GroupOffsets"
 import type { GroupCoordinator } from "@effectmq/kafka/groups/GroupCoordinator"
+import { tellLag } from "@effectmq/kafka/groups/GroupLag"
 import { GroupOperations } from "@effectmq/kafka/groups/GroupOperations"
 import type { TenantTopics } from "@effectmq/kafka/topics/TenantTopics"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { vi } from "vitest"
 import { ConsumerGroups } from "../src/admin/ConsumerGroups.js"
 import { api, layer } from "./adminHarness.js"
 
@@ -31,4 +33,16 @@ it.scoped("is that of the other partitions, and the missing one is named", () =>
     expect((yield* api("/groups/billing")).body).toMatchObject({ ...summary, partitions: [{ partition: 0 }, { partition: 2 }] })
     expect((yield* api("/backlog")).body[0]).toEqual({ kind: "group", name: "billing", messages: 14 })
   }).pipe(Effect.provide(layer().pipe(Layer.provide(groups))))
+)
+
+it.scopedLive("is that of the other partitions in the metrics too", () =>
+  Effect.gen(function* () {
+    let read = (): unknown => undefined
+    const gauges = (_name: string, _help: string, given: typeof read) => {
+      read = given
+    }
+    yield* Effect.forkScoped(tellLag({ gauges } as never, () => [["default", new GroupOperations(coordinator, topics)]]))
+    const labels = { tenant: "default", group: "billing", topic: "orders" }
+    yield* Effect.promise(() => vi.waitFor(() => expect(read()).toEqual([{ labels, value: 14 }])))
+  })
 )

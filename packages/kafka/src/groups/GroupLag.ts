@@ -22,8 +22,8 @@ const lagsOf = (tenant: string, operations: GroupOperations): Effect.Effect<Read
     for (const group of [...operations.coordinator.groups()]) {
       const lagByTopic = new Map<string, number>()
       // A partition that cannot be read is told of by whoever needs it.
-      const progress = yield* Effect.orElseSucceed(operations.progress(group), () => [])
-      for (const { lag, topic } of progress) lagByTopic.set(topic, (lagByTopic.get(topic) ?? 0) + lag)
+      const { partitions } = yield* operations.reachableProgress(group)
+      for (const { lag, topic } of partitions) lagByTopic.set(topic, (lagByTopic.get(topic) ?? 0) + lag)
       for (const [topic, value] of lagByTopic) lags.push({ labels: { tenant, group: group.classic.groupId, topic }, value })
       yield* Effect.yieldNow()
     }

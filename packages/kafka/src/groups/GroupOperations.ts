@@ -1,6 +1,7 @@
 /**
  * What an operator sees of the groups of a tenant, and does with them, beside the protocol.
  */
+import type { UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
@@ -23,6 +24,13 @@ export interface PartitionProgress {
   readonly committedMs: number
 }
 
+export interface GroupProgress {
+  /** Of `partitions`. */
+  readonly lag: number
+  readonly partitions: ReadonlyArray<PartitionProgress>
+  readonly unavailable: ReadonlyArray<UnavailablePartition>
+}
+
 /** Where a group is to go on: an offset, or the first record that is not older than a time. */
 export type ResetTarget =
   | { readonly to: "earliest" | "latest" }
@@ -43,6 +51,8 @@ const unavailable = (error: StorageError | OffsetOutOfRange) =>
 const inUse = (groupId: string) =>
   new GroupRefused({ reason: "inUse", message: `consumers are in the group ${groupId}: stop them first` })
 
+const askedAtOnceMax = 16
+
 const nobody = { memberId: "", instanceId: undefined, generation: -1 }
 
 export class GroupOperations {
@@ -61,23 +71,42 @@ export class GroupOperations {
     })
   }
 
-  /** By topic and partition, for every partition that it has committed something of. */
-  progress({ offsets }: Group): Effect.Effect<ReadonlyArray<PartitionProgress>, GroupRefused> {
+  /** By topic and partition, for every partition that it has committed something of. One on a lost node does not hide the others. */
+  reachableProgress({ offsets }: Group): Effect.Effect<GroupProgress> {
     return Effect.gen(this, function* () {
-      const progress: Array<PartitionProgress> = []
-      for (const [name, partitions] of offsets.topics()) {
-        const topic = this.topics.get(name)
-        if (topic === undefined) continue
-        for (const [partition, { committedMs, offset }] of partitions) {
-          if (partition >= topic.partitions) continue
-          const shard = yield* Effect.mapError(this.topics.look(topic, partition), unavailable)
-          const endOffset = shard.committedOffset()
-          const lag = Math.max(0, endOffset - Math.max(offset, shard.startOffset()))
-          progress.push({ topic: name, partition, offset, endOffset, lag, committedMs })
-        }
-      }
-      return progress.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+      const commits = [...offsets.topics()]
+        .sort(([left], [right]) => (left < right ? -1 : 1))
+        .flatMap(([name, committedByPartition]) => {
+          const topic = this.topics.get(name)
+          if (topic === undefined) return []
+          return Array.from(committedByPartition, ([partition, committed]) => ({ name, topic, partition, committed }))
+            .filter(({ partition }) => partition < topic.partitions)
+            .sort((left, right) => left.partition - right.partition)
+        })
+      const [missing, partitions] = yield* Effect.partition(
+        commits,
+        ({ name, topic, partition, committed: { committedMs, offset } }) =>
+          Effect.mapBoth(this.topics.look(topic, partition), {
+            onFailure: ({ message }) => ({ topic: name, partition, reason: message }),
+            onSuccess: (shard) => {
+              const endOffset = shard.committedOffset()
+              const lag = Math.max(0, endOffset - Math.max(offset, shard.startOffset()))
+              return { topic: name, partition, offset, endOffset, lag, committedMs }
+            }
+          }),
+        { concurrency: askedAtOnceMax }
+      )
+      return { lag: partitions.reduce((sum, { lag }) => sum + lag, 0), partitions, unavailable: missing }
     })
+  }
+
+  /** The same, but it fails unless every partition answers. */
+  progress(group: Group): Effect.Effect<ReadonlyArray<PartitionProgress>, GroupRefused> {
+    return Effect.flatMap(this.reachableProgress(group), ({ partitions, unavailable: [missing] }) =>
+      missing === undefined
+        ? Effect.succeed(partitions)
+        : Effect.fail(new GroupRefused({ reason: "unavailable", message: missing.reason }))
+    )
   }
 
   /** Lets a group that nobody is in go on elsewhere: in one topic, which it may not have read yet, or in all that it has read. */

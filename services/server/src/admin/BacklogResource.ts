@@ -8,7 +8,6 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { knownTenant, ok, query } from "./AdminRequest.js"
 import { ConsumerGroups } from "./ConsumerGroups.js"
-import { progressOf } from "./GroupProgress.js"
 import { lookThrough } from "./NamePages.js"
 import { BacklogQuery } from "./Queries.js"
 import { Sessions } from "./Sessions.js"
@@ -64,7 +63,7 @@ export const router = HttpRouter.empty.pipe(
       const operations = kafka && Option.getOrUndefined(yield* Effect.option(kafka.groups(tenant)))
       if (operations !== undefined) {
         for (const group of [...operations.coordinator.groups()]) {
-          const { lag } = yield* progressOf(operations, group)
+          const { lag } = yield* operations.reachableProgress(group)
           largest.add("group", group.classic.groupId, lag)
         }
       }

@@ -2,7 +2,7 @@
  * `/groups`: the consumer groups of Kafka clients, and how far they are.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import type { GroupOperations, GroupRefused, ResetTarget } from "@effectmq/kafka/groups/GroupOperations"
+import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "@effectmq/kafka/groups/GroupOperations"
 import type { Group } from "@effectmq/kafka/groups/GroupCoordinator"
 import { type GroupSummary, type GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import * as Effect from "effect/Effect"
@@ -21,7 +21,6 @@ import {
   tenant
 } from "./AdminRequest.js"
 import { ConsumerGroups } from "./ConsumerGroups.js"
-import { type GroupProgress, progressOf } from "./GroupProgress.js"
 import { namesOf } from "./NamePages.js"
 import { NamesQuery } from "./Queries.js"
 
@@ -80,14 +79,16 @@ const listGroups = Effect.gen(function* () {
   const operations = yield* groupsOf(tenantId)
   const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished)
   const summaries = yield* Effect.forEach(groups, (group) =>
-    Effect.map(progressOf(operations, group), (progress) => summaryOf(tenantId, group, progress))
+    Effect.map(operations.reachableProgress(group), (progress) => summaryOf(tenantId, group, progress))
   )
   return ok(summaries.sort((a, b) => (a.group < b.group ? -1 : 1)))
 })
 
 const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
   operations.find(groupId).pipe(
-    Effect.flatMap((group) => Effect.map(progressOf(operations, group), (progress) => ok(viewOf(tenantId, group, progress)))),
+    Effect.flatMap((group) =>
+      Effect.map(operations.reachableProgress(group), (progress) => ok(viewOf(tenantId, group, progress)))
+    ),
     Effect.mapError(refused)
   )
 
