@@ -21,7 +21,7 @@ export interface RewriteRule {
   readonly regex: string
   /** `$1` and so on are groups, `%c` the client id, `%u` the user. */
   readonly dest: string
-  /** Also for the records that Kafka or AMQP clients append to a bound topic, on their way to subscribers. */
+  /** Also for the records that Kafka clients append to a bound topic, on their way to subscribers. */
   readonly records?: boolean | undefined
 }
 
