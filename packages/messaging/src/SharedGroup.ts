@@ -11,7 +11,7 @@
 import type { Message, QoS } from "./Message.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "./Subscriber.js"
 import type { GroupPlace, GroupSnapshot, Holder } from "./core/GroupRecords.js"
-import { Ledger } from "./core/Ledger.js"
+import { OffsetLedger } from "./core/OffsetLedger.js"
 import { matchOf } from "./core/Match.js"
 import { Returned } from "./core/Returned.js"
 import { topicHash } from "./core/topicHash.js"
@@ -50,7 +50,7 @@ interface Member {
 export class SharedGroup implements MessageGroup {
   private readonly members: Array<Member> = []
   /** By source. */
-  private readonly ledgers: ReadonlyArray<Ledger>
+  private readonly ledgers: ReadonlyArray<OffsetLedger>
   /** By source: what is outstanding and waits for a member. */
   private readonly returned: ReadonlyArray<Returned<LogEntry>>
   /** Outstanding messages that are being read from the log: newer ones wait for them. */
@@ -77,7 +77,7 @@ export class SharedGroup implements MessageGroup {
     private readonly log: GroupLog,
     private readonly journal: HandOutJournal
   ) {
-    this.ledgers = Array.from({ length: log.sourceCount }, () => new Ledger())
+    this.ledgers = Array.from({ length: log.sourceCount }, () => new OffsetLedger())
     this.returned = this.ledgers.map(() => new Returned(({ offset }) => offset))
     this.begun = Array.from({ length: log.sourceCount }, () => new Map())
   }

@@ -15,7 +15,7 @@ import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
-import type { PublishRules } from "./core/PublishRules.js"
+import { PublishRules } from "./core/PublishRules.js"
 import { streamTopicOf } from "./core/StreamTopic.js"
 import type { Message } from "./Message.js"
 import { appendMessage } from "./MessageRecord.js"
@@ -25,9 +25,12 @@ import { ShardWriter } from "./ShardWriter.js"
 import { streamKeyOf, streamMessage } from "./StreamRecord.js"
 import type { Time } from "./Time.js"
 
+const plainRules = new PublishRules()
+
 /** The MQTT subscribers of the tenant. */
 export interface StreamReaders {
-  readonly recordRules: PublishRules
+  /** Absent: no record is rewritten. */
+  readonly recordRules?: PublishRules
   /** Whether anybody is subscribed to the topic. */
   wants(topic: string): boolean
   /**
@@ -141,11 +144,12 @@ export class StreamPartition implements Acknowledger {
 
   private relay(readers: StreamReaders, batch: Uint8Array, from: number, until: number): void {
     const { filter, topic: storedTopic } = this.place
+    const rules = readers.recordRules ?? plainRules
     const nowMs = this.time.nowMs()
     forEachRecord(batch, (record) => {
       const { offset } = record
       if (offset < from || offset >= until) return
-      const { refusal, topic } = readers.recordRules.judge(streamTopicOf(filter, storedTopic, streamKeyOf(record)))
+      const { refusal, topic } = rules.judge(streamTopicOf(filter, storedTopic, streamKeyOf(record)))
       if (refusal !== undefined || !readers.wants(topic)) return
       const message = streamMessage(record, topic, nowMs)
       if (message.isExpired(nowMs)) return

@@ -203,7 +203,6 @@ describe("a record that a producer puts into a bound topic", () => {
     const streams = new Streams("default", engines, routes, world.time, { positions, run })
     const relayed: Array<string> = []
     streams.start({
-      recordRules: world.tenant.space.recordRules,
       wants: () => true,
       relay: ({ topic }) => relayed.push(topic) < 0
     })

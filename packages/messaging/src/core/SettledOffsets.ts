@@ -1,7 +1,7 @@
 /**
- * A `Ledger` that is stored page by page: it knows which pages have changed. Settled in order, nothing but `lowest` moves and no page is stored.
+ * An `OffsetLedger` that is stored page by page: it knows which pages have changed. Settled in order, nothing but `lowest` moves and no page is stored.
  */
-import { Ledger, pageOf, pageOffsets, pageWords } from "./Ledger.js"
+import { OffsetLedger, pageOf, pageOffsets, pageWords } from "./OffsetLedger.js"
 
 export { pageOffsets }
 
@@ -11,7 +11,7 @@ export interface SettledPage {
   count: number
 }
 
-export class SettledOffsets extends Ledger {
+export class SettledOffsets extends OffsetLedger {
   private readonly stored = new Set<number>()
   /** Pages that have changed since they were last asked for. */
   private readonly changed = new Set<number>()
@@ -67,6 +67,26 @@ export class SettledOffsets extends Ledger {
     this.stored.add(number)
     if (bits === undefined) super.settle(start, start + pageOffsets)
     else for (let at = 0; at < pageOffsets; at++) if (((bits[at >>> 5] as number) >>> (at & 31)) & 1) super.settle(start + at)
+  }
+
+  /** @deprecated Use `isSettled`. */
+  has(offset: number): boolean {
+    return this.isSettled(offset)
+  }
+
+  /** @deprecated Use `settle`. */
+  add(offset: number): void {
+    this.settle(offset)
+  }
+
+  /** @deprecated Use `settle`. */
+  addRange(from: number, to: number): void {
+    this.settle(from, to)
+  }
+
+  /** @deprecated Use `settle`. */
+  moveTo(offset: number): void {
+    this.settle(this.lowest, offset)
   }
 
   /** Whether the page may say more than `lowest` does. */
