@@ -48,6 +48,7 @@ const acknowledgerOf = (publisher: Publisher | undefined) => ({
 const refusal = new StorageError({ reason: "full", message: "a queue refused the message" })
 
 class Joined implements SharedTopics {
+  readonly load = { givenCount: 0, isCongested: () => this.space.log.isCongested || this.space.streams.isCongested }
   private host: VirtualHost | undefined = undefined
   /** How many bindings of `amq.topic` come to each filter. */
   private readonly countsByFilter = new Map<string, number>()
@@ -80,6 +81,7 @@ class Joined implements SharedTopics {
       this.schedule(shared, verdict.dueMs(this.space.time.nowMs()), waits ? publisher : undefined, 0)
       return 1
     }
+    this.load.givenCount++
     const { streams } = this.space.routes.route(shared.topic)
     const own = streams.filter(({ taker }) => taker === this).length
     return Math.max(0, this.space.publish(shared, waits ? acknowledgerOf(publisher) : undefined) - own)
@@ -107,6 +109,7 @@ class Joined implements SharedTopics {
 
   /** `dueMs` undefined: it is too far away. */
   private schedule(message: Message, dueMs: number | undefined, publisher: Publisher | undefined, tag: number): void {
+    this.load.givenCount++
     const id = dueMs === undefined ? undefined : this.space.delayed.schedule(message, dueMs, acknowledgerOf(publisher), tag)
     if (id === undefined) publisher?.settled(tag, false)
   }

@@ -9,7 +9,7 @@ import { AmqpError } from "./codec/ReplyCode.js"
 import type { DefinitionsService } from "./Definitions.js"
 import type { Binding } from "./exchanges/Binding.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
-import { VirtualHost } from "./exchanges/VirtualHost.js"
+import { type TopicsLoad, VirtualHost } from "./exchanges/VirtualHost.js"
 import { nameRights, unknownPublisher } from "./NameRights.js"
 import type { Publisher } from "./queue/Queue.js"
 import { layerMemory, Queues, type QueuesService } from "./Queues.js"
@@ -19,6 +19,7 @@ import * as Effect from "effect/Effect"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
+  readonly load?: TopicsLoad
   /** Answers how many took it. `publisher` is told once in any case, when all of them have it. */
   share(message: AmqpMessage, publisher?: Publisher): number
   /** Calls back when all nodes go by the bindings of now. */
@@ -176,6 +177,7 @@ export class VirtualHosts {
       share: (message, publisher) => topics.share(message, publisher),
       whenRouted: topics.whenRouted?.bind(topics),
       delay: topics.delay.bind(topics),
+      topicsLoad: topics.load,
       rewritten: (topic) => topics.rewritten?.(topic),
       anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),
       changed: (binding, change) => topics.follow(host, binding, change)

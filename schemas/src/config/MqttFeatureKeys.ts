@@ -23,7 +23,7 @@ export const RewriteRule = Schema.Struct({
   ),
   /** The new topic; `$1` and so on are groups, `%c` the client id, `%u` the user. */
   dest: Schema.String.pipe(Schema.minLength(1)),
-  /** Also for the records that Kafka or AMQP clients append to a bound topic, on their way to subscribers. */
+  /** Also for the records that Kafka clients append to a bound topic, on their way to subscribers. */
   records: Schema.optional(Schema.Boolean)
 })
 export type RewriteRule = typeof RewriteRule.Type

@@ -99,6 +99,19 @@ const delayed = { headers: { "x-delay": minuteMs } }
 const holding = (maxLength: number, overflow = "reject-publish") => ({ maxLength, arguments: { "x-overflow": overflow } })
 const byMqtt = (topic: string) => new Message(topic, Buffer.from("x"), 0, 1, 1, false, undefined, 0, 0, "device", undefined)
 
+it("a publisher to amq.topic waits while the tenant's log is behind, and others do not", async () => {
+  const { open, send, space, topics } = await start()
+  const other = await open("other")
+  const isCongested = vi.spyOn(space.log, "isCongested", "get").mockReturnValue(true)
+  await send("amq.topic", "first")
+  const second = send("amq.topic", "second")
+  for (let sent = 0; sent < 5; sent++) await send("", "nowhere", {}, other)
+  expect(topics).toEqual(["first"])
+  isCongested.mockRestore()
+  await second
+  expect(topics).toEqual(["first", "second"])
+})
+
 it("MQTT reaches a binding of amq.topic until the last one with its filter is gone", async () => {
   const { bound, channel, counts, space } = await start()
   for (const queue of ["first", "second", "second"]) await bound(queue, "amq.topic", "a.*")

@@ -31,6 +31,10 @@ const pausedByHold = 1
 const pausedByAlarm = 2
 const pausedByPressure = 4
 const pausedByRate = 8
+const pausedByTopics = 16
+
+/** How long a publisher waits before it is looked whether storage has caught up. */
+const storageWaitMs = 10
 
 /** A frame before the client has agreed to a size; tokens in start-ok may be long. */
 const firstFrameMax = 16_384
@@ -97,13 +101,25 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.receivedAtMs = this.context.nowMs()
     const { counters } = this.context
     const publishedBefore = counters.published
+    const load = this.opened?.host.topicsLoad
+    const givenBefore = load?.givenCount
     this.taking(() => this.splitter.feed(chunk))
+    if (load !== undefined && load.givenCount !== givenBefore && load.isCongested()) this.waitForTopics()
     this.limitRate(counters.published - publishedBefore, chunk.length)
     const { pressure } = this.context
     // Consumers go on: their acknowledgements make room.
     if (!this.publishes || !pressure.isHigh) return
     this.output.pause(pausedByPressure)
     pressure.wait(() => this.output.resume(pausedByPressure))
+  }
+
+  /** What it published went to the tenant's topics, whose storage is behind. */
+  private waitForTopics(): void {
+    this.output.pause(pausedByTopics)
+    this.context.after(storageWaitMs, () => {
+      if (!this.isClosed && this.opened?.host.topicsLoad?.isCongested() === true) this.waitForTopics()
+      else this.output.resume(pausedByTopics)
+    })
   }
 
   /** Clients of a tenant that publish more than it may are not read from for a while. */

@@ -19,6 +19,14 @@ import { type HostedQueue, Topology } from "./Topology.js"
 
 export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
 
+/** Of the tenant's log, bound topics and delayed messages. */
+export interface TopicsLoad {
+  /** Messages given to them so far. */
+  readonly givenCount: number
+  /** Whether publishers should wait: messages come faster than they are stored. */
+  isCongested(): boolean
+}
+
 export interface HostPorts extends RouterPorts {
   readonly random: () => number
   /** Makes or opens a queue. @throws AmqpError where its arguments make no sense */
@@ -38,6 +46,7 @@ export interface HostPorts extends RouterPorts {
   readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done) => void
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
+  readonly topicsLoad?: TopicsLoad | undefined
   readonly rewritten?: (topic: string) => string | undefined
   /** Calls back when other nodes go by the bindings of `amq.topic` too. */
   readonly whenRouted?: ((callback: () => void) => void) | undefined
@@ -63,6 +72,10 @@ export class VirtualHost implements QueueHost {
   ) {
     this.topology = new Topology(ports.random)
     this.router = new Router(this.topology, ports)
+  }
+
+  get topicsLoad(): TopicsLoad | undefined {
+    return this.ports.topicsLoad
   }
 
   get epoch(): number {
