@@ -246,6 +246,21 @@ describe("shared groups", () => {
     expect(new TestSubscriber(world, "m3", true).subscribe("a", { group: "g" }).received).toEqual(["1", "2", "3", "4"])
   })
 
+  it("let newer messages wait for one that is read from the log again", async () => {
+    const world = World.make()
+    const first = new TestSubscriber(world, "m1", true).subscribe("a", { group: "g" })
+    world.publish("a", "1")
+    world.commit()
+    const second = new TestSubscriber(world, "m2", true).subscribe("a", { group: "g" })
+    first.online = false
+    for (const shard of world.shards.log) shard.slowReads = true
+    for (const { source, offset, match } of first.held) match.group?.release(source, offset)
+    world.publish("a", "2")
+    world.commit()
+    for (const shard of world.shards.log) shard.completeReads()
+    await expect.poll(() => second.received).toEqual(["1", "2"])
+  })
+
   it("keep messages in the log while nobody is connected", async () => {
     const world = World.make()
     const member = new TestSubscriber(world, "m1", true).subscribe("a", { group: "g" })
