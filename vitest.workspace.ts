@@ -37,6 +37,9 @@ const groups: ReadonlyArray<Group> = [
   { name: "chaos", folders: ["test/chaos"], testMs: 300_000, alone: true }
 ]
 
+/** Needs real systems installed, so it runs only when chosen: `npm run test:peers`. */
+const peers: Group = { name: "peers", folders: ["test/peers"], testMs: 300_000, alone: true }
+
 const isChosen = process.argv.some((word) => word.startsWith("--project"))
 const apart = (group: Group) => group.folders.map((folder) => ({ ...group, name: basename(folder), folders: [folder] }))
 
@@ -67,6 +70,6 @@ export default defineConfig({
     // More than there are cores on a small machine: most tests wait for sockets and timers. No fewer at any time: the pool fails
     // where it ends an idle process while it replaces all of them.
     poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false } },
-    projects: (isChosen ? groups.flatMap(apart) : groups).map(project)
+    projects: (isChosen ? [...groups, peers].flatMap(apart) : groups).map(project)
   }
 })

@@ -1,0 +1,62 @@
+/**
+ * Installs the real systems that each folder pins in its `peers.json`, into a cache outside the tree.
+ * The folder of an installation is named after a hash of its pins, so changed pins install anew.
+ */
+import { spawnSync } from "node:child_process"
+import { createHash } from "node:crypto"
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { homedir } from "node:os"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
+
+const here = fileURLToPath(new URL(".", import.meta.url))
+const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "effectmq-peers")
+
+export const suites = readdirSync(here).filter((name) => existsSync(join(here, name, "peers.json")))
+
+const peersOf = (suite) =>
+  Object.entries(JSON.parse(readFileSync(join(here, suite, "peers.json"), "utf8"))).map(([name, pins]) => {
+    const folder = join(cache, `${name}-${createHash("sha256").update(JSON.stringify(pins)).digest("hex").slice(0, 12)}`)
+    return { name, pins, suite, folder, stamp: join(folder, ".installed") }
+  })
+
+const run = (command, ...args) => {
+  const { status, error } = spawnSync(command, args, { stdio: ["ignore", "inherit", "inherit"] })
+  if (error?.code === "ENOENT") throw new Error(`${command} is needed and is not on the PATH`)
+  if (status !== 0) throw new Error(`${command} ${args.join(" ")} failed`)
+}
+
+const dependency = (coordinates) => {
+  const tags = ["groupId", "artifactId", "version", "classifier"]
+  const fields = coordinates.split(":").map((value, index) => `<${tags[index]}>${value}</${tags[index]}>`)
+  return `<dependency>${fields.join("")}</dependency>`
+}
+
+const installJars = (folder, artifacts) => {
+  const pom = join(folder, "pom.xml")
+  const head = "<modelVersion>4.0.0</modelVersion><groupId>peers</groupId><artifactId>peer</artifactId><version>1</version>"
+  writeFileSync(pom, `<project>${head}<dependencies>${artifacts.map(dependency).join("")}</dependencies></project>`)
+  const goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+  run("mvn", "-B", "-q", "-f", pom, goal, `-DoutputDirectory=${join(folder, "jars")}`)
+}
+
+export const install = (suite) => {
+  for (const { name, pins, folder, stamp } of peersOf(suite)) {
+    if (existsSync(stamp)) continue
+    console.error(`installing ${name} into ${folder}`)
+    rmSync(folder, { recursive: true, force: true })
+    if (pins.conda)
+      run("micromamba", "create", "-y", "-q", "-p", folder, "--override-channels", "-c", "conda-forge", ...pins.conda)
+    mkdirSync(folder, { recursive: true })
+    if (pins.maven) installJars(folder, pins.maven)
+    if (pins.pip) run("python3", "-m", "pip", "install", "-q", "--target", join(folder, "python"), ...pins.pip)
+    writeFileSync(stamp, "")
+  }
+}
+
+export const installed = (name) => {
+  const peer = suites.flatMap(peersOf).find((one) => one.name === name)
+  if (peer === undefined) throw new Error(`no peers.json pins ${name}`)
+  if (!existsSync(peer.stamp)) throw new Error(`${name} is not installed: npm run test:peers -- --install ${peer.suite}`)
+  return peer.folder
+}
