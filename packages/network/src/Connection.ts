@@ -5,6 +5,8 @@
  * straight into the connection's output slab with `reserve` / `buffer` / `length`; the network writes every dirty
  * connection once per tick. No Effect, promise or closure per message.
  */
+import type { ConnectionBudget } from "./ConnectionBudget.js"
+
 export type TransportKind = "tcp" | "tls" | "ws" | "wss"
 
 export interface PeerCertificate {
@@ -39,6 +41,8 @@ export interface Connection {
   /** The address of this node that the client came to, where it is known. */
   readonly localAddress?: string | undefined
   readonly peerCertificate: PeerCertificate | undefined
+  /** Use `budgetOf(connection)`. */
+  readonly budget?: ConnectionBudget
 
   /** Output slab; valid from `reserve` to the next call of anything. */
   buffer: Buffer
@@ -113,6 +117,8 @@ export interface ConnectionHandler {
   onUnfinished?(bytes: number): void
   /** Nothing was received for the time of `setIdleTimeout`. Called again each time it passes, until the handler closes. */
   onIdle?(): void
+  /** The memory budget ran out and this connection held the most: log it and tell the peer. The connection is closed afterwards. */
+  onEvicted?(): void
   /** The last call. */
   onClose(reason: CloseReason): void
   /** The node is stopping: say goodbye in the protocol's way and close. */

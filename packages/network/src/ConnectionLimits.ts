@@ -9,6 +9,7 @@ import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { defaultMemoryBytesMax, MemoryBudget } from "./MemoryBudget.js"
 
 export const refusalReasons = [
   "total-limit",
@@ -30,6 +31,8 @@ export type RefusalReason = (typeof refusalReasons)[number]
 export interface ConnectionLimitsOptions {
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
+  /** The size of the `MemoryBudget` of all connections. Default 256 MiB. */
+  readonly memoryBytesMax?: number
 }
 
 export const defaultConnectionLimits: ConnectionLimitsOptions = {
@@ -48,6 +51,7 @@ export interface ConnectionLimitsService {
   refused(reason: RefusalReason): void
   /** How many places are taken. */
   connections(): number
+  readonly memory?: MemoryBudget
 }
 
 export class ConnectionLimits extends Context.Tag("@effectmq/network/ConnectionLimits")<
@@ -61,8 +65,32 @@ export const layer = (
 ): Layer.Layer<ConnectionLimits, never, Meters> =>
   Layer.effect(
     ConnectionLimits,
+    Effect.map(Meters, (meters) => ({ ...makeLimits(liveOf(options), meters), memory: makeMemory(liveOf(options), meters) }))
+  )
+
+/** Without a memory budget: for links between nodes, which have their own flow control. */
+export const layerCountsOnly = (
+  options: Options<ConnectionLimitsOptions> = defaultConnectionLimits
+): Layer.Layer<ConnectionLimits, never, Meters> =>
+  Layer.effect(
+    ConnectionLimits,
     Effect.map(Meters, (meters) => makeLimits(liveOf(options), meters))
   )
+
+const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersService): MemoryBudget => {
+  const memory = new MemoryBudget(() => options.current.memoryBytesMax ?? defaultMemoryBytesMax)
+  meters.gauge(
+    "effectmq_connections_memory_bytes",
+    "Memory of unfinished requests, decompression and unsent answers",
+    () => memory.bytes
+  )
+  meters.observableCounter(
+    "effectmq_connections_memory_shortages_total",
+    "Requests refused and connections evicted by the memory budget",
+    () => memory.shortages
+  )
+  return memory
+}
 
 /** Connections over a limit that was lowered stay. */
 const makeLimits = (options: Live<ConnectionLimitsOptions>, meters: MetersService): ConnectionLimitsService => {

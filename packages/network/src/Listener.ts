@@ -116,10 +116,18 @@ export const listen = (
       nowMs,
       options.handshakesMax ?? Number.POSITIVE_INFINITY
     )
-    const home = new ConnectionHome(kind, connectionOptions, socketFlush, acceptor, meters, (error, connection) => {
-      const detail = error instanceof Error ? (error.stack ?? error.message) : String(error)
-      log("error", "a protocol handler threw; its connection is ended", { address: connection.remoteAddress, detail })
-    })
+    const home = new ConnectionHome(
+      kind,
+      connectionOptions,
+      socketFlush,
+      acceptor,
+      meters,
+      (error, connection) => {
+        const detail = error instanceof Error ? (error.stack ?? error.message) : String(error)
+        log("error", "a protocol handler threw; its connection is ended", { address: connection.remoteAddress, detail })
+      },
+      limits.memory
+    )
     const { first, tls, webSocket } = yield* checked(() => makeStages(options, home, certificates))
 
     const onAcceptError = (error: Error): void => refusals.refused("accept-error", "", nowMs(), error.message)

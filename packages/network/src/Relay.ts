@@ -8,10 +8,12 @@ import { Meters } from "@effectmq/metrics/Meters"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import type { Connection, ConnectionHandler, TransportKind } from "./Connection.js"
+import { ConnectionLimits } from "./ConnectionLimits.js"
 import { type ConnectionOptions, withConnectionDefaults } from "./ConnectionOptions.js"
 import { relayChannel, type RelayOpening } from "./core/RelayFrame.js"
 import { ConnectionHome, scanIntervalMs } from "./internal/ConnectionHome.js"
@@ -75,6 +77,7 @@ class ProtocolHomes {
 export const make = Effect.gen(function* () {
   const transport = yield* NodeTransport
   const meters = yield* Meters
+  const memory = Option.getOrUndefined(yield* Effect.serviceOption(ConnectionLimits))?.memory
   const run = Runtime.runFork(yield* Effect.runtime<never>())
   const callersByNode = new Map<number, RelayCaller>()
   const hosts = new Set<RelayHost>()
@@ -133,7 +136,8 @@ export const make = Effect.gen(function* () {
             (error, { remoteAddress }) => {
               const line = Effect.logError("a protocol handler threw; its connection is ended", error)
               run(Effect.annotateLogs(line, { address: remoteAddress }))
-            }
+            },
+            memory
           )
       )
       return Effect.acquireRelease(

@@ -152,7 +152,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
             host
           ).pipe(
             Effect.provide(
-              ConnectionLimits.layer({
+              ConnectionLimits.layerCountsOnly({
                 connectionsMax: linksMax + socketsBesides,
                 connectionsPerAddressMax: Number.POSITIVE_INFINITY
               })

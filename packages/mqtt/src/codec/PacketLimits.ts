@@ -4,11 +4,12 @@
  * Counted is the buffer of each packet that came in pieces, once it is larger than `uncountedMax`: so much is every connection's
  * own, and a small packet gets through however many large ones others leave unfinished.
  */
+import { guaranteedBytes, MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
+
 export class PacketLimits {
-  /** Taken by unfinished packets now. */
-  unfinishedBytes = 0
-  /** Packets that would have taken more than there is. */
-  unfinishedRefused = 0
+  readonly unfinished = new MemoryBudget(() => this.unfinishedBytesMax)
+  /** For parsers that have no account of their own. */
+  private readonly account = new MemoryAccount([this.unfinished])
 
   constructor(
     /** User properties of one packet; those of a will count apart. */
@@ -18,22 +19,27 @@ export class PacketLimits {
     public filtersMax: number
   ) {}
 
+  /** Taken by unfinished packets now. */
+  get unfinishedBytes(): number {
+    return this.unfinished.bytes
+  }
+
+  /** Packets that there was no room for. */
+  get unfinishedRefused(): number {
+    return this.unfinished.shortages
+  }
+
   /** False, with nothing taken, where there is no room. */
   take(bytes: number): boolean {
-    if (this.unfinishedBytes + bytes > this.unfinishedBytesMax) {
-      this.unfinishedRefused++
-      return false
-    }
-    this.unfinishedBytes += bytes
-    return true
+    return this.account.take(bytes)
   }
 
   give(bytes: number): void {
-    this.unfinishedBytes -= bytes
+    this.account.give(bytes)
   }
 }
 
 /** The buffer of an unfinished packet up to this size is not counted. */
-export const uncountedMax = 4096
+export const uncountedMax = guaranteedBytes
 
 export const defaultPacketLimits = { userPropertiesMax: 1024, unfinishedBytesMax: 256 * 1024 * 1024, filtersMax: 10_000 } as const

@@ -80,7 +80,8 @@ export class PacketParser {
     private readonly handler: PacketHandler,
     public packetSizeMax: number,
     private readonly limits: PacketLimits,
-    topics: TopicCache = sharedTopics
+    topics: TopicCache = sharedTopics,
+    private readonly memory: Pick<PacketLimits, "take" | "give"> = limits
   ) {
     this.publish = new ParsedPublish(topics, limits)
   }
@@ -248,7 +249,7 @@ export class PacketParser {
   private partialBuffer(size: number): Buffer {
     const more = size > uncountedMax ? size - this.partialCounted : 0
     if (more > 0) {
-      if (!this.limits.take(more)) throw shortage()
+      if (!this.memory.take(more)) throw shortage()
       this.partialCounted = size
     }
     return Buffer.allocUnsafe(size)
@@ -263,8 +264,8 @@ export class PacketParser {
 
   private countOutside(bytes: number): boolean {
     const more = bytes - this.outsideCounted
-    if (more > 0 && !this.limits.take(more)) return false
-    if (more < 0) this.limits.give(-more)
+    if (more > 0 && !this.memory.take(more)) return false
+    if (more < 0) this.memory.give(-more)
     this.outsideCounted = bytes
     return true
   }
@@ -274,7 +275,7 @@ export class PacketParser {
     this.partialLength = 0
     this.partialSize = 0
     if (this.partialCounted === 0) return
-    this.limits.give(this.partialCounted)
+    this.memory.give(this.partialCounted)
     this.partialCounted = 0
   }
 
@@ -344,7 +345,7 @@ export class PacketParser {
   }
 }
 
-const shortage = () =>
+export const shortage = () =>
   new MalformedPacket(ReasonCode.quotaExceeded, "unfinished packets take all memory there is for them", "", true)
 
 /** The size of the packet at `position`, or 0 where its length is not complete. */

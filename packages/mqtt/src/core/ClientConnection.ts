@@ -17,6 +17,9 @@ import { handlePubrel } from "./packets/Pubrel.js"
 import { handleSubscribe } from "./packets/Subscribe.js"
 import { handleUnsubscribe } from "./packets/Unsubscribe.js"
 
+/** A change of subscriptions invalidates routes and searches retained messages. */
+const unitsPerFilter = 64
+
 export class ClientConnection extends ConnectionMachine {
   onPublish(publish: ParsedPublish): void {
     if (!this.isConnected()) return
@@ -55,6 +58,7 @@ export class ClientConnection extends ConnectionMachine {
     } else if (packet.type === "disconnect") {
       handleDisconnect(this, packet)
     } else if (this.isConnected()) {
+      this.charge(unitsPerFilter * (packet.type === "subscribe" ? packet.entries : packet.filters).length)
       if (packet.type === "subscribe") handleSubscribe(this, packet)
       else handleUnsubscribe(this, packet)
     }

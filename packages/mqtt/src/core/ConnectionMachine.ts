@@ -11,12 +11,13 @@
  */
 import type { Message, QoS } from "@effectmq/messaging/Message"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/Connection"
+import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { RateLimiter } from "@effectmq/security/core/RateLimiter"
 import { encodePubrel } from "../codec/Acknowledgement.js"
 import { encodeConnack } from "../codec/Connack.js"
 import { encodeDisconnect } from "../codec/Disconnect.js"
 import type { MalformedPacket } from "../codec/MalformedPacket.js"
-import { type PacketHandler, PacketParser, packetSizeAt } from "../codec/PacketParser.js"
+import { type PacketHandler, PacketParser, packetSizeAt, shortage } from "../codec/PacketParser.js"
 import { type ConnectPacket, type ControlPacket, packetSizeLimit, type ProtocolVersion } from "../codec/Packets.js"
 import type { ParsedPublish } from "../codec/ParsedPublish.js"
 import { encodePublish, type PublishExtras } from "../codec/PublishEncoder.js"
@@ -81,6 +82,8 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   stopWaiting: (() => void) | undefined = undefined
   protected chunkMessages = 0
   private pausedForAcks = false
+  private hasYielded = false
+  readonly budget: ConnectionBudget
   /** Why the connection ends, where the broker or a DISCONNECT said so. */
   endedBy: DisconnectReason | undefined = undefined
   readonly parser: PacketParser
@@ -94,7 +97,9 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     readonly relayed?: RelayedLogin
   ) {
     this.options = context.options
-    this.parser = new PacketParser(this, this.options.packetSizeMax, context.packetLimits)
+    this.budget = budgetOf(connection)
+    const memory = this.budget.memoryWithin(context.packetLimits.unfinished)
+    this.parser = new PacketParser(this, this.options.packetSizeMax, context.packetLimits, undefined, memory)
     context.counters.connections++
   }
 
@@ -109,6 +114,31 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     this.parser.push(chunk)
     if (this.state === "connected") this.limitRate(bytes)
     if (this.state === "authenticating" && this.parser.heldBytes > 0) this.holdBack()
+  }
+
+  /** Counts work that a packet has caused. If the turn is over, the next packet waits for another. */
+  charge(units: number): void {
+    if (this.budget.charge(units) && !this.hasYielded) this.yieldTurn()
+  }
+
+  private yieldTurn(): void {
+    this.hasYielded = true
+    this.parser.stop()
+    this.budget.yield(() => {
+      this.hasYielded = false
+      this.parseHeld()
+    })
+  }
+
+  private parseHeld(): void {
+    if (this.hasYielded || this.pausedForAcks) return
+    this.context.receivedAtMs = this.context.nowMs()
+    this.parser.resume()
+    if (this.state === "connected") this.limitRate(0)
+  }
+
+  onEvicted(): void {
+    this.onMalformed(shortage())
   }
 
   /** The client sends more than CONNECT before it is let in. */
@@ -284,8 +314,8 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     this.connection.pause(pauseFor.acknowledgements)
     this.answers.whenRoom(this.options.receiveMaximum / 2, () => {
       this.pausedForAcks = false
-      this.parser.resume()
       this.connection.resume(pauseFor.acknowledgements)
+      this.parseHeld()
     })
   }
 

@@ -8,6 +8,7 @@ import type { Counter, MetersService } from "@effectmq/metrics/Meters"
 import type { CloseReason, ConnectionAcceptor, PeerCertificate, TransportKind } from "../Connection.js"
 import type { ConnectionOptions } from "../ConnectionOptions.js"
 import type { ListenerLimits } from "../ListenOptions.js"
+import type { MemoryBudget } from "../MemoryBudget.js"
 import type { Carrier } from "./Carrier.js"
 import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
 import { closing, fromNextScan, open, type PeerAddress, StreamConnection } from "./StreamConnection.js"
@@ -40,6 +41,7 @@ export class ConnectionHome {
   readonly receivedBytes: Counter
   readonly sentBytes: Counter
   readonly connections = new Set<StreamConnection>()
+  readonly memoryBudgets: ReadonlyArray<MemoryBudget>
   shuttingDown = false
   private readonly newcomers = new NewcomerTurns((run) => this.flush.later(run))
   private readonly accepted: Counter
@@ -53,8 +55,10 @@ export class ConnectionHome {
     private readonly acceptor: ConnectionAcceptor,
     meters: MetersService,
     /** Told when a handler threw while it took a chunk; the connection is destroyed after it. */
-    readonly onHandlerFault: (error: unknown, connection: StreamConnection) => void
+    readonly onHandlerFault: (error: unknown, connection: StreamConnection) => void,
+    memory?: MemoryBudget
   ) {
+    this.memoryBudgets = memory === undefined ? [] : [memory]
     this.highWaterMarkBytes = options.highWaterMarkBytes
     this.lowWaterMarkBytes = options.lowWaterMarkBytes
     this.outputBytesMax = options.outputBytesMax

@@ -12,6 +12,7 @@ import type { CloseReason, Connection, ConnectionHandler, PeerCertificate, Trans
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { largeSlabBytes, noSlab, releaseSlab, scrapSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
+import { StreamBudget } from "./StreamBudget.js"
 
 /** Payloads from this size on are not copied by `writeShared`. */
 const sharedBytesMin = 32 * 1024
@@ -86,6 +87,8 @@ export class StreamConnection implements Connection {
   /** Where in the source the ranges began that follow one another. */
   private aheadStart = 0
   private aheadEnd = 0
+  /** Links between nodes never ask for one. */
+  private usedBudget: StreamBudget | undefined = undefined
 
   constructor(
     readonly carrier: Carrier,
@@ -102,6 +105,10 @@ export class StreamConnection implements Connection {
     this.localPort = peer.localPort
     this.localAddress = peer.localAddress
     this.peerCertificate = peerCertificate
+  }
+
+  get budget(): StreamBudget {
+    return (this.usedBudget ??= new StreamBudget(this, this.home.flush.work, this.home.memoryBudgets))
   }
 
   reserve(size: number): void {
@@ -210,6 +217,7 @@ export class StreamConnection implements Connection {
 
   close(reason: CloseReason): void {
     if (this.state !== open) return
+    if (reason === "peer-closed" && this.usedBudget?.yields) return this.usedBudget.postpone(() => this.close(reason))
     if (this.deferred) {
       this.deferred = false
       this.giveQueue()
@@ -247,18 +255,36 @@ export class StreamConnection implements Connection {
   onReceived(chunk: Buffer): void {
     this.heard = true
     this.home.receivedBytes.value += chunk.length
-    if (this.state !== open) return
+    this.runHandler(chunk)
+  }
+
+  /** Gives the handler a chunk, or runs its continuation. */
+  runHandler(input: Buffer | (() => void)): void {
+    if (typeof input !== "function") {
+      if (this.state !== open) return
+      if (this.usedBudget?.yields) return this.usedBudget.postpone(this.runHandler.bind(this, input))
+    }
     const { flush } = this.home
     const { deferrals } = flush.large
     flush.beginChunk()
     try {
-      this.handler.onData(chunk)
+      if (typeof input === "function") input()
+      else this.handler.onData(input)
     } catch (error) {
       this.home.onHandlerFault(error, this)
       this.destroy("handler-fault")
     }
     flush.endChunk()
     if (flush.large.deferrals !== deferrals && this.state === open) flush.large.holdBack(this)
+  }
+
+  /** Its memory was given to others. */
+  evict(): void {
+    this.home.flush.later(() => {
+      if (this.state === open) this.runHandler(() => this.handler.onEvicted?.())
+      if (this.waitingBytes > this.home.lowWaterMarkBytes) this.destroy("output-overflow")
+      else this.close("closed-by-broker")
+    })
   }
 
   /** Called by the carrier when the buffer it holds is free again. */
@@ -292,6 +318,7 @@ export class StreamConnection implements Connection {
   }
 
   private noteDrained(): void {
+    this.usedBudget?.giveSent()
     if (this.saturated && this.waitingBytes + this.length <= this.home.lowWaterMarkBytes) {
       this.saturated = false
       this.handler.onDrain()
@@ -306,7 +333,9 @@ export class StreamConnection implements Connection {
   /** Called by the carrier, once, when nothing is left. */
   onClosed(): void {
     if (this.state === closed) return
+    if (this.state === open && this.usedBudget?.yields) return this.usedBudget.postpone(() => this.onClosed())
     this.state = closed
+    this.usedBudget?.close()
     // A slab that the carrier may still look at is left to the collector.
     this.sending = undefined
     this.queue = undefined
@@ -325,6 +354,7 @@ export class StreamConnection implements Connection {
     if (this.state !== open) return
     if (this.length > 0 && this.sending === undefined && !this.deferred) this.handOver()
     if (this.length === 0) this.dropSlab()
+    this.usedBudget?.giveSent()
     this.noteSaturation()
   }
 
@@ -404,7 +434,14 @@ export class StreamConnection implements Connection {
     this.queue ??= []
     this.queue.push(waiting)
     this.noteSaturation()
-    if (this.waitingBytes > this.home.outputBytesMax) this.destroy("output-overflow")
+    if (this.waitingBytes > this.home.outputBytesMax || !this.hasMemoryFor(waiting)) this.destroy("output-overflow")
+  }
+
+  /** Output that is written in spite of back-pressure counts against the memory budget. Shared payloads are not the connection's own. */
+  private hasMemoryFor({ bytes, slab }: Waiting): boolean {
+    const budget = this.usedBudget
+    if (budget === undefined || slab === noSlab) return true
+    return this.waitingBytes - budget.unsentBytes <= 2 * this.home.highWaterMarkBytes || budget.takeUntilSent(bytes.length)
   }
 
   private give(bytes: Buffer): boolean {

@@ -8,6 +8,7 @@
  * handled. After some chunks one tick is done the other way again, to see how many chunks a tick brings by now.
  */
 import { LargeTurns } from "./LargeTurns.js"
+import { WorkTurns } from "./WorkTurns.js"
 
 export interface Flushable {
   /** In the list of this tick. */
@@ -39,16 +40,20 @@ export class TickFlush {
 
   /** Of the connections that this flushes. */
   readonly large: LargeTurns
+  readonly work: WorkTurns
 
   /**
    * @param schedule runs a function at the end of the tick; the memory network has its own
    * @param largeBytes bytes of large messages in one turn
+   * @param nowMs without a clock, turns end by counted work alone
    */
   constructor(
     private readonly schedule: (run: () => void) => void,
-    largeBytes?: number
+    largeBytes?: number,
+    nowMs: () => number = () => 0
   ) {
     this.large = new LargeTurns(schedule, largeBytes)
+    this.work = new WorkTurns(schedule, nowMs)
   }
 
   /** Called while the connection's output is being written: this never flushes the connection itself. */
@@ -95,6 +100,8 @@ export class TickFlush {
 }
 
 /** The one of all sockets of the process. */
-export const socketFlush = new TickFlush((run) => {
-  setImmediate(run)
-})
+export const socketFlush = new TickFlush(
+  (run) => void setImmediate(run),
+  undefined,
+  () => Math.floor(performance.now())
+)

@@ -114,6 +114,7 @@ const resolveAlias = (machine: ConnectionMachine, publish: ParsedPublish): strin
 const judge = (machine: ConnectionMachine, topic: string, retain: boolean): void => {
   const { permissions, principal } = machine.admission as Admission
   const verdict = machine.context.rules.publish(topic, machine.clientId, principal.user, permissions, retain)
+  machine.charge(8)
   machine.lastTopic = topic
   machine.lastRetain = retain
   machine.lastEpoch = machine.context.epoch
@@ -174,8 +175,9 @@ const send = (
     return
   }
   if (target === topic) message.cache = receivedFrame(publish, machine.version)
-  if (qos === 0) space.publish(message)
-  else space.publish(message, machine.answers, token)
+  const matched = qos === 0 ? space.publish(message) : space.publish(message, machine.answers, token)
+  // A delivery copies the payload, unless it is large enough to be shared.
+  machine.charge(2 + matched * (1 + Math.min((publish.payloadEnd - publish.payloadStart) >> 9, 64)))
 }
 
 const refuseLater = (machine: ConnectionMachine, token: number): void => {

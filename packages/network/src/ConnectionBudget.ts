@@ -1,0 +1,41 @@
+/**
+ * A connection's share of the node: work per turn of the event loop, and memory. The README of this package shows how a protocol uses it.
+ */
+import { MemoryAccount, type MemoryBudget } from "./MemoryBudget.js"
+
+/** One unit is the cheapest step that a client can multiply, such as one delivery in memory: about a quarter of a microsecond. */
+export const workUnitsPerTurn = 65_536
+
+export interface ConnectionBudget {
+  /** Counts work that the connection has caused. True if its turn is over: stop at the next safe point and `yield`. */
+  charge(units: number): boolean
+  /**
+   * Calls `resume` in a later turn, with a new budget. Until then the handler gets no `onData`, and does not hear that the peer has ended.
+   * `resume` is also called if the broker has closed the connection meanwhile.
+   */
+  yield(resume: () => void): void
+
+  /** Memory is shared between tenants first. Set at login; empty before. */
+  tenant: string
+  /** The connection's account with the node's memory budget. It closes with the connection. */
+  readonly memory: MemoryAccount
+  /** Opens a further account that also counts against a protocol's own limit. Call it once per connection. */
+  memoryWithin(limit: MemoryBudget): MemoryAccount
+  /** Gives back bytes that were taken from `memory` for an answer, as the peer reads it. Call it after writing the answer. */
+  giveWhenSent(bytes: number): void
+}
+
+/** Call it once per connection. A connection that this package did not create may have no budget, and is then not limited. */
+export const budgetOf = (connection: { readonly budget?: ConnectionBudget }): ConnectionBudget => connection.budget ?? unlimited()
+
+const unlimited = (): ConnectionBudget => {
+  const memory = new MemoryAccount([])
+  return {
+    charge: () => false,
+    yield: (resume) => void setImmediate(resume),
+    tenant: "",
+    memory,
+    memoryWithin: (limit) => new MemoryAccount([limit]),
+    giveWhenSent: (bytes) => memory.give(bytes)
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * The `ConnectionBudget` of a `StreamConnection`.
+ *
+ * Invariant: input that arrives while the protocol has yielded (chunks, the peer's end) is replayed in order after it has resumed. A client that
+ * sends and hangs up loses nothing by a yield.
+ */
+import type { ConnectionBudget } from "../ConnectionBudget.js"
+import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"
+import type { HeldBack } from "./LargeTurns.js"
+import type { WorkTurns } from "./WorkTurns.js"
+
+interface BudgetedConnection extends HeldBack {
+  bufferedBytes(): number
+  /** Runs protocol code as `onData` is run. */
+  runHandler(task: () => void): void
+  evict(): void
+}
+
+/** The reason to pause a connection that has yielded. */
+const hasYielded = 1 << 19
+
+/** The clock is read once in so many units. */
+const unitsPerCheck = 1024
+
+export class StreamBudget implements ConnectionBudget, MemoryHolder {
+  tenant = ""
+  /** Calls of `yield` that have not been resumed. */
+  yields = 0
+  /** The part of `memory` that is given back as output leaves. */
+  unsentBytes = 0
+  readonly memory: MemoryAccount
+  private accounts: ReadonlyArray<MemoryAccount>
+  private postponed: Array<() => void> | undefined = undefined
+  private uncheckedUnits = 0
+  private turn = -1
+  private turnUnits = 0
+  private turnBeganMs = 0
+  private isSpent = false
+
+  constructor(
+    private readonly connection: BudgetedConnection,
+    private readonly turns: WorkTurns,
+    private readonly budgets: ReadonlyArray<MemoryBudget>
+  ) {
+    this.memory = new MemoryAccount(budgets, this)
+    this.accounts = [this.memory]
+  }
+
+  charge(units: number): boolean {
+    this.uncheckedUnits += units
+    return (this.uncheckedUnits >= unitsPerCheck || this.isSpent) && this.check()
+  }
+
+  private check(): boolean {
+    const { turns } = this
+    if (this.turn !== turns.turn) {
+      this.turn = turns.turn
+      this.turnUnits = 0
+      this.turnBeganMs = turns.nowMs()
+    }
+    turns.record(this.uncheckedUnits)
+    this.turnUnits += this.uncheckedUnits
+    this.uncheckedUnits = 0
+    this.isSpent = turns.isOver(this.turnUnits, this.turnBeganMs)
+    return this.isSpent
+  }
+
+  yield(resume: () => void): void {
+    this.yields++
+    this.connection.pause(hasYielded)
+    this.turns.enqueue(() => {
+      this.yields--
+      this.connection.runHandler(resume)
+      while (this.yields === 0 && this.postponed?.length) this.postponed.shift()?.()
+      if (this.yields === 0) this.connection.resume(hasYielded)
+    })
+  }
+
+  /** Keeps input until the protocol has resumed. */
+  postpone(input: () => void): void {
+    this.postponed ??= []
+    this.postponed.push(input)
+  }
+
+  memoryWithin(limit: MemoryBudget): MemoryAccount {
+    const account = new MemoryAccount([limit].concat(this.budgets), this)
+    this.accounts = this.accounts.concat(account)
+    return account
+  }
+
+  giveWhenSent(bytes: number): void {
+    this.unsentBytes += bytes
+    this.giveSent()
+  }
+
+  /** Counts output that the protocol has not; false if there is no room. */
+  takeUntilSent(bytes: number): boolean {
+    if (!this.memory.take(bytes)) return false
+    this.unsentBytes += bytes
+    return true
+  }
+
+  giveSent(): void {
+    if (this.unsentBytes === 0) return
+    const sentBytes = this.unsentBytes - this.connection.bufferedBytes()
+    if (sentBytes <= 0) return
+    this.unsentBytes -= sentBytes
+    this.memory.give(sentBytes)
+  }
+
+  evicted(): void {
+    this.close()
+    this.connection.evict()
+  }
+
+  close(): void {
+    for (const account of this.accounts) account.close()
+  }
+}

@@ -1,0 +1,131 @@
+import { MeterTable } from "@effectmq/metrics/core/MeterTable"
+import { describe, expect, it } from "vitest"
+import { budgetOf, workUnitsPerTurn } from "../src/ConnectionBudget.js"
+import { defaultConnectionOptions } from "../src/ConnectionOptions.js"
+import type { Carrier } from "../src/internal/Carrier.js"
+import { ConnectionHome } from "../src/internal/ConnectionHome.js"
+import { TickFlush } from "../src/internal/TickFlush.js"
+import { MemoryBudget } from "../src/MemoryBudget.js"
+
+const nothing = () => {}
+/** Keeps what it is sent until the test calls `onSent`. */
+const carrier: Carrier = { send: () => false, end: nothing, abort: nothing, pauseReading: nothing, resumeReading: nothing }
+
+/** A protocol in which each letter costs half a turn. */
+const makeNode = (nowMs?: () => number) => {
+  const tasks: Array<() => void> = []
+  const events: Array<string> = []
+  const memory = new MemoryBudget(() => 1_000_000)
+  const home = new ConnectionHome(
+    "tcp",
+    defaultConnectionOptions,
+    new TickFlush((run) => tasks.push(run), undefined, nowMs),
+    (connection) => {
+      const budget = budgetOf(connection)
+      const handle = (letters: Array<string>): void => {
+        while (letters.length > 0) {
+          events.push(letters.shift() as string)
+          if (budget.charge(workUnitsPerTurn / 2)) return budget.yield(() => handle(letters))
+        }
+      }
+      return {
+        onData: (chunk) => handle([...chunk.toString()]),
+        onEvicted: () => events.push(`evicted ${budget.tenant}`),
+        onClose: () => events.push("."),
+        onDrain: nothing,
+        onShutdown: nothing
+      }
+    },
+    new MeterTable(),
+    (error) => events.push(String(error)),
+    memory
+  )
+  const connect = (tenant = "") => {
+    const connection = home.accept(carrier, undefined, { remoteAddress: "", remotePort: 1, localPort: 2 }, undefined)
+    connection.budget.tenant = tenant
+    return connection
+  }
+  const seen = () => events.splice(0).join("")
+  const turn = () => {
+    for (const task of tasks.splice(0)) task()
+    return seen()
+  }
+  return { connect, memory, seen, turn }
+}
+
+describe("the work budget", () => {
+  it("gives busy connections one turn between them, and a quiet one its own", () => {
+    const { connect, seen, turn } = makeNode()
+    const quiet = connect()
+    connect().onReceived(Buffer.from("aaaaa"))
+    connect().onReceived(Buffer.from("bbbbb"))
+    expect(seen()).toBe("aabb")
+    for (const expected of ["qaa", "qbb", "qab", "q"]) {
+      quiet.onReceived(Buffer.from("q"))
+      expect(turn()).toBe(expected)
+    }
+  })
+
+  it("handles all that a peer sent before it hung up, in order", () => {
+    const { connect, seen, turn } = makeNode()
+    const connection = connect()
+    connection.onReceived(Buffer.from("abc"))
+    connection.onReceived(Buffer.from("de"))
+    connection.close("peer-closed")
+    connection.onClosed()
+    expect([seen(), turn(), turn()]).toEqual(["ab", "cd", "e."])
+  })
+
+  it("ends a turn by the clock if work was charged too low", () => {
+    let nowMs = 0
+    const { budget } = makeNode(() => nowMs).connect()
+    expect(budget.charge(1024)).toBe(false)
+    nowMs = 20
+    expect([budget.charge(1024), budget.charge(0)]).toEqual([true, true])
+  })
+})
+
+describe("the memory budget", () => {
+  it("refuses the largest holder, and evicts it for a smaller one", () => {
+    const { connect, memory, turn } = makeNode()
+    const large = connect("a").budget.memory
+    expect([large.take(1_000_000), large.take(1)]).toEqual([true, false])
+    const small = connect("a")
+    expect([small.budget.memory.take(4000), turn()]).toEqual([true, ""])
+    expect([small.budget.memory.take(6000), turn()]).toEqual([true, "evicted a"])
+    large.give(1_000_000)
+    expect(memory.bytes).toBe(10_000)
+    small.onClosed()
+    expect(memory.bytes).toBe(0)
+  })
+
+  it("does not let many small connections of one tenant shut out another", () => {
+    const { connect, turn } = makeNode()
+    for (let count = 0; count < 10; count++) connect("a").budget.memory.take(100_000)
+    expect([connect("b").budget.memory.take(300_000), turn()]).toEqual([true, "evicted a".repeat(3)])
+    expect([connect("a").budget.memory.take(100_000), turn()]).toEqual([false, ""])
+  })
+
+  it("obeys a protocol's limit as well", () => {
+    const { connect, memory } = makeNode()
+    const account = connect().budget.memoryWithin(new MemoryBudget(() => 50_000))
+    expect([account.take(40_000), account.take(40_000), account.freeBytes, memory.bytes]).toEqual([true, false, 10_000, 40_000])
+  })
+
+  it("holds an answer until it is sent", () => {
+    const { connect, memory } = makeNode()
+    const connection = connect()
+    connection.budget.memory.take(100_000)
+    connection.writeShared(Buffer.alloc(100_000))
+    connection.budget.giveWhenSent(100_000)
+    expect(memory.bytes).toBe(100_000)
+    connection.onSent()
+    expect(memory.bytes).toBe(0)
+  })
+
+  it("ends a connection whose unread output has no room", () => {
+    const connection = makeNode().connect()
+    for (let count = 0; count < 400; count++) connection.write(Buffer.alloc(10_000))
+    expect(connection.reasonGiven()).toBe("output-overflow")
+  })
+})
