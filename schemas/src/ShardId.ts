@@ -1,5 +1,5 @@
 /**
- * The name of a shard: `<tenant>/<topic>/<partition>`. Internal topics begin with `__`, as in Kafka.
+ * The name of a shard: `<tenant>/<topic>/<partition>`. `ReservedTopics` names the internal topics.
  */
 export interface ShardId {
   readonly tenant: string

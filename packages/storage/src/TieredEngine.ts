@@ -5,6 +5,7 @@
  * Which topics it is for is said by `ShardOptions.tier`. Compacted topics stay on the disk.
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Context from "effect/Context"
@@ -52,7 +53,7 @@ const limitsOf = (options: TieredEngineOptions): TierLimits => ({
 })
 
 /** What the broker keeps for itself stays on the disk. */
-const isOwn = ({ topic }: ShardId): boolean => topic.startsWith("__")
+const isOwn = ({ topic }: ShardId): boolean => isReservedTopic(topic)
 
 export const make = (inner: ShardEngineService, given: Options<TieredEngineOptions> = {}) =>
   Effect.gen(function* () {

@@ -11,6 +11,7 @@ import { createHash } from "node:crypto"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { has, ownerOf } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { isMarker, markerOf } from "@effectmq/storage/MoveMarker"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -114,7 +115,7 @@ export class SharedEngine {
 
   private toStored(id: ShardId): ShardId | undefined {
     if (isMarker(id)) return id
-    if (id.topic.startsWith("__")) return { ...id, topic: `${this.ownPrefix}${id.topic}` }
+    if (isReservedTopic(id.topic)) return { ...id, topic: `${this.ownPrefix}${id.topic}` }
     const topic = topicOf(this.image(), id.tenant, id.topic)
     return topic !== undefined && this.has(topic, id.partition) ? storedId(topic, id.partition) : undefined
   }

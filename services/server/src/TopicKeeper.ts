@@ -10,6 +10,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { OpenedTopic } from "@effectmq/schemas/admin/Storage"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { Topic } from "@effectmq/schemas/metadata/Topic"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -63,7 +64,7 @@ const follow = ({ definitions, engine }: Keeping, known: Known, image: Image): E
     const clusterId = image.cluster?.clusterId ?? ""
     // What the broker keeps for itself is of no use elsewhere.
     const wanted = [...image.topicsByName.values()]
-      .filter((topic) => topic.engine === engine && !topic.name.startsWith("__"))
+      .filter((topic) => topic.engine === engine && !isReservedTopic(topic.name))
       .map(({ owners: _, leaderEpochs: __, ...topic }) => [nameKey(topic.tenant, storedName(topic)), topic] as const)
     yield* Effect.forEach(
       wanted,

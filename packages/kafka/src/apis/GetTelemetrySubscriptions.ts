@@ -32,7 +32,8 @@ const answer = {
   errorCode: ErrorCode.none,
   subscriptionId: 0,
   acceptedCompressionTypes: [],
-  pushIntervalMs: 60 * 60 * 1000,
+  // Kafka's default. librdkafka counts it in 32-bit microseconds: above 35 minutes it asks again at once.
+  pushIntervalMs: 5 * 60 * 1000,
   telemetryMaxBytes: 1024 * 1024,
   deltaTemporality: true,
   requestedMetrics: []

@@ -9,6 +9,7 @@ import { has, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TopicPartitionsService } from "@effectmq/messaging/TopicPartitions"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -21,7 +22,7 @@ import { Partition } from "./Partition.js"
 import { topicIdOf, topicUuid, uuidPrefixOf } from "./topicUuid.js"
 
 /** What the broker keeps for itself lies in topics with such names: nobody reads or writes there by Kafka. */
-export const isOwn = (name: string): boolean => name.startsWith("__")
+export const isOwn = isReservedTopic
 
 export class TenantTopics {
   private readonly partitionsByTopic = new Map<string, Array<Partition | undefined>>()

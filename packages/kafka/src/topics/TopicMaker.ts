@@ -38,11 +38,11 @@ export class TopicMaker extends Context.Tag("@effectmq/kafka/TopicMaker")<TopicM
 /** Of one topic. */
 export const partitionsMax = 1024
 
-/** What is wrong with a topic's name. What the broker keeps for itself lies in topics that begin with two underscores. */
+/** What is wrong with a topic's name. */
 export const topicNameProblem = (name: string): string | undefined =>
   /^[A-Za-z0-9._-]{1,249}$/.test(name) && name !== "." && name !== ".." && !isOwn(name)
     ? undefined
-    : "a topic's name has 1 to 249 letters, digits, dots, underscores or hyphens, is not . or .., and does not begin with __"
+    : "a topic's name has 1 to 249 letters, digits, dots, underscores or hyphens, is not . or .., and is none of the broker's own"
 
 /** Without the fields that are undefined. */
 const defined = <A extends object>(fields: A): { [K in keyof A]: Exclude<A[K], undefined> } =>

@@ -8,6 +8,7 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
@@ -71,7 +72,7 @@ const checkEngine = (engine: string, isSaid: boolean, { cleanup = "delete", dura
 const createTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
-  if (name.startsWith("__")) return yield* Effect.fail(badRequest("names that begin with two underscores are the broker's own"))
+  if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is the broker's own`))
   const wished = yield* body(CreateTopicBody)
   const usual = (yield* ServerSettings).live.current["storage.engine"]
   const { engine = usual } = wished

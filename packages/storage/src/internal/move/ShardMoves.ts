@@ -8,6 +8,7 @@
  */
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -25,7 +26,7 @@ const roundsMax = 50
 const retryAfterMs = 1000
 
 /** What the broker keeps for itself stays in the engine that it was made in. */
-const isOwn = ({ topic }: ShardId): boolean => topic.startsWith("__")
+const isOwn = ({ topic }: ShardId): boolean => isReservedTopic(topic)
 
 const markerOptions: ShardOptions = { durability: "fsync", cleanup: "delete" }
 

@@ -1,0 +1,26 @@
+/**
+ * The topic names under which the broker keeps its own state. Clients may use every other name, also one that begins with `__`.
+ *
+ * The list is closed, since a user may have taken any name outside it: new internal topics begin with `__effectmq`.
+ */
+const names: ReadonlySet<string> = new Set([
+  "__amqp-barrier",
+  "__amqp-settled",
+  "__amqp_homes",
+  "__consumer_offsets",
+  "__delayed",
+  "__groups",
+  "__mqtt",
+  "__peers",
+  "__producers",
+  "__retained",
+  "__sessions",
+  "__streams",
+  "__tier",
+  "__topics"
+])
+
+const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__node-"]
+
+export const isReservedTopic = (name: string): boolean =>
+  name.startsWith("__") && (names.has(name) || prefixes.some((prefix) => name.startsWith(prefix)))
