@@ -116,8 +116,8 @@ class MemoryLog implements MemoryHost {
     this.makeRoom()
     const { tombstoneRetentionMs = 5 * 60 * 1000 } = this.options
     for (const shard of [...this.shardsByName.values()]) {
-      if (shard.wantsCompaction() || (which === "all" && compacts(shard.options.cleanup)))
-        await shard.compact(this.now() - (shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs), this.now())
+      if (compacts(shard.options.cleanup))
+        await shard.compact(which, shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs, this.now())
     }
   }
 }

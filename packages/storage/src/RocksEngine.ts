@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { onDemand } from "./internal/onDemand.js"
-import { compact, wantsCompaction } from "./internal/rocks/RocksCompaction.js"
+import { compact } from "./internal/rocks/RocksCompaction.js"
 import { missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
 import { dump, hasDump, loadDump } from "./internal/rocks/RocksDump.js"
 import { loadShards } from "./internal/rocks/RocksLoad.js"
@@ -93,7 +93,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       for (const shard of [...log.shardsByName.values()]) {
         log.retain(shard)
         const { tombstoneRetentionMs = options.tombstoneRetentionMs ?? 5 * 60 * 1000 } = shard.options
-        if (wantsCompaction(shard, which, now())) await compact(log, shard, now() - tombstoneRetentionMs)
+        await compact(log, shard, which, tombstoneRetentionMs)
       }
       await log.settled()
     }

@@ -37,10 +37,14 @@ export interface ShardOptions {
   /** Size and age at which a segment is ended, for engines that have segments; undefined: as the engine has it, and at any age. */
   readonly segmentBytes?: number | undefined
   readonly segmentMs?: number | undefined
-  /** How long compaction keeps the record that removes a key; undefined: as the engine has it. */
+  /** How long the record that removes a key stays after its first compaction; undefined: as the engine has it. */
   readonly tombstoneRetentionMs?: number | undefined
   /** Compaction leaves alone what is younger. */
   readonly compactionLagMs?: number | undefined
+  /** A record that is older makes compaction due, whatever `dirtyRatioMin` and `segmentMs` say. */
+  readonly compactionLagMaxMs?: number | undefined
+  /** Compaction is due when more than this share of the bytes has come since the last; undefined: a third. */
+  readonly dirtyRatioMin?: number | undefined
   /** For engines with a tier: whether this shard uses it (undefined: as is usual), and what stays on the disk of what it has. */
   readonly tier?:
     | { readonly isOn?: boolean | undefined; readonly localMs?: number | undefined; readonly localBytes?: number | undefined }

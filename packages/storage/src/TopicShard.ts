@@ -8,7 +8,12 @@ const dayMs = 24 * 60 * 60 * 1000
 const mebibyte = 1024 * 1024
 
 /** What holds where a topic does not say, as in Kafka. */
-export const topicShardDefaults = { segmentMs: 7 * dayMs, tombstoneRetentionMs: dayMs, compactionLagMs: 0 } as const
+export const topicShardDefaults = {
+  segmentMs: 7 * dayMs,
+  tombstoneRetentionMs: dayMs,
+  compactionLagMs: 0,
+  dirtyRatioMin: 0.5
+} as const
 
 /** Smaller ones would cost more files than they free space, larger ones more memory for their index. */
 const segmentBytesMin = mebibyte
@@ -35,6 +40,8 @@ export const shardOptionsOf = (topic: TopicConfig & Partial<Pick<Topic, "formerE
     segmentMs: numberOf(topicSettingName.segmentMs) ?? topicShardDefaults.segmentMs,
     tombstoneRetentionMs: numberOf(topicSettingName.tombstoneRetentionMs) ?? topicShardDefaults.tombstoneRetentionMs,
     compactionLagMs: numberOf(topicSettingName.compactionLagMs) ?? topicShardDefaults.compactionLagMs,
+    compactionLagMaxMs: numberOf(topicSettingName.compactionLagMaxMs),
+    dirtyRatioMin: numberOf(topicSettingName.dirtyRatioMin) ?? topicShardDefaults.dirtyRatioMin,
     tier: {
       isOn: tier === undefined ? undefined : tier === "true",
       localMs: localOf(topicSettingName.localRetentionMs),

@@ -200,7 +200,7 @@ export const suite = (name: string, makeStore: () => Store) =>
 
     it("compacts by key: the newest stay at their offsets, removed keys go", async () => {
       const { engine, open: openShard } = await run()
-      const shard = await openShard("a", { durability: "fsync", cleanup: "compact" })
+      const shard = await openShard("a", { durability: "fsync", cleanup: "compact", tombstoneRetentionMs: 0 })
       const newest = new Map<string, StoredRecord>()
       for (let index = 0; index < 300; index++) {
         const key = `key-${(index * 7) % 23}`
@@ -254,7 +254,7 @@ export const suite = (name: string, makeStore: () => Store) =>
         }
         return records.map(({ key, value }) => `${key}: ${value?.trim()}`)
       }
-      const settled = ["a: replaced, and the last of producer 1", "a: committed", "b: plain", "c: compressed", "d: committed"]
+      const settled = ["a: committed", "b: plain", "c: compressed", "d: committed"]
       expect(await left()).toEqual(settled)
       // What a transaction that goes on will come to is not known.
       await put({ producerId: 4, producerEpoch: 0, attributes: transactional }, ["a", "open".padEnd(1000)])
@@ -262,8 +262,7 @@ export const suite = (name: string, makeStore: () => Store) =>
       expect(await left()).toEqual([...settled, "a: open"])
       await end(4, true)
       await Effect.runPromise(engine.clean)
-      // By now whoever must know producers has seen the last batch of the first one.
-      expect((await left()).filter((one) => one !== settled[0])).toEqual([...settled.slice(2), "a: open"])
+      expect(await left()).toEqual([...settled.slice(1), "a: open"])
     })
 
     it("keeps tombstones and young records for as long as the topic says", async () => {

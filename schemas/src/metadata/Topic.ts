@@ -29,6 +29,10 @@ export const topicSettingName = {
   tombstoneRetentionMs: "delete.retention.ms",
   /** How long compaction leaves every record alone. */
   compactionLagMs: "min.compaction.lag.ms",
+  /** How long a record waits for compaction at most. */
+  compactionLagMaxMs: "max.compaction.lag.ms",
+  /** The share of new bytes at which compaction is due. */
+  dirtyRatioMin: "min.cleanable.dirty.ratio",
   /** `true` or `false`: whether closed segments go to the tier; else as the broker has it. */
   tier: "remote.storage.enable",
   /** What stays on the node's disk of what is in the tier too; -2: as the broker has it, -1: all. */

@@ -9,9 +9,9 @@
  * | 12 | partitionLeaderEpoch | int32  | epoch of the owner that appended it; -1 unknown                |
  * | 16 | magic                | int8   | 2                                                              |
  * | 17 | crc                  | uint32 | CRC-32C of everything from attributes on                       |
- * | 21 | attributes           | int16  | bits 0-2 compression, 3 log-append time, 4 transactional, 5 control, 14 routed |
+ * | 21 | attributes           | int16  | bits 0-2 compression, 3 log-append time, 4 transactional, 5 control, 6 delete horizon, 14 routed |
  * | 23 | lastOffsetDelta      | int32  | offset of the last record, less baseOffset                     |
- * | 27 | baseTimestamp        | int64  | ms since 1970 of the first record                              |
+ * | 27 | baseTimestamp        | int64  | ms since 1970 of the first record, or the delete horizon       |
  * | 35 | maxTimestamp         | int64  | ms, the greatest of the batch                                  |
  * | 43 | producerId           | int64  | -1 none                                                        |
  * | 51 | producerEpoch        | int16  | -1 none                                                        |
@@ -53,7 +53,10 @@ export const batchLayout = {
 /** The bit of `attributes` that says that a batch is routed. */
 export const routedAttribute = 0x4000
 
-/** How the records of a batch are compressed; only `none` is written today. */
+/** The bit of `attributes` that says that `baseTimestamp` is the time from which compaction removes the batch's tombstones [KIP-534]. */
+export const deleteHorizonAttribute = 0x40
+
+/** How the records of a batch are compressed. */
 export type Compression = "none" | "gzip" | "snappy" | "lz4" | "zstd" | "unknown"
 const compressions: ReadonlyArray<Compression> = ["none", "gzip", "snappy", "lz4", "zstd", "unknown", "unknown", "unknown"]
 
@@ -114,6 +117,10 @@ export const batchMaxTimestampMs = (bytes: Uint8Array, at = 0): number => int64(
 
 /** Whether every record has the time at which the batch was appended, which is the greatest of the batch. */
 export const batchHasAppendTime = (bytes: Uint8Array, at = 0): boolean => (bytes[at + batchLayout.attributes + 1] & 8) !== 0
+
+/** undefined until compaction has set it. */
+export const batchDeleteHorizonMs = (bytes: Uint8Array, at = 0): number | undefined =>
+  (bytes[at + batchLayout.attributes + 1] & deleteHorizonAttribute) === 0 ? undefined : batchBaseTimestampMs(bytes, at)
 
 export const batchCompression = (bytes: Uint8Array, at = 0): Compression =>
   compressions[bytes[at + batchLayout.attributes + 1] & 7]

@@ -3,7 +3,6 @@
  */
 import { withKeyTest } from "../KeyPatterns.js"
 import {
-  batchBaseOffset,
   batchEndOffset,
   batchLastOffsetDelta,
   batchMaxTimestampMs,
@@ -12,22 +11,12 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
-import {
-  type AppendCallback,
-  compacts,
-  type ReadOptions,
-  type ReadResult,
-  retains,
-  type Shard,
-  type ShardOptions
-} from "../Shard.js"
+import { type AppendCallback, type ReadOptions, type ReadResult, retains, type Shard, type ShardOptions } from "../Shard.js"
 import { OffsetOutOfRange, StorageError, type StorageErrorReason } from "../StorageError.js"
 import { BatchTail } from "./BatchTail.js"
-import { LiveRecords } from "./LiveRecords.js"
+import { CompactionPass } from "./compaction/CompactionPass.js"
+import { dueCompactionEnd } from "./compaction/CompactionPolicy.js"
 import { retentionCut } from "./Retention.js"
-
-/** Bytes that compaction works through before it gives the event loop back. */
-const sliceBytes = 1024 * 1024
 
 /** What a shard needs of its engine. */
 export interface MemoryHost {
@@ -56,9 +45,9 @@ export class MemoryShard implements Shard {
   #start = 0
   #committed = 0
   #end = 0
-  #cleanBytes = 0
   /** What lies before was left by a compaction. */
-  #cleanEnd = 0
+  cleanEnd = 0
+  tombstonesDueMs: number | undefined
   #listeners: Array<(committedOffset: number) => void> = []
 
   constructor(
@@ -188,39 +177,25 @@ export class MemoryShard implements Shard {
     if (cut !== undefined) this.trimNow(cut)
   }
 
-  /** True where half as much came since the last compaction as was left by it. */
-  wantsCompaction(): boolean {
-    return compacts(this.options.cleanup) && (this.#tail.sizeBytes - this.#cleanBytes) * 2 >= this.#cleanBytes
-  }
-
-  /** Leaves only the newest committed record of every key. */
-  async compact(tombstonesBeforeMs: number, nowMs: number): Promise<void> {
-    const { compactionLagMs = 0 } = this.options
-    let limit = this.#committed
-    const sources: Array<Uint8Array> = []
-    for (let index = 0; index < this.#tail.count && batchEndOffset(this.#tail.at(index)) <= limit; index++) {
-      const batch = this.#tail.at(index)
-      const isYoung = compactionLagMs > 0 && batchMaxTimestampMs(batch) > nowMs - compactionLagMs
-      if (isYoung && batchEndOffset(batch) > this.#cleanEnd) limit = batchBaseOffset(batch)
-      else sources.push(batch)
-    }
-    const live = new LiveRecords()
-    await inSlices(sources, (batch) => live.note(bufferOf(batch), 0, batchEndOffset(batch) <= this.#cleanEnd))
-    const { limitOffset } = live
+  /** Leaves only the newest committed record of every key, where that is due. */
+  async compact(which: "due" | "all", tombstoneRetentionMs: number, nowMs: number): Promise<void> {
+    const limit = await dueCompactionEnd(this, this.#runs(), which, nowMs)
+    if (limit === undefined) return
+    const sources = Array.from({ length: this.#tail.indexOf(limit) }, (_, index) => this.#tail.at(index))
+    const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs, tombstoneRetentionMs })
+    for (const batch of sources) await pass.note(batch)
     const kept: Array<Uint8Array> = []
-    await inSlices(sources, (batch) => {
-      const left = batchEndOffset(batch) > limitOffset ? batch : live.left(bufferOf(batch), 0, batch.length, tombstonesBeforeMs)
+    for (const batch of sources) {
+      const left = await pass.filter(batch)
       if (left !== undefined) kept.push(left)
-    })
+    }
     if (this.removed) return
     const before = this.#tail.sizeBytes
     const batches = kept.filter((batch) => batchEndOffset(batch) > this.#start)
-    for (let index = 0; index < this.#tail.count; index++) {
-      if (batchBaseOffset(this.#tail.at(index)) >= limit) batches.push(this.#tail.at(index))
-    }
+    for (let index = this.#tail.indexOf(limit); index < this.#tail.count; index++) batches.push(this.#tail.at(index))
     this.#tail.replace(batches)
-    this.#cleanBytes = this.#tail.sizeBytes
-    this.#cleanEnd = Math.min(limit, limitOffset)
+    this.cleanEnd = pass.endOffset
+    this.tombstonesDueMs = pass.tombstonesDueMs
     this.host.bytes += this.#tail.sizeBytes - before
   }
 
@@ -228,18 +203,5 @@ export class MemoryShard implements Shard {
     this.removed = true
     this.host.bytes -= this.#tail.sizeBytes
     this.#tail.replace([])
-  }
-}
-
-const bufferOf = (batch: Uint8Array): Buffer => Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength)
-
-const inSlices = async (batches: ReadonlyArray<Uint8Array>, visit: (batch: Uint8Array) => void): Promise<void> => {
-  let bytes = 0
-  for (const batch of batches) {
-    visit(batch)
-    bytes += batch.length
-    if (bytes < sliceBytes) continue
-    bytes = 0
-    await new Promise<void>((resolve) => setImmediate(resolve))
   }
 }

@@ -14,7 +14,7 @@ import { compacts, retains, type ShardOptions } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
 import { retentionCut } from "../Retention.js"
 import { type Catalog, saveCatalog } from "./Catalog.js"
-import { Compaction, wantsCompaction } from "./Compaction.js"
+import { Compaction } from "./Compaction.js"
 import { FileHandles } from "./FileHandles.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
 import { FileShard, LogEntry, type ShardHost } from "./FileShard.js"
@@ -113,6 +113,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   dirty(shard: FileShard): void {
+    shard.tailSinceMs = this.hooks.now()
     this.writeBehind.dirty.add(shard)
   }
 
@@ -379,7 +380,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       if (++seen % shardsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve))
       if (!this.#goOn()) break
       try {
-        await this.#endAged(shard)
+        if (!compacts(shard.options.cleanup)) await this.#endAged(shard)
         if (retains(shard.options.cleanup)) await this.#retain(shard)
         if (compacts(shard.options.cleanup)) await this.#compact(shard, which)
       } catch (error) {
@@ -420,9 +421,12 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   async #compact(shard: FileShard, which: "due" | "all"): Promise<void> {
-    const growing = shard.segments[shard.segments.length - 1]
-    if (which === "all" && growing !== undefined && !growing.sealed) await this.#seal(growing)
-    if (wantsCompaction(shard)) await this.#compaction.run(shard)
+    if (which === "all" || this.writeBehind.isRollDue(shard)) {
+      await this.#exclusively(() => this.writeBehind.flush(shard))
+      const growing = shard.segments.at(-1)
+      if (growing !== undefined) await this.#seal(growing)
+    }
+    await this.#compaction.run(shard, which)
   }
 
   /** Writes what is gathered, waits for what runs, and closes all files. */

@@ -75,6 +75,9 @@ export class FileShard implements Shard {
   end = 0
   /** Entries that wait for a sync. */
   unsynced = 0
+  /** Wall-clock ms since which the tail has held batches. */
+  tailSinceMs = 0
+  tombstonesDueMs: number | undefined
   #listeners: Array<(committedOffset: number) => void> = []
 
   constructor(
@@ -83,6 +86,11 @@ export class FileShard implements Shard {
     readonly number: number,
     public options: ShardOptions
   ) {}
+
+  /** What lies before was left by a compaction. */
+  get cleanEnd(): number {
+    return this.segments.findLast(({ clean }) => clean)?.endOffset ?? 0
+  }
 
   startOffset(): number {
     return this.start
@@ -312,7 +320,11 @@ export class FileShard implements Shard {
     const endOffset = batchEndOffset(batch)
     if (endOffset <= this.end) return true
     if (baseOffset !== this.end) return false
-    if (this.tail.count === 0) this.host.dirty(this)
+    if (this.tail.count === 0) {
+      this.host.dirty(this)
+      // Else each restart would put off the end of the segment.
+      this.tailSinceMs = Math.min(this.tailSinceMs, Math.max(batchMaxTimestampMs(batch), 0))
+    }
     this.tail.push(batch)
     this.end = endOffset
     this.committed = endOffset

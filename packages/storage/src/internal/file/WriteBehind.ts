@@ -7,6 +7,7 @@
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { giveBack } from "../../LentBatch.js"
 import { compacts } from "../../Shard.js"
+import { rollMsOf } from "../compaction/CompactionPolicy.js"
 import type { FileShard } from "./FileShard.js"
 import { Segment } from "./Segment.js"
 import { SegmentGrowth, type SegmentWriter } from "./SegmentWriter.js"
@@ -90,9 +91,19 @@ export class WriteBehind {
       const count = shard.tail.indexOf(growth.endOffset)
       for (let index = 0; index < count; index++) giveBack(shard.tail.at(index))
       shard.tail.dropFirst(count)
+      shard.tailSinceMs = this.options.now()
       shard.stored = Math.max(shard.stored, growth.endOffset)
     }
     if (shard.tail.count === 0) this.dirty.delete(shard)
+  }
+
+  /** Whether the active segment of a compacted shard is full or old. The tail counts: on a quiet node it never gets to a checkpoint. */
+  isRollDue(shard: FileShard): boolean {
+    const last = shard.segments.at(-1)
+    const growing = last?.sealed === false ? last : undefined
+    const bytes = (growing?.sizeBytes ?? 0) + shard.tail.sizeBytes
+    const ageMs = this.options.now() - (growing?.openedAtMs ?? shard.tailSinceMs)
+    return bytes > 0 && (bytes >= this.#segmentBytes(shard) || ageMs > rollMsOf(shard.options))
   }
 
   #segmentBytes(shard: FileShard): number {
@@ -109,7 +120,8 @@ export class WriteBehind {
       await this.seal(last)
     }
     if (shard.tail.count === 0) return undefined
-    return new Segment(shard.number, batchBaseOffset(shard.tail.at(0)), 0, this.options.now())
+    const openedAtMs = compacts(shard.options.cleanup) ? shard.tailSinceMs : this.options.now()
+    return new Segment(shard.number, batchBaseOffset(shard.tail.at(0)), 0, openedAtMs)
   }
 
   /** Ends a segment: nothing more is added to it. */

@@ -40,8 +40,9 @@ export class ObjectShard implements Shard {
   fault: StorageError | undefined
   /** Since when batches lie in a log, or undefined where all are in segments. */
   looseSinceMs: number | undefined
-  /** From when on compaction is tried again even if nothing is appended. */
-  compactAtMs = 0
+  /** When the last compaction began. */
+  compactedAtMs = Number.NEGATIVE_INFINITY
+  tombstonesDueMs: number | undefined
   private start: number
   private committed: number
   private end: number
@@ -64,6 +65,10 @@ export class ObjectShard implements Shard {
     this.end = manifest.endOffset
     this.runs = [...manifest.runs]
     for (const run of this.runs) this.bytes += runBytes(run)
+  }
+
+  get cleanEnd(): number {
+    return this.manifest.cleanEnd
   }
 
   startOffset(): number {

@@ -9,8 +9,8 @@ import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
 import { retains } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
-import { compactableRuns } from "../compactableRuns.js"
-import { LiveRecords } from "../LiveRecords.js"
+import { CompactionPass } from "../compaction/CompactionPass.js"
+import { dueCompactionEnd, rollMsOf } from "../compaction/CompactionPolicy.js"
 import { retentionCut } from "../Retention.js"
 import type { ObjectLog } from "./ObjectLog.js"
 import { isOfLog, objectKey } from "./ObjectNames.js"
@@ -20,16 +20,12 @@ import { type Block, bytesOf, SegmentBuilder } from "./Segment.js"
 import { hasReason } from "./StoreCalls.js"
 import { sweep } from "./Sweep.js"
 
-/** Newest offsets held in memory for one compaction; what more there is waits for the next. */
-const keysMax = 1_000_000
 /** A segment up to this size goes in one request. */
 const onePutBytes = 8 * 1024 * 1024
 /** Blocks that are on their way while one is worked on. */
 const blocksAhead = 3
 /** Retention removes whole segments: one holds about this part of the size or the time that is kept. */
 const retainedPart = 8
-
-const bufferOf = (batch: Uint8Array): Buffer => Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength)
 
 const isDamage = (error: unknown): boolean =>
   hasReason(error, "absent") || (error instanceof StorageError && error.reason === "corrupt")
@@ -57,7 +53,7 @@ export class Upkeep {
       for (const shard of [...this.log.shardsByName.values()]) {
         if (shard.fault !== undefined || shard.isRemoved || shard.isReleased) continue
         try {
-          if (shard.compacts() && (which === "all" || this.isCompactionDue(shard))) await this.compact(shard)
+          if (shard.compacts() && (which === "all" || this.mayCompact(shard))) await this.compact(shard, which)
           if (which === "all" || this.isDue(shard)) await this.merge(shard, which)
         } catch (error) {
           // A damaged shard holds up no other.
@@ -101,21 +97,10 @@ export class Upkeep {
     return loose.length >= mergeRunsMax || loose.reduce((sum, run) => sum + runBytes(run), 0) >= segmentBytes
   }
 
-  /** Compaction reads and writes all of a shard: it waits until half as much has come as the last one left. */
-  private isCompactionDue(shard: ObjectShard): boolean {
-    if (!this.isDue(shard) && this.now() < shard.compactAtMs) return false
-    const { cleanEnd } = shard.manifest
-    let cleanBytes = 0
-    let dirtyBytes = 0
-    for (const run of this.oldEnough(shard)) {
-      if (run.endOffset <= cleanEnd) cleanBytes += runBytes(run)
-      else dirtyBytes += runBytes(run)
-    }
-    return dirtyBytes > 0 && dirtyBytes * 2 >= cleanBytes
-  }
-
-  private oldEnough({ manifest, options, runs }: ObjectShard): ReadonlyArray<Run> {
-    return compactableRuns(runs, { cleanEnd: manifest.cleanEnd, lagMs: options.compactionLagMs, nowMs: this.now() })
+  /** Each compaction costs requests: they are as far apart as merges, unless the topic asks for less. */
+  private mayCompact(shard: ObjectShard): boolean {
+    const pauseMs = Math.min(this.log.options().mergeAfterMs, rollMsOf(shard.options))
+    return this.isDue(shard) || this.now() >= shard.compactedAtMs + pauseMs
   }
 
   private segmentBytesOf({ options: { cleanup, retentionBytes, segmentBytes: wanted } }: ObjectShard): number {
@@ -127,43 +112,35 @@ export class Upkeep {
   /** Moves batches out of the log until what is left there is not due. */
   private async merge(shard: ObjectShard, which: "due" | "all"): Promise<void> {
     const { cleanup, retentionMs } = shard.options
-    const spanMs = retentionMs !== undefined && retains(cleanup) ? retentionMs / retainedPart : Number.POSITIVE_INFINITY
+    const retainedMs = retentionMs !== undefined && retains(cleanup) ? retentionMs / retainedPart : Number.POSITIVE_INFINITY
+    const spanMs = Math.min(retainedMs, rollMsOf(shard.options))
     do {
       const range = mergeRange(shard.runs, { segmentBytes: this.segmentBytesOf(shard), spanMs })
       if (range === undefined) break
       const sources = shard.runs.slice(range.from, range.to)
-      if (!(await this.rewrite(shard, sources, (batch) => batch))) return
+      if (!(await this.rewrite(shard, sources))) return
     } while (which === "all" || this.isDue(shard))
   }
 
-  private async compact(shard: ObjectShard): Promise<void> {
-    const { cleanEnd } = shard.manifest
-    const runs = this.oldEnough(shard)
+  private async compact(shard: ObjectShard, which: "due" | "all"): Promise<void> {
+    const { cleanEnd } = shard
+    const nowMs = this.now()
+    const sized = shard.runs.map((run) => ({ ...run, sizeBytes: runBytes(run) }))
+    const limit = await dueCompactionEnd(shard, sized, which, nowMs)
+    if (limit === undefined) return
+    shard.compactedAtMs = nowMs
     const { tombstoneRetentionMs = this.log.options().tombstoneRetentionMs } = shard.options
-    shard.compactAtMs = this.now() + this.log.options().mergeAfterMs
-    const live = new LiveRecords()
-    let count = 0
-    for (const run of runs) {
-      if (live.keyCount > keysMax) break
-      if (run.endOffset > cleanEnd)
-        await this.each(shard, [run], (batch) => live.note(bufferOf(batch), 0, batchEndOffset(batch) <= cleanEnd))
-      count++
-    }
-    // A transaction that has not ended is looked at by a later pass.
-    const sources = runs.slice(0, count).filter(({ endOffset }) => endOffset <= live.limitOffset)
-    const last = sources[sources.length - 1]
-    if (last === undefined || last.endOffset <= cleanEnd) return
-    const tombstonesBeforeMs = this.now() - tombstoneRetentionMs
-    await this.rewrite(shard, sources, (batch) => live.left(bufferOf(batch), 0, batch.length, tombstonesBeforeMs), last.endOffset)
+    const pass = new CompactionPass({ cleanEnd, nowMs, tombstoneRetentionMs })
+    const runs = shard.runs.filter(({ endOffset }) => endOffset <= limit)
+    for (const run of runs)
+      if (run.endOffset > cleanEnd && !pass.isFull) await this.each(shard, [run], (batch) => pass.note(batch))
+    const sources = runs.filter(({ firstOffset }) => firstOffset < pass.endOffset)
+    if (sources.length > 0 && (await this.rewrite(shard, sources, pass))) shard.tombstonesDueMs = pass.tombstonesDueMs
   }
 
-  /** Puts what `left` leaves of the batches into new segments; false where the shard became another's meanwhile. */
-  private async rewrite(
-    shard: ObjectShard,
-    sources: ReadonlyArray<Run>,
-    left: (batch: Uint8Array) => Uint8Array | undefined,
-    cleanEnd = shard.manifest.cleanEnd
-  ): Promise<boolean> {
+  /** Puts the batches, or what `pass` leaves of them, into new segments; false where the shard became another's meanwhile. */
+  private async rewrite(shard: ObjectShard, sources: ReadonlyArray<Run>, pass?: CompactionPass): Promise<boolean> {
+    const cleanEnd = pass?.endOffset ?? shard.cleanEnd
     const { log } = shard.manifest
     const segmentBytes = this.segmentBytesOf(shard)
     const startOffset = shard.startOffset()
@@ -176,12 +153,15 @@ export class Upkeep {
         builder = new SegmentBuilder()
         if (built.sizeBytes > 0) outputs.push(await this.upload(shard, built, `${log}.${++this.segments}`))
       }
-      await this.each(shard, sources, (batch) => {
-        const kept = batchEndOffset(batch) > startOffset ? left(batch) : undefined
+      const add = (kept: Uint8Array | undefined) => {
         if (kept === undefined) return undefined
         const full = builder.sizeBytes > 0 && builder.sizeBytes + kept.length > segmentBytes ? finish() : undefined
         builder.add(kept)
         return full
+      }
+      await this.each(shard, sources, (batch) => {
+        if (batchEndOffset(batch) <= startOffset) return undefined
+        return pass === undefined ? add(batch) : pass.filter(batch).then(add)
       })
       await finish()
       const isStored = await this.log.store(shard, () => {

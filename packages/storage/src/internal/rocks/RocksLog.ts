@@ -12,6 +12,7 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { retains, type ReadOptions, type ReadResult, type ShardOptions } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
+import { rollMsOf } from "../compaction/CompactionPolicy.js"
 import { retentionCut } from "../Retention.js"
 import type { Rocks, RocksWriter } from "./RocksDatabase.js"
 import { batchKey, encodeRun, encodeShard, type Run, runKey, shardKey, syncKey } from "./RocksKeys.js"
@@ -331,6 +332,7 @@ export class RocksLog implements RocksHost {
     return (
       run.sizeBytes >= this.options.runBytes ||
       run.endOffset <= cleanEnd ||
+      timestampMs - run.firstTimestampMs > rollMsOf(options) ||
       (retentionMs !== undefined && timestampMs - run.firstTimestampMs > retentionMs / 4)
     )
   }

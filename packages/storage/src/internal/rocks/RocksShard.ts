@@ -57,6 +57,7 @@ export class RocksShard implements Shard {
   end = 0
   /** What lies before was left by a compaction. */
   cleanEnd = 0
+  tombstonesDueMs: number | undefined
   #listeners: Array<(committedOffset: number) => void> = []
 
   constructor(

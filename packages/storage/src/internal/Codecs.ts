@@ -1,0 +1,190 @@
+/**
+ * Kafka's four compression codecs. Each native library is loaded when it is first used.
+ *
+ * Invariant: nothing is unpacked before it is known to fit. gzip is stopped at the bound, snappy names its size, and the blocks of lz4 and
+ * zstd each have a largest one.
+ */
+import { createRequire } from "node:module"
+import { promisify } from "node:util"
+import * as zlib from "node:zlib"
+import { BytesError } from "@effectmq/bytes/BytesError"
+import type { Compression } from "@effectmq/schemas/record/RecordBatch"
+
+export interface Codec {
+  /** undefined where the result could exceed `bytesMax`. */
+  unpack(bytes: Buffer, bytesMax: number): Buffer | undefined
+  /** The same on the thread pool. */
+  unpackAsync(bytes: Buffer, bytesMax: number): Promise<Buffer | undefined>
+  pack(bytes: Buffer): Promise<Buffer>
+}
+
+type Convert = (bytes: Buffer) => Buffer
+type ConvertAsync = (bytes: Buffer) => Promise<Buffer>
+
+const load = createRequire(import.meta.url)
+
+const gunzipOptions = (bytes: Buffer, bytesMax: number): zlib.ZlibOptions => ({
+  maxOutputLength: bytesMax,
+  // The trailer names the size. It may lie, but deflate gains a factor of 1,032 at most.
+  chunkSize: Math.min(Math.max(bytes.readUInt32LE(bytes.length - 4), 1024), bytes.length * 1032, bytesMax) + 64
+})
+
+const unlessTooLarge = (error: unknown): undefined => {
+  if ((error as NodeJS.ErrnoException).code !== "ERR_BUFFER_TOO_LARGE") throw error
+  return undefined
+}
+
+const gzip: Codec = {
+  unpack: (bytes, bytesMax) => {
+    try {
+      return zlib.gunzipSync(bytes, gunzipOptions(bytes, bytesMax))
+    } catch (error) {
+      return unlessTooLarge(error)
+    }
+  },
+  unpackAsync: (bytes, bytesMax) => promisify(zlib.gunzip)(bytes, gunzipOptions(bytes, bytesMax)).catch(unlessTooLarge),
+  pack: (bytes) => promisify(zlib.gzip)(bytes)
+}
+
+const snappyLibrary = () => load("snappy") as { uncompressSync: Convert; uncompress: ConvertAsync; compress: ConvertAsync }
+
+/** A magic of 8 bytes, then version and oldest compatible version. */
+const xerialHeader = Buffer.from("82534e41505059000000000100000001", "hex")
+const xerialBlockBytes = 32 * 1024
+/** Every block is a native call: it counts as this much at least. */
+const snappyBlockBytesMin = 1024
+
+/** The length that a block of snappy begins with, 7 bits a byte. */
+const snappySize = (bytes: Buffer): number => {
+  let size = 0
+  for (let index = 0; index < 5; index++) {
+    const byte = bytes.readUInt8(index)
+    size += (byte & 0x7f) * 2 ** (7 * index)
+    if (byte < 0x80) return size
+  }
+  throw new BytesError("a block of snappy begins with its size")
+}
+
+/** One block; or, as Java clients write it, a header and blocks with their lengths before them. */
+const snappyBlocks = (bytes: Buffer, bytesMax: number): ReadonlyArray<Buffer> | undefined => {
+  if (bytes.length < 8 || bytes.compare(xerialHeader, 0, 8, 0, 8) !== 0) return snappySize(bytes) > bytesMax ? undefined : [bytes]
+  const blocks: Array<Buffer> = []
+  let sizeBytes = 0
+  for (let at = xerialHeader.length; at < bytes.length; ) {
+    const end = at + 4 + bytes.readUInt32BE(at)
+    if (end > bytes.length) throw new BytesError("a block of snappy is cut off")
+    const block = bytes.subarray(at + 4, end)
+    sizeBytes += Math.max(snappySize(block), snappyBlockBytesMin)
+    if (sizeBytes > bytesMax) return undefined
+    blocks.push(block)
+    at = end
+  }
+  return blocks
+}
+
+const joined = (parts: ReadonlyArray<Buffer>): Buffer => (parts.length === 1 ? parts[0] : Buffer.concat(parts))
+
+const snappy: Codec = {
+  unpack: (bytes, bytesMax) => {
+    const { uncompressSync } = snappyLibrary()
+    const blocks = snappyBlocks(bytes, bytesMax)
+    return blocks && joined(blocks.map((block) => uncompressSync(block)))
+  },
+  unpackAsync: async (bytes, bytesMax) => {
+    const blocks = snappyBlocks(bytes, bytesMax)
+    if (blocks === undefined) return undefined
+    const parts: Array<Buffer> = []
+    for (const block of blocks) parts.push(await snappyLibrary().uncompress(block))
+    return joined(parts)
+  },
+  pack: async (bytes) => {
+    const parts: Array<Buffer> = [xerialHeader]
+    for (let at = 0; at < bytes.length; at += xerialBlockBytes) {
+      const block = await snappyLibrary().compress(bytes.subarray(at, at + xerialBlockBytes))
+      const length = Buffer.allocUnsafe(4)
+      length.writeUInt32BE(block.length)
+      parts.push(length, block)
+    }
+    return Buffer.concat(parts)
+  }
+}
+
+const lz4Library = () =>
+  load("lz4-napi") as { decompressFrameSync: Convert; decompressFrame: ConvertAsync; compressFrame: ConvertAsync }
+
+const lz4Magic = 0x184d2204
+const lz4RatioMax = 255
+
+/** The frame format: magic, flags, largest block, [size], checksum of these; then blocks with their lengths, until a length of 0. */
+const lz4Bound = (bytes: Buffer): number => {
+  if (bytes.readUInt32LE(0) !== lz4Magic) throw new BytesError("a frame of lz4 begins with its magic")
+  const flags = bytes.readUInt8(4)
+  const blockBytesMax = 2 ** (8 + 2 * ((bytes.readUInt8(5) >> 4) & 7))
+  let at = 7 + ((flags & 0x08) === 0 ? 0 : 8) + ((flags & 0x01) === 0 ? 0 : 4)
+  let bound = 0
+  for (let header = bytes.readUInt32LE(at); header !== 0; header = bytes.readUInt32LE(at)) {
+    const length = header & 0x7fffffff
+    bound += Math.min(blockBytesMax, (length + 1) * lz4RatioMax)
+    at += 4 + length + ((flags & 0x10) === 0 ? 0 : 4)
+  }
+  if (at + ((flags & 0x04) === 0 ? 4 : 8) !== bytes.length) throw new BytesError("a frame of lz4 does not end with its batch")
+  return bound
+}
+
+const lz4: Codec = {
+  unpack: (bytes, bytesMax) => (lz4Bound(bytes) > bytesMax ? undefined : lz4Library().decompressFrameSync(bytes)),
+  unpackAsync: async (bytes, bytesMax) => (lz4Bound(bytes) > bytesMax ? undefined : lz4Library().decompressFrame(bytes)),
+  pack: (bytes) => lz4Library().compressFrame(bytes)
+}
+
+const zstdLibrary = () =>
+  load("@toondepauw/node-zstd") as {
+    Decoder: new () => { decodeSync: Convert; decode: ConvertAsync }
+    Encoder: new (level: number) => { encode: ConvertAsync }
+  }
+
+const zstdMagic = 0xfd2fb528
+const zstdBlockBytesMax = 128 * 1024
+const zstdBlock = { repeated: 1, compressed: 2 } as const
+/** Every frame sets the decoder up anew: it counts as this much at least. */
+const zstdFrameBytesMin = 4096
+
+/** Frames [RFC 8878 3.1.1]: magic, descriptor, [window], [dictionary], [size]; then blocks with headers of 3 bytes. */
+const zstdBound = (bytes: Buffer): number => {
+  let bound = 0
+  for (let at = 0; at < bytes.length; ) {
+    if (bytes.readUInt32LE(at) !== zstdMagic) throw new BytesError("a frame of zstd begins with its magic")
+    const descriptor = bytes.readUInt8(at + 4)
+    const isSingle = (descriptor & 0x20) !== 0
+    const sizeBytes = [isSingle ? 1 : 0, 2, 4, 8][descriptor >> 6]
+    at += 5 + (isSingle ? 0 : 1) + [0, 1, 2, 4][descriptor & 3]
+    const named = sizeBytes === 8 ? Number(bytes.readBigUInt64LE(at)) : sizeBytes === 4 ? bytes.readUInt32LE(at) : 0
+    at += sizeBytes
+    let blockBytes = 0
+    for (let isLast = false; !isLast; ) {
+      const header = bytes.readUIntLE(at, 3)
+      const kind = (header >> 1) & 3
+      blockBytes += kind === zstdBlock.compressed ? zstdBlockBytesMax : header >> 3
+      isLast = (header & 1) === 1
+      at += 3 + (kind === zstdBlock.repeated ? 1 : header >> 3)
+    }
+    at += (descriptor & 0x04) === 0 ? 0 : 4
+    if (at > bytes.length) throw new BytesError("a frame of zstd is cut off")
+    bound += Math.max(blockBytes, named, zstdFrameBytesMin)
+  }
+  return bound
+}
+
+const zstd: Codec = {
+  unpack: (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decodeSync(bytes)),
+  unpackAsync: async (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decode(bytes)),
+  pack: (bytes) => new (zstdLibrary().Encoder)(3).encode(bytes)
+}
+
+const codecs: Partial<Record<Compression, Codec>> = { gzip, snappy, lz4, zstd }
+
+export const codecOf = (compression: Compression): Codec => {
+  const codec = codecs[compression]
+  if (codec === undefined) throw new BytesError("a batch with a compression that is not known")
+  return codec
+}

@@ -1,0 +1,209 @@
+/**
+ * One pass of compaction by Kafka's rules, for every engine. The engine first shows it the dirty batches (`note`), then asks what stays of
+ * each batch from the shard's start up to `endOffset` (`filter`). Both go in offset order, one call at a time.
+ *
+ * Invariants
+ * - The newest record of every key stays. So does a record without a key: other protocols than Kafka may write one.
+ * - The pass that first keeps a tombstone removes the key's older records, and writes a delete horizon into the batch [KIP-534]. The
+ *   tombstone goes from that time on, whatever its own timestamp: whoever has read an older value has the whole retention to reach it.
+ * - Records of a transaction count from its commit on; those of an aborted one go. The pass ends before the first open transaction.
+ * - A transaction's marker stays while any of its records does, and is treated as a tombstone from then on.
+ * - A producer's last batch stays, if need be without records: its sequence is restored from there.
+ * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
+ */
+import { createHash } from "node:crypto"
+import { BytesError } from "@effectmq/bytes/BytesError"
+import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { decompressBatchAsync } from "../../DecompressBatch.js"
+import { RetainedRecords, withoutRecords } from "./RetainedRecords.js"
+
+export interface PassOptions {
+  /** What lies before was left by an earlier pass. */
+  readonly cleanEnd: number
+  readonly nowMs: number
+  readonly tombstoneRetentionMs: number
+}
+
+interface Transaction {
+  readonly firstOffset: number
+  readonly newestByKey: Map<string, number>
+}
+
+/** Keys held in memory, beyond those of one batch; what more there is waits for the next pass. */
+const keysMax = 1_000_000
+/** A longer key is held as its SHA-512, which is longer than any that is held as it is. */
+const keyBytesMax = 63
+/** Kafka's `producer.id.expiration.ms`. */
+const producerExpirationMs = 24 * 60 * 60 * 1000
+/** A horizon beyond the year 10000 is never. */
+const horizonMsMax = 2 ** 48
+/** Work between two turns of the event loop: each record counts its bytes and `recordWork`. */
+const turnWork = 2 * 1024 * 1024
+const recordWork = 512
+
+/** Of the key of a control record: version, then 0 for an abort and 1 for a commit. */
+const isAbort = (key: Uint8Array | undefined): boolean => key !== undefined && key.length >= 4 && key[3] === 0
+
+const hasKey = ({ keyEnd, keyStart }: RecordCursor): boolean => keyEnd >= keyStart
+
+const keyOf = ({ bytes, keyStart, keyEnd }: RecordCursor): string =>
+  keyEnd - keyStart <= keyBytesMax
+    ? bytes.toString("latin1", keyStart, keyEnd)
+    : createHash("sha512").update(bytes.subarray(keyStart, keyEnd)).digest("binary")
+
+export class CompactionPass {
+  /** From when on all tombstones that `filter` has kept may go; undefined where none will. */
+  tombstonesDueMs: number | undefined
+  private readonly cursor = new RecordCursor()
+  private readonly newestByKey = new Map<string, number>()
+  private readonly lastBatchByProducer = new Map<number, number>()
+  private readonly openByProducer = new Map<number, Transaction>()
+  private readonly abortedByProducer = new Map<number, Array<{ readonly from: number; readonly to: number }>>()
+  /** Producers of which a record stays whose marker is yet to come. */
+  private readonly awaitingMarker = new Set<number>()
+  /** Keys of the last records of producers' clean batches: releases before 0.6.0 left such a record even before its key's tombstone. */
+  private readonly leftoverKeys = new Set<string>()
+  private readonly horizonMs: number
+  private keepsTombstones: boolean
+  private notedEnd: number
+  private work = 0
+
+  constructor(private readonly options: PassOptions) {
+    this.notedEnd = options.cleanEnd
+    this.horizonMs = Math.floor(options.nowMs + options.tombstoneRetentionMs)
+    this.keepsTombstones = this.horizonMs > horizonMsMax
+  }
+
+  /** `note` takes no more. */
+  get isFull(): boolean {
+    return this.newestByKey.size + this.lastBatchByProducer.size > keysMax && this.endOffset > this.options.cleanEnd
+  }
+
+  /** Up to where the shard is clean after this pass. `filter` leaves later batches as they are. */
+  get endOffset(): number {
+    const [oldestOpen] = this.openByProducer.values()
+    return oldestOpen?.firstOffset ?? this.notedEnd
+  }
+
+  async note(batch: Uint8Array): Promise<void> {
+    if (batchEndOffset(batch) <= this.notedEnd || this.isFull) return
+    this.notedEnd = batchEndOffset(batch)
+    const { baseOffset, control, producerId, transactional } = readBatchHeader(batch)
+    if (control) {
+      await this.walk(await this.decompress(batch), ({ key }) => this.endTransaction(producerId, baseOffset, isAbort(key)))
+      return
+    }
+    if (producerId >= 0) this.lastBatchByProducer.set(producerId, baseOffset)
+    let newest = this.newestByKey
+    if (transactional) {
+      const open = this.openByProducer.get(producerId) ?? { firstOffset: baseOffset, newestByKey: new Map<string, number>() }
+      this.openByProducer.set(producerId, open)
+      newest = open.newestByKey
+    }
+    await this.walk(await this.decompress(batch), (record) => {
+      if (hasKey(record)) newest.set(keyOf(record), record.offset)
+    })
+  }
+
+  /** What stays of a batch: itself where nothing changes, undefined where nothing stays. */
+  async filter(batch: Uint8Array): Promise<Uint8Array | undefined> {
+    if (batchEndOffset(batch) > this.endOffset) return batch
+    const header = readBatchHeader(batch)
+    const { control, producerId, transactional } = header
+    if (control) return this.awaitingMarker.delete(producerId) ? batch : this.filterRecords(batch, header)
+    let kept = this.isAborted(header) ? undefined : await this.filterRecords(batch, header)
+    if (kept === undefined && this.mayBeLastOfProducer(header)) kept = header.recordCount === 0 ? batch : withoutRecords(batch)
+    if (transactional && kept !== undefined) this.awaitingMarker.add(producerId)
+    return kept
+  }
+
+  private async filterRecords(
+    batch: Uint8Array,
+    { control, producerId, recordCount }: BatchHeader
+  ): Promise<Uint8Array | undefined> {
+    const plain = await this.decompress(batch)
+    const retained = new RetainedRecords(batch, plain ?? batch)
+    const storedHorizonMs = batchDeleteHorizonMs(batch)
+    const horizonMs = storedHorizonMs ?? this.horizonMs
+    const isExpired = !this.keepsTombstones && horizonMs <= this.options.nowMs
+    const endOffset = batchEndOffset(batch)
+    const isClean = endOffset <= this.options.cleanEnd
+    const { leftoverKeys } = this
+    let tombstones = 0
+    let coversLeftover = false
+    const isReadable = await this.walk(plain, (record) => {
+      if (!hasKey(record)) return retained.add(record)
+      const key = keyOf(record)
+      if (!control && (this.newestByKey.get(key) ?? -1) > record.offset) return
+      if (!control && record.valueEnd >= record.valueStart) {
+        if (isClean && producerId >= 0 && record.offset === endOffset - 1 && leftoverKeys.size < keysMax) leftoverKeys.add(key)
+      } else if (isClean && storedHorizonMs === undefined && (leftoverKeys.has(key) || leftoverKeys.size >= keysMax)) {
+        coversLeftover = true
+      } else if (isExpired) return
+      else tombstones++
+      retained.add(record)
+    })
+    if (!isReadable) {
+      this.keepsTombstones = true
+      return batch
+    }
+    if (retained.count === 0) return undefined
+    const hasHorizon = storedHorizonMs !== undefined || (!coversLeftover && retained.canTake(horizonMs))
+    const expires = tombstones > 0 && hasHorizon && !this.keepsTombstones
+    if (expires) this.tombstonesDueMs = Math.max(this.tombstonesDueMs ?? 0, horizonMs)
+    if (expires && storedHorizonMs === undefined) return retained.toBatch(horizonMs)
+    return retained.count === recordCount ? batch : retained.toBatch(undefined)
+  }
+
+  /** Of a producer without a dirty batch it is not known which is the last: all count, until the producer has expired. */
+  private mayBeLastOfProducer({ baseOffset, maxTimestampMs, producerId }: BatchHeader): boolean {
+    if (producerId < 0) return false
+    const last = this.lastBatchByProducer.get(producerId)
+    return last === undefined ? maxTimestampMs > this.options.nowMs - producerExpirationMs : last === baseOffset
+  }
+
+  private endTransaction(producerId: number, offset: number, hasAborted: boolean): void {
+    const open = this.openByProducer.get(producerId)
+    if (open === undefined) return
+    this.openByProducer.delete(producerId)
+    if (!hasAborted) {
+      for (const [key, newest] of open.newestByKey) this.newestByKey.set(key, Math.max(newest, this.newestByKey.get(key) ?? -1))
+      return
+    }
+    const ranges = this.abortedByProducer.get(producerId) ?? []
+    this.abortedByProducer.set(producerId, ranges)
+    ranges.push({ from: open.firstOffset, to: offset })
+  }
+
+  private isAborted({ baseOffset, producerId, transactional }: BatchHeader): boolean {
+    const ranges = transactional ? this.abortedByProducer.get(producerId) : undefined
+    return ranges?.some(({ from, to }) => baseOffset >= from && baseOffset < to) === true
+  }
+
+  private decompress(batch: Uint8Array): Promise<Uint8Array | undefined> {
+    return decompressBatchAsync(batch).catch((error) => {
+      if (!(error instanceof BytesError)) throw error
+      return undefined
+    })
+  }
+
+  /** False where the records cannot be read. */
+  private async walk(plain: Uint8Array | undefined, visit: (record: RecordCursor) => void): Promise<boolean> {
+    if (plain === undefined) return false
+    const { cursor } = this
+    try {
+      for (cursor.reset(plain); cursor.next(); ) {
+        visit(cursor)
+        this.work += recordWork + cursor.end - cursor.start
+        if (this.work < turnWork) continue
+        this.work = 0
+        await new Promise<void>((resolve) => setImmediate(resolve))
+      }
+      return true
+    } catch (error) {
+      if (!(error instanceof BytesError)) throw error
+      return false
+    }
+  }
+}

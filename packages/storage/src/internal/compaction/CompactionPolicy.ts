@@ -1,0 +1,66 @@
+/**
+ * When a shard is compacted, and how far, for every engine.
+ */
+import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
+import * as Effect from "effect/Effect"
+import { compacts, type Shard, type ShardOptions } from "../../Shard.js"
+import type { RetainedRun } from "../Retention.js"
+
+export interface CompactedShard extends Pick<Shard, "read" | "startOffset"> {
+  readonly options: ShardOptions
+  /** What lies before was left by a compaction. */
+  readonly cleanEnd: number
+  /** Of the last pass. It is not stored: after a restart, expired tombstones wait for a pass that is due for another reason. */
+  readonly tombstonesDueMs: number | undefined
+}
+
+/** Of shards that do not say. The broker's own are replayed at each start, so they are kept shorter than Kafka's. */
+const usualDirtyRatio = 1 / 3
+
+/** How long new records of a compacted shard may be stored together with older ones. */
+export const rollMsOf = ({ cleanup, compactionLagMaxMs, segmentMs }: ShardOptions): number =>
+  compacts(cleanup)
+    ? Math.min(segmentMs ?? Number.POSITIVE_INFINITY, compactionLagMaxMs ?? Number.POSITIVE_INFINITY)
+    : Number.POSITIVE_INFINITY
+
+/** Whether the first dirty batch is older than the greatest lag allows. Damage is left for the pass to report. */
+const isOverdue = async (shard: CompactedShard, nowMs: number): Promise<boolean> => {
+  const { compactionLagMaxMs } = shard.options
+  if (compactionLagMaxMs === undefined || compactionLagMaxMs > nowMs) return false
+  const read = shard.read(Math.max(shard.cleanEnd, shard.startOffset()), { bytesMax: 1 })
+  return Effect.runPromise(
+    Effect.match(read, {
+      onSuccess: ({ batches: [first] }) => first !== undefined && batchMaxTimestampMs(first) < nowMs - compactionLagMaxMs,
+      onFailure: () => true
+    })
+  )
+}
+
+/**
+ * The offset up to which to compact now; undefined where no pass is due. It lies before the first dirty run with a record that is younger
+ * than the least lag. `all` does not wait until a pass is worth its cost.
+ */
+export const dueCompactionEnd = async (
+  shard: CompactedShard,
+  runs: Iterable<RetainedRun>,
+  which: "due" | "all",
+  nowMs: number
+): Promise<number | undefined> => {
+  const { cleanEnd, options, tombstonesDueMs = Number.POSITIVE_INFINITY } = shard
+  const { cleanup, compactionLagMs = 0, dirtyRatioMin = usualDirtyRatio } = options
+  if (!compacts(cleanup)) return undefined
+  let end: number | undefined
+  let bytes = 0
+  let dirtyBytes = 0
+  for (const { endOffset, maxTimestampMs, sizeBytes } of runs) {
+    if (endOffset > cleanEnd) {
+      if (compactionLagMs > 0 && maxTimestampMs > nowMs - compactionLagMs) break
+      dirtyBytes += sizeBytes
+    }
+    bytes += sizeBytes
+    end = endOffset
+  }
+  if (tombstonesDueMs <= nowMs) return end
+  if (dirtyBytes === 0) return undefined
+  return which === "all" || dirtyBytes > bytes * dirtyRatioMin || (await isOverdue(shard, nowMs)) ? end : undefined
+}
