@@ -8,7 +8,7 @@ import { delayedPrefix, exchangeTopic as delayedTopic, exchangePublisher as self
 import type { Message } from "@effectmq/messaging/Message"
 import { Message as TopicMessage } from "@effectmq/messaging/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
-import type { StreamBinding } from "@effectmq/messaging/core/RouteTable"
+import type { PendingTake, StreamBinding } from "@effectmq/messaging/core/RouteTable"
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -20,6 +20,7 @@ import type { Binding } from "./exchanges/Binding.js"
 import { findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
 import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
+import { QueueHandover } from "./internal/QueueHandover.js"
 import { noProgress } from "./queue/Progress.js"
 import type { Progress, Publisher } from "./queue/Queue.js"
 import { filterOfKey, fromTopicMessage, toTopicMessage, topicOfKey } from "./TopicMessage.js"
@@ -30,11 +31,11 @@ const deniedKey = "denied-key"
 
 const warningEveryMs = 600_000
 
-type Pending = { done(error: StorageError | undefined): void } | undefined
+type Pending = PendingTake | undefined
 
 /** Tells the tenant's publish what became of it. */
 class Taken implements Publisher {
-  constructor(private readonly pending: { done(error: StorageError | undefined): void }) {}
+  constructor(private readonly pending: PendingTake) {}
 
   settled(_: number, accepted: boolean): void {
     this.pending.done(accepted ? undefined : refusal)
@@ -58,13 +59,20 @@ class Joined implements SharedTopics {
   private isTaking = false
   /** Of delayed messages that somebody has refused. */
   private readonly progressByMessage = new WeakMap<Message, Progress>()
+  private readonly handover: QueueHandover
   private droppedCount = 0
   private warnedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly space: TenantSpace,
     private readonly run: (effect: Effect.Effect<void>) => void
-  ) {}
+  ) {
+    this.handover = new QueueHandover(
+      space.time,
+      (name) => this.host?.topology.queue(name),
+      () => space.streams.isStopped
+    )
+  }
 
   rewritten(topic: string): string | undefined {
     return this.space.publishTopic(topic, undefined)
@@ -149,6 +157,7 @@ class Joined implements SharedTopics {
       const taken = fromTopicMessage(message, this.space.time.nowMs())
       const route = routeOfTopic(host, message.topic, taken)
       if (message.origin?.startsWith(delayedPrefix) === true) this.deliverDelayed(message, taken, route, pending)
+      else if (pending?.isAccepted === true) this.handover.deliver(taken, route.queues, new Taken(pending))
       else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
     } finally {
       this.isTaking = false

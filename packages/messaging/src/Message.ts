@@ -4,6 +4,8 @@
  * Immutable once published. The payload is a range of `bytes`, often of the chunk the socket received: nothing is copied
  * until a destination's output or the log takes it.
  */
+import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+
 export type QoS = 0 | 1 | 2
 
 /** Properties a message carries end to end; absent ones are undefined. */
@@ -14,6 +16,8 @@ export interface MessageProperties {
   readonly responseTopic?: string | undefined
   readonly correlationData?: Uint8Array | undefined
   readonly userProperties?: ReadonlyArray<readonly [name: string, value: string]> | undefined
+  /** All properties as another protocol gave them, where the members above, which are fit for MQTT, lose something. */
+  readonly originalHeaders?: ReadonlyArray<RecordHeader> | undefined
 }
 
 /** About what a user property costs in memory beside its characters: two texts and the pair of them. */
@@ -31,7 +35,17 @@ const userPropertiesSize = (pairs: ReadonlyArray<readonly [name: string, value: 
   return size
 }
 
-const propertiesSize = ({ contentType, responseTopic, correlationData, userProperties }: MessageProperties): number =>
+const addHeaderSize = (size: number, { name, value }: RecordHeader): number =>
+  size + userPropertyBytes + name.length + (value?.length ?? 0)
+
+const propertiesSize = ({
+  contentType,
+  responseTopic,
+  correlationData,
+  userProperties,
+  originalHeaders
+}: MessageProperties): number =>
+  (originalHeaders?.reduce(addHeaderSize, 0) ?? 0) +
   (contentType?.length ?? 0) +
   (responseTopic?.length ?? 0) +
   (correlationData?.length ?? 0) +

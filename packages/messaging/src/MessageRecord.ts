@@ -2,15 +2,15 @@
  * A message as a record and back: key = topic (or a key of the caller's), value = payload, the rest as headers of the
  * vocabulary in `@effectmq/schemas/record/Headers`.
  */
-import { headerName, userHeaderFromStored, userHeaderToStored } from "@effectmq/schemas/record/Headers"
+import { headerName, originalPrefix, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { type EncodedHeaders, encodeHeaders, type RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { Message, type MessageProperties, type QoS } from "./Message.js"
+import { copiedHeader, headersOfProperties, mqttHeaders } from "./MessageHeaders.js"
 
 const qosHeaders: ReadonlyArray<RecordHeader> = ["0", "1", "2"].map((value) => ({ name: headerName.qos, value }))
 const retainHeader: RecordHeader = { name: headerName.retain, value: "1" }
-const textHeader: RecordHeader = { name: headerName.payloadFormat, value: "1" }
 
 /** Of a message that has only its publisher and QoS to tell: the headers of the last one, which its successor mostly shares. */
 const noMore: ReadonlyArray<RecordHeader> = []
@@ -33,7 +33,13 @@ const plainHeaderCount = 2
 const isPlain = ({ publisher, retain, expiresAtMs, origin, properties, shared }: Message): boolean =>
   publisher !== "" && !retain && expiresAtMs === 0 && origin === undefined && properties === undefined && shared === undefined
 
-const headersOf = (message: Message, topicApart: boolean): ReadonlyArray<RecordHeader> => {
+const loggedHeaders = (properties: MessageProperties): ReadonlyArray<RecordHeader> => {
+  const headers = mqttHeaders(properties)
+  for (const { name, value } of properties.originalHeaders ?? noMore) headers.push({ name: originalPrefix + name, value })
+  return headers
+}
+
+const headersOf = (message: Message, topicApart: boolean, ofProperties = loggedHeaders): ReadonlyArray<RecordHeader> => {
   const headers = [qosHeaders[message.qos] as RecordHeader]
   if (message.retain) headers.push(retainHeader)
   if (message.publisher !== "") headers.push({ name: headerName.publisher, value: message.publisher })
@@ -42,16 +48,13 @@ const headersOf = (message: Message, topicApart: boolean): ReadonlyArray<RecordH
   if (message.shared !== undefined) headers.push({ name: headerName.shared, value: JSON.stringify(message.shared) })
   if (topicApart) headers.push({ name: headerName.topic, value: message.topic })
   const { properties } = message
-  if (properties !== undefined) {
-    if (properties.payloadFormat === 1) headers.push(textHeader)
-    if (properties.contentType !== undefined) headers.push({ name: headerName.contentType, value: properties.contentType })
-    if (properties.responseTopic !== undefined) headers.push({ name: headerName.replyTo, value: properties.responseTopic })
-    if (properties.correlationData !== undefined) {
-      headers.push({ name: headerName.correlationId, value: properties.correlationData })
-    }
-    for (const [name, value] of properties.userProperties ?? []) headers.push({ name: userHeaderToStored(name), value })
-  }
-  return headers
+  return properties === undefined ? headers : headers.concat(ofProperties(properties))
+}
+
+/** Adds the message as a record of a bound topic, which clients read as it stands. */
+export const appendForClients = (builder: RecordBatchBuilder, message: Message): void => {
+  const headers = isPlain(message) ? plainHeaders(message, noMore) : headersOf(message, false, headersOfProperties)
+  builder.appendRange(message.publishedAtMs, message.topic, message.bytes, message.payloadStart, message.payloadEnd, headers)
 }
 
 /** Adds the message as a record. With a `key` of the caller's the topic goes into a header; `more` are headers of the caller's. */
@@ -157,6 +160,7 @@ const messageAt = (cursor: RecordCursor, key: string): Message => {
   const properties: Mutable<MessageProperties> = {}
   let hasProperties = false
   let userProperties: Array<readonly [string, string]> | undefined
+  let originalHeaders: Array<RecordHeader> | undefined
   for (const { name, value } of cursor.headers()) {
     switch (name) {
       case headerName.qos:
@@ -193,6 +197,11 @@ const messageAt = (cursor: RecordCursor, key: string): Message => {
         properties.correlationData = value
         break
       default: {
+        if (name.startsWith(originalPrefix)) {
+          originalHeaders ??= []
+          originalHeaders.push(copiedHeader(name.slice(originalPrefix.length), value))
+          break
+        }
         const userName = userHeaderFromStored(name)
         if (userName === undefined) continue
         userProperties ??= []
@@ -202,6 +211,7 @@ const messageAt = (cursor: RecordCursor, key: string): Message => {
     hasProperties = true
   }
   if (userProperties !== undefined) properties.userProperties = userProperties
+  if (originalHeaders !== undefined) properties.originalHeaders = originalHeaders
   const message = new Message(
     topic,
     cursor.bytes,

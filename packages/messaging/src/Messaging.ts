@@ -10,7 +10,6 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { type Live, liveOf, type Options, sameData } from "@effectmq/schemas/config/Live"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { Durability, ShardOptions } from "@effectmq/storage/Shard"
@@ -175,7 +174,8 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
           const store = yield* PeerStore.open(yield* shard(peersTopic), time, () => newName(Math.random))
           space.peers = peers.join(space, store, yield* heardSince(log, store))
         }
-        yield* streams.follow(metadata.image())
+        // A bound topic whose store is down must not hold up its tenant.
+        run(followStreams(space))
         return space
       }).pipe(Effect.catchTag("OffsetOutOfRange", (error) => Effect.die(trimmedWhileOpening(error))))
 
@@ -190,11 +190,6 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
           )
         )
       )
-    /** Publishes wait at once: other topics and tenants may take long to open before it is the turn of these. */
-    const topicsChanged = (space: TenantSpace, topics: Iterable<Topic>) => {
-      for (const topic of topics) space.streams.beginOpening(topic)
-      run(opening.withPermits(1)(followStreams(space)))
-    }
 
     const configure = (space: TenantSpace) => {
       space.retained.limits = options.retained
@@ -229,9 +224,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
 
     const stopFollowing = metadata.onChange((delta) => {
       if (delta.before.topicsByName === delta.after.topicsByName) return
-      const { added, changed } = delta.topics
-      const topics = [...added.values(), ...Array.from(changed.values(), ({ after }) => after)]
-      for (const space of spacesByTenant.values()) topicsChanged(space, topics)
+      for (const space of spacesByTenant.values()) run(followStreams(space))
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
@@ -242,7 +235,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
     )
 
     const maintain = (space: TenantSpace) => {
-      if (unbound.delete(space)) run(opening.withPermits(1)(followStreams(space)))
+      if (unbound.delete(space)) run(followStreams(space))
       return Effect.zipRight(tellOfRefusals(space), space.maintain)
     }
     yield* Effect.suspend(() => Effect.forEach([...spacesByTenant.values()], maintain, { discard: true })).pipe(
@@ -292,7 +285,7 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
                 // Options and topics may have changed while it was opened.
                 configure(space)
                 const { topicsByName } = metadata.image()
-                if (topicsByName !== topicsBefore) topicsChanged(space, topicsByName.values())
+                if (topicsByName !== topicsBefore) run(followStreams(space))
                 for (const listener of openListeners) listener(space)
               })
             )

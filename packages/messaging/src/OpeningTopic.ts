@@ -17,7 +17,8 @@ export class OpeningTopic {
   /** QoS 0 messages that were not stored. */
   failedCount = 0
 
-  constructor(readonly binding: StreamBinding) {}
+  /** `binding` changes with the topic's filter. */
+  constructor(public binding: StreamBinding) {}
 
   /** `publish.done` follows where one is given. */
   append(message: Message, publish: PendingPublish | undefined): void {

@@ -1,10 +1,10 @@
 /**
- * One partition of a topic that is bound to an MQTT filter. It takes in what is published over MQTT, and gives MQTT subscribers what
+ * One partition of a topic that is bound to an MQTT filter. It takes in what is published over MQTT, and gives subscribers and queues what
  * others (a Kafka producer) append to it.
  *
  * Invariants
  * - What was published over MQTT has reached its subscribers then: its batches are marked as routed, and passed over here.
- * - Everything before `settled` has been given to subscribers, and is in the MQTT log where a persistent one wants it. Reading goes on
+ * - Everything before `settled` has been given to subscribers and queues, and is in the MQTT log where a persistent one wants it. Reading goes on
  *   only when all that was read is: the partition's own log holds what has to wait.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
@@ -17,8 +17,10 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
 import { PublishRules } from "./core/PublishRules.js"
 import { streamTopicOf } from "./core/StreamTopic.js"
+import type { PendingTake } from "./core/RouteTable.js"
+import type { Takers } from "./internal/Takers.js"
 import type { Message } from "./Message.js"
-import { appendMessage } from "./MessageRecord.js"
+import { appendForClients } from "./MessageRecord.js"
 import type { Acknowledger, PendingPublish } from "./Publish.js"
 import { ShardFollower } from "./ShardFollower.js"
 import { ShardWriter } from "./ShardWriter.js"
@@ -58,6 +60,15 @@ export class StreamPartition implements Acknowledger {
   private follower: ShardFollower | undefined
   /** Messages that wait to be stored for persistent subscribers, by their offsets. */
   private readonly waiting = new Map<number, Message>()
+  /** Messages that queues have not stored yet. */
+  private untakenCount = 0
+  private readonly taken: PendingTake = {
+    isAccepted: true,
+    done: (error) => {
+      if (error !== undefined && this.takers !== undefined) this.takers.refusedCount++
+      if (--this.untakenCount === 0) this.follower?.wake()
+    }
+  }
   private safePosition = 0
   private readers: StreamReaders | undefined
   /** Appends of QoS 0 messages that failed. */
@@ -71,7 +82,8 @@ export class StreamPartition implements Acknowledger {
     /** May change. */
     public place: StreamPlace,
     /** Another node has it. */
-    readonly isRemote = false
+    readonly isRemote = false,
+    private readonly takers?: Takers
   ) {
     this.writer = new ShardWriter<Append>(
       shard,
@@ -98,7 +110,7 @@ export class StreamPartition implements Acknowledger {
     const { shard } = this
     this.safePosition = Math.min(Math.max(position, shard.startOffset()), shard.committedOffset())
     const follower = new ShardFollower(shard, this.time, run, this.safePosition, {
-      limit: () => (this.waiting.size > 0 ? follower.position : shard.committedOffset()),
+      limit: () => (this.isWaiting ? follower.position : shard.committedOffset()),
       take: (batches, from, until) => this.take(readers, batches, from, until)
     })
     this.follower = follower
@@ -112,7 +124,7 @@ export class StreamPartition implements Acknowledger {
 
   /** undefined where it is not followed. */
   get settled(): number | undefined {
-    if (this.waiting.size === 0) this.safePosition = this.follower?.position ?? 0
+    if (!this.isWaiting) this.safePosition = this.follower?.position ?? 0
     return this.follower === undefined ? undefined : this.safePosition
   }
 
@@ -127,6 +139,10 @@ export class StreamPartition implements Acknowledger {
       if (message !== undefined && this.readers?.relay(message, this, offset, true) === false)
         this.acknowledged(offset, undefined)
     })
+  }
+
+  private get isWaiting(): boolean {
+    return this.waiting.size > 0 || this.untakenCount > 0
   }
 
   private take(readers: StreamReaders, batches: ReadonlyArray<Uint8Array>, from: number, until: number): void {
@@ -150,9 +166,17 @@ export class StreamPartition implements Acknowledger {
       const { offset } = record
       if (offset < from || offset >= until) return
       const { refusal, topic } = rules.judge(streamTopicOf(filter, storedTopic, streamKeyOf(record)))
-      if (refusal !== undefined || !readers.wants(topic)) return
+      if (refusal !== undefined) return
+      const hasSubscribers = readers.wants(topic)
+      const hasQueues = this.takers?.wants(topic) === true
+      if (!hasSubscribers && !hasQueues) return
       const message = streamMessage(record, topic, nowMs)
       if (message.isExpired(nowMs)) return
+      if (hasQueues) {
+        this.untakenCount++
+        this.takers?.giveAll(message, this.taken)
+      }
+      if (!hasSubscribers) return
       this.waiting.set(offset, message)
       if (!readers.relay(message, this, offset, false)) this.waiting.delete(offset)
     })
@@ -169,4 +193,4 @@ export class StreamPartition implements Acknowledger {
   }
 }
 
-const encodeAppend = (builder: RecordBatchBuilder, append: Append): void => appendMessage(builder, append.message)
+const encodeAppend = (builder: RecordBatchBuilder, append: Append): void => appendForClients(builder, append.message)

@@ -1,16 +1,17 @@
 /**
  * Stored topics that are bound to an MQTT filter: a topic bound to `sensors/#` gets what is published there, by partition of the
- * MQTT topic (key: MQTT topic), and what others append to it reaches MQTT subscribers. Follows the metadata: a binding that is made,
+ * MQTT topic (key: MQTT topic), and what others append to it reaches subscribers and queues. Follows the metadata: a binding that is made,
  * changed or removed takes effect at once.
  */
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError } from "@effectmq/storage/StorageError"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
-import { topicHash, type RouteTable, type StreamBinding } from "./core/RouteTable.js"
+import { topicHash, type PendingTake, type RouteTable, type StreamBinding } from "./core/RouteTable.js"
+import { Takers } from "./internal/Takers.js"
 import type { Message } from "./Message.js"
 import { OpeningTopic } from "./OpeningTopic.js"
 import type { PendingPublish } from "./Publish.js"
@@ -23,6 +24,13 @@ interface Bound {
   topic: Topic
   binding: StreamBinding
   readonly partitions: Array<StreamPartition>
+}
+
+interface OpenedPartition {
+  readonly shard: Shard
+  readonly isRemote: boolean
+  /** Set where the partition is taken over from another node. */
+  readonly replayFrom?: number | undefined
 }
 
 /** What it takes to give MQTT subscribers what others append. */
@@ -44,8 +52,14 @@ export class Streams {
   private knownTopicIds: ReadonlySet<number> | undefined
   private readers: StreamReaders | undefined
   private lastAppended: StreamPartition | undefined
-  /** Messages of other nodes that a queue refused, since the log last said so. */
-  private refusedCount = 0
+  /** Topics with a filter, as the metadata were last seen. */
+  private wantedByName: ReadonlyMap<string, Topic> = new Map()
+  /** Topics whose shards are being opened now. */
+  private readonly busyTopicIds = new Set<number>()
+  /** Topics that were created with a filter and have not opened yet. */
+  private readonly newTopicIds = new Set<number>()
+  private readonly takers: Takers
+  isStopped = false
   /** `failedCount` and `unreadableCount` together, when they were last looked at. */
   private droppedCount = 0
 
@@ -57,7 +71,14 @@ export class Streams {
     private readonly following?: StreamFollowing,
     /** Partitions that other nodes have. */
     private readonly elsewhere?: Pick<TopicPartitionsService, "has" | "appender">
-  ) {}
+  ) {
+    this.takers = new Takers(routes)
+  }
+
+  /** For a start: what is published waits for queues until the answer is called, once their bindings are restored. */
+  holdForQueues(): () => void {
+    return this.takers.hold()
+  }
 
   /** Appends of QoS 0 messages that failed. */
   get failedCount(): number {
@@ -79,7 +100,7 @@ export class Streams {
   /** Appends to the stream's partition for the message's topic; `publish.done` follows where one is given. */
   append(binding: StreamBinding, message: Message, publish: PendingPublish | undefined): void {
     if (binding.taker !== undefined) {
-      binding.taker.take(message, publish?.route.isReceived === true ? this.received(publish) : publish)
+      this.takers.give(binding.taker, message, publish?.route.isReceived === true ? this.received(publish) : publish)
       return
     }
     const partitions = this.boundByTopic.get(binding.topic)?.partitions
@@ -106,10 +127,10 @@ export class Streams {
   save(): void {
     const { following } = this
     if (following === undefined) return
-    if (this.refusedCount > 0) {
-      const line = Effect.logWarning("queues have refused messages that were published on other nodes")
-      following.run(Effect.annotateLogs(line, { tenant: this.tenant, count: this.refusedCount }))
-      this.refusedCount = 0
+    if (this.takers.refusedCount > 0) {
+      const line = Effect.logWarning("queues have refused messages that were published on other nodes or to bound topics")
+      following.run(Effect.annotateLogs(line, { tenant: this.tenant, count: this.takers.refusedCount }))
+      this.takers.refusedCount = 0
     }
     const { failedCount, tenant, unreadableCount } = this
     if (failedCount + unreadableCount > this.droppedCount) {
@@ -126,6 +147,7 @@ export class Streams {
 
   /** Nothing more is given to subscribers. */
   stop(): void {
+    this.isStopped = true
     for (const { partitions } of this.boundByTopic.values()) for (const partition of partitions) partition.stop()
   }
 
@@ -135,54 +157,72 @@ export class Streams {
     this.following?.positions.flush()
   }
 
-  /** If the topic is to be bound here, what is published for it waits from now on. The caller must call `follow` next. */
+  /** What is published to the topic's filter goes to it, or waits for it, from now on. The caller must call `follow` next. */
   beginOpening({ mqttFilter, name, tenant }: Topic): void {
     if (tenant !== this.tenant || mqttFilter === undefined) return
-    if (this.boundByTopic.has(name) || this.openingByTopic.has(name)) return
-    const opening = new OpeningTopic({ topic: name, filter: mqttFilter })
-    this.openingByTopic.set(name, opening)
-    this.routes.bindStream(opening.binding)
+    const bound = this.boundByTopic.get(name)
+    const known = bound ?? this.openingByTopic.get(name)
+    if (known?.binding.filter === mqttFilter) return
+    const binding = { topic: name, filter: mqttFilter }
+    if (known === undefined) this.openingByTopic.set(name, new OpeningTopic(binding))
+    else {
+      this.routes.unbindStream(known.binding)
+      known.binding = binding
+    }
+    for (const partition of bound?.partitions ?? []) partition.place = binding
+    this.routes.bindStream(binding)
   }
 
-  /** Makes the bindings what the image says. One that fails holds up no other. */
+  /** Makes the routes what the image says at once, then opens the topics. One that is slow or fails holds up no other. Calls may overlap. */
   follow(image: Image): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
-      const topicIds = new Set<number>()
-      const wanted = new Map<string, Topic>()
-      for (const [, topic] of image.topicsByName) {
-        if (topic.tenant !== this.tenant) continue
-        topicIds.add(topic.topicId)
-        if (topic.mqttFilter !== undefined) wanted.set(topic.name, topic)
+      const topics = [...image.topicsByName.values()].filter(({ tenant }) => tenant === this.tenant)
+      const wanted = topics.filter(({ mqttFilter }) => mqttFilter !== undefined)
+      const before = this.wantedByName
+      this.wantedByName = new Map(wanted.map((topic) => [topic.name, topic]))
+      // One that is moved to another engine stays bound: its shards stay the same.
+      for (const topic of before.values()) if (this.latest(topic) === undefined) this.unbind(topic)
+      for (const topic of wanted) {
+        this.beginOpening(topic)
+        // All of a topic that is created with a filter is for subscribers, however late it opens.
+        if (this.knownTopicIds?.has(topic.topicId) === false) this.newTopicIds.add(topic.topicId)
       }
-      for (const [name, { topic }] of this.boundByTopic) {
-        // One that is moved to another engine stays bound: its shards stay the same.
-        if (wanted.get(name)?.topicId !== topic.topicId) this.unbind(name)
-      }
-      const changed = [...wanted.values()].filter((topic) => this.boundByTopic.get(topic.name)?.topic !== topic)
-      for (const [name, { binding }] of this.openingByTopic) {
-        if (wanted.get(name)?.mqttFilter !== binding.filter) this.endOpening(name)
-      }
-      for (const topic of changed) this.beginOpening(topic)
-      const [errors] = yield* Effect.partition(changed, (topic) =>
-        Effect.tapError(this.bind(topic), (error) => Effect.sync(() => this.openingByTopic.get(topic.name)?.failed(error)))
-      )
-      // A new topic that could not be bound is still new at the next try.
-      for (const { name, topicId } of changed) {
-        if (!this.boundByTopic.has(name) && this.knownTopicIds?.has(topicId) === false) topicIds.delete(topicId)
-      }
-      this.following?.positions.keepOnly(new Set([...wanted.values()].map(({ topicId }) => topicId)))
-      this.knownTopicIds = topicIds
+      this.following?.positions.keepOnly(new Set(wanted.map(({ topicId }) => topicId)))
+      this.knownTopicIds = new Set(topics.map(({ topicId }) => topicId))
+      const changed = wanted.filter((topic) => this.boundByTopic.get(topic.name)?.topic !== topic)
+      const [errors] = yield* Effect.partition(changed, (topic) => this.bindLatest(topic), { concurrency: "unbounded" })
       const error = errors.find(isWorthRetry) ?? errors[0]
       if (error !== undefined) yield* Effect.fail(error)
     })
   }
 
+  /** undefined: it is not to be bound any more. */
+  private latest({ name, topicId }: Topic): Topic | undefined {
+    const topic = this.wantedByName.get(name)
+    return topic?.topicId === topicId && !this.isStopped ? topic : undefined
+  }
+
+  /** One call at a time works on a topic, and also takes the changes that come meanwhile. */
+  private bindLatest(known: Topic): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const topic = this.latest(known)
+      if (topic === undefined || this.busyTopicIds.has(topic.topicId)) return
+      this.busyTopicIds.add(topic.topicId)
+      const release = Effect.sync(() => this.busyTopicIds.delete(topic.topicId))
+      const outcome = yield* Effect.either(Effect.ensuring(this.bind(topic), release))
+      if (this.latest(topic) !== topic) return yield* this.bindLatest(topic)
+      if (outcome._tag === "Left") this.openingByTopic.get(topic.name)?.failed(outcome.left)
+      yield* outcome
+    })
+  }
+
   /** Another node sends again what fails here, and holds back all behind it: right for a disk that fails, not for a queue that is full. */
-  private received(publish: PendingPublish): Pick<PendingPublish, "done"> {
+  private received(publish: PendingPublish): PendingTake {
     return {
+      isAccepted: true,
       done: (error) => {
         const isRefused = error !== undefined && this.engines.all.every((engine) => engine.fenced() === undefined)
-        if (isRefused) this.refusedCount++
+        if (isRefused) this.takers.refusedCount++
         publish.done(isRefused ? undefined : error)
       }
     }
@@ -194,77 +234,66 @@ export class Streams {
     return sum
   }
 
-  /** What has waited goes to the topic, if that is bound now. */
-  private endOpening(name: string): void {
+  private unbind({ name, topicId }: Topic): void {
+    this.newTopicIds.delete(topicId)
+    const bound = this.boundByTopic.get(name)
     const opening = this.openingByTopic.get(name)
-    if (opening === undefined) return
+    this.boundByTopic.delete(name)
     this.openingByTopic.delete(name)
-    this.routes.unbindStream(opening.binding)
-    for (const [message, publish] of opening.takeWaiting()) this.append(opening.binding, message, publish)
-  }
-
-  private unbind(name: string): void {
-    const { binding, partitions } = this.boundByTopic.get(name) as Bound
-    this.routes.unbindStream(binding)
-    for (const partition of partitions) {
+    const binding = (bound ?? opening)?.binding
+    if (binding !== undefined) this.routes.unbindStream(binding)
+    opening?.failed(new StorageError({ reason: "closed", message: `topic ${name} was unbound before it opened` }))
+    for (const partition of bound?.partitions ?? []) {
       partition.flush()
       partition.stop()
     }
-    this.boundByTopic.delete(name)
   }
 
-  /** Binds the topic, or gives the binding that there is what has changed: other options, another filter, more partitions. */
+  /** Binds the topic, or gives the binding that there is what has changed: other options, other owners, more partitions. */
   private bind(topic: Topic): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
       const engine = yield* this.engines.engine(topic.engine)
-      const place = { topic: topic.name, filter: topic.mqttFilter as string }
-      const before = this.boundByTopic.get(topic.name)
-      const partitions = before?.partitions ?? []
-      const beginning = this.beginning(topic)
       // All are opened before any is followed: a failure must leave no follower behind.
-      const opened: Array<{ readonly shard: Shard; readonly isRemote: boolean }> = []
-      for (let index = 0; index < topic.partitions; index++) {
-        const isRemote = this.elsewhere?.has(topic, index) === false
-        const shard =
-          isRemote && this.elsewhere !== undefined
-            ? this.elsewhere.appender(topic, index)
-            : yield* engine.open({ tenant: topic.tenant, topic: topic.name, partition: index }, shardOptionsOf(topic))
-        opened.push({ shard, isRemote })
-      }
-      for (const [index, { isRemote, shard }] of opened.entries()) {
-        const known = partitions[index]
-        if (known?.isRemote === isRemote) {
-          known.place = place
+      const opened: Array<OpenedPartition> = []
+      for (let index = 0; index < topic.partitions && this.latest(topic) !== undefined; index++) {
+        if (this.elsewhere?.has(topic, index) === false) {
+          opened.push({ shard: this.elsewhere.appender(topic, index), isRemote: true })
           continue
         }
-        if (known?.isRemote === true && engine.isShared === true) {
-          const recent = yield* shard.offsetForTimestamp(this.time.nowMs() - takeoverReplayMs)
-          const positions = this.following?.positions
-          positions?.set(topic.topicId, index, Math.max(recent, positions.get(topic.topicId, index) ?? 0))
-        }
-        known?.flush()
-        known?.stop()
-        const partition = new StreamPartition(shard, this.time, place, isRemote)
-        partitions[index] = partition
-        // The node that has it gives subscribers what others append.
-        if (isRemote) continue
-        if (this.following?.positions.get(topic.topicId, index) === undefined) {
-          this.following?.positions.set(topic.topicId, index, beginning === "start" ? 0 : shard.committedOffset())
-        }
-        this.followPartition(topic, partition, index)
+        const shard = yield* engine.open({ tenant: topic.tenant, topic: topic.name, partition: index }, shardOptionsOf(topic))
+        const isTakenOver = engine.isShared === true && this.boundByTopic.get(topic.name)?.partitions[index]?.isRemote === true
+        const replayFrom = isTakenOver ? yield* shard.offsetForTimestamp(this.time.nowMs() - takeoverReplayMs) : undefined
+        opened.push({ shard, isRemote: false, replayFrom })
       }
-      if (before !== undefined) this.routes.unbindStream(before.binding)
-      this.boundByTopic.set(topic.name, { topic, binding: place, partitions })
-      this.endOpening(topic.name)
-      this.routes.bindStream(place)
+      if (this.latest(topic) !== undefined) this.attach(topic, opened)
     })
   }
 
-  /** Where subscribers begin in partitions of which they have got nothing: what was in a topic before it was bound is not for them. */
-  private beginning({ topicId }: Topic): "start" | "end" {
-    const wasBound = this.following?.positions.get(topicId, 0) !== undefined
-    const wasMadeNow = this.knownTopicIds !== undefined && !this.knownTopicIds.has(topicId)
-    return wasBound || wasMadeNow ? "start" : "end"
+  private attach(topic: Topic, opened: ReadonlyArray<OpenedPartition>): void {
+    const { name, topicId } = topic
+    const before = this.boundByTopic.get(name)
+    const opening = this.openingByTopic.get(name)
+    const { binding } = before ?? (opening as OpeningTopic)
+    const partitions = before?.partitions ?? []
+    const positions = this.following?.positions
+    // What was in a topic before it was bound is not for subscribers.
+    const wasBound = this.newTopicIds.delete(topicId) || positions?.get(topicId, 0) !== undefined
+    for (const [index, { isRemote, replayFrom, shard }] of opened.entries()) {
+      const known = partitions[index]
+      if (known?.isRemote === isRemote) continue
+      known?.flush()
+      known?.stop()
+      const partition = new StreamPartition(shard, this.time, binding, isRemote, this.takers)
+      partitions[index] = partition
+      // The node that has it gives subscribers what others append.
+      if (isRemote) continue
+      const position = positions?.get(topicId, index) ?? replayFrom ?? (wasBound ? 0 : shard.committedOffset())
+      positions?.set(topicId, index, Math.max(position, replayFrom ?? 0))
+      this.followPartition(topic, partition, index)
+    }
+    this.boundByTopic.set(name, { topic, binding, partitions })
+    this.openingByTopic.delete(name)
+    for (const [message, publish] of opening?.takeWaiting() ?? []) this.append(binding, message, publish)
   }
 
   private followPartition({ topicId }: Topic, partition: StreamPartition, index: number): void {

@@ -39,6 +39,9 @@ export const headerName = {
   shared: "emq-shared"
 } as const
 
+/** In the broker's own logs: before the name of a header as it was published, where the others hold the form for MQTT. */
+export const originalPrefix = "emq-original."
+
 const userPrefix = "user."
 const internalPrefix = "emq-"
 const reserved: ReadonlySet<string> = new Set(Object.values(headerName))

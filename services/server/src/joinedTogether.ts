@@ -1,6 +1,7 @@
 /**
  * Starts two protocols, one after the other, so that the node joins its cluster only when both have their subscriptions again. Other nodes
- * send what it has missed as soon as it joins, and forget the filters that it does not name then.
+ * send what it has missed as soon as it joins, and forget the filters that it does not name then. Records, wills and delayed messages
+ * that the first publishes as it starts wait for the queues of the second.
  */
 import { Messaging } from "@effectmq/messaging/Messaging"
 import * as Context from "effect/Context"
@@ -13,10 +14,19 @@ export const joinedTogether = <A, E, R, A2, E2, R2>(first: Layer.Layer<A, E, R>,
   Layer.scopedContext(
     Effect.gen(function* () {
       const messaging = yield* Messaging
-      const { join } = messaging
-      const startSecond = yield* Effect.cached(Effect.provide(Layer.build(second), yield* Effect.context<R2 | Scope>()))
+      const { join = Effect.void } = messaging
+      const releases = messaging.spaces().map(({ streams }) => streams.holdForQueues())
+      const stopHolding = messaging.onOpen?.(({ streams }) => releases.push(streams.holdForQueues()))
+      const startSecond = yield* Layer.build(second).pipe(
+        Effect.provide(yield* Effect.context<R2 | Scope>()),
+        Effect.tap(() => {
+          stopHolding?.()
+          for (const release of releases) release()
+        }),
+        Effect.cached
+      )
       // A failure of the second is reported below.
-      const later = join === undefined ? messaging : { ...messaging, join: Effect.ignore(Effect.zipRight(startSecond, join)) }
+      const later = { ...messaging, join: Effect.ignore(Effect.zipRight(startSecond, join)) }
       const started = yield* Effect.provideService(Layer.build(first), Messaging, later)
       return Context.merge(started, yield* startSecond)
     })

@@ -4,49 +4,19 @@
  * to AMQP clients by the vocabulary.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { headerName, userHeaderFromStored, userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { type EncodedHeaders, encodeHeaders, type RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import { type EncodedHeaders, encodeHeaders } from "@effectmq/schemas/record/RecordHeaders"
 import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
 import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
-import { type Field, type FieldTable, long, text } from "../codec/FieldTable.js"
+import { type FieldTable, long } from "../codec/FieldTable.js"
+import { fromHeaders, toHeaders } from "../internal/PropertyHeaders.js"
 import { amqpHeader, decodeAmqpHeader } from "./MessageRecord.js"
 import type { StreamFilter } from "./Queue.js"
 
-const simpleTypes = "StbBsuIilLfdT"
+export const streamHeaders = (message: AmqpMessage): EncodedHeaders =>
+  encodeHeaders([amqpHeader(message), ...toHeaders(readProperties(message.properties))])
 
-export const streamHeaders = (message: AmqpMessage): EncodedHeaders => {
-  const { contentType, correlationId, headers: fields, messageId, replyTo } = readProperties(message.properties)
-  const headers: Array<RecordHeader> = [amqpHeader(message)]
-  const add = (name: string, value: string | undefined) => {
-    if (value !== undefined) headers.push({ name, value })
-  }
-  add(headerName.contentType, contentType)
-  add(headerName.replyTo, replyTo)
-  add(headerName.correlationId, correlationId)
-  add(headerName.messageId, messageId)
-  for (const [name, field] of fields ?? []) {
-    if (simpleTypes.includes(field.type)) add(userHeaderToStored(name), String(field.value))
-  }
-  return encodeHeaders(headers)
-}
-
-const foreignProperties = (record: RecordCursor): Properties => {
-  const properties: Record<string, unknown> = { deliveryMode: 2 }
-  const fields = new Map<string, Field>()
-  for (const { name, value } of record.headers()) {
-    const said = value?.toString("utf8") ?? ""
-    const userName = userHeaderFromStored(name)
-    if (userName !== undefined && Buffer.byteLength(userName) <= 255) fields.set(userName, text(said))
-    else if (Buffer.byteLength(said) > 255) continue
-    else if (name === headerName.contentType) properties["contentType"] = said
-    else if (name === headerName.replyTo) properties["replyTo"] = said
-    else if (name === headerName.correlationId) properties["correlationId"] = said
-    else if (name === headerName.messageId) properties["messageId"] = said
-  }
-  if (fields.size > 0) properties["headers"] = fields
-  return properties
-}
+const foreignProperties = (record: RecordCursor): Properties => ({ ...fromHeaders(record.headers()), deliveryMode: 2 })
 
 /** Kafka clients that copy records may mangle `emq-amqp`. Such a record counts as theirs, and must not stop the stream's consumers. */
 const publishedByAmqp = (record: RecordCursor): { readonly exchange: string; readonly properties: Properties } | undefined => {

@@ -16,10 +16,16 @@ import { topicHash } from "./topicHash.js"
 
 export { matchOf, topicHash }
 
+export interface PendingTake {
+  /** Its publisher cannot be refused any more: the taker retries what it fails to store, and reports only refusals by a rule. */
+  readonly isAccepted?: boolean
+  done(error: StorageError | undefined): void
+}
+
 /** Another protocol that stores what it gets itself. */
 export interface MessageTaker {
   /** Called inside `publish`; `pending.done` must follow, where one is given, once the message is as durable as it will be. */
-  take(message: Message, pending: { done(error: StorageError | undefined): void } | undefined): void
+  take(message: Message, pending: PendingTake | undefined): void
 }
 
 /** A stored topic that takes in what is published to its MQTT filter. */

@@ -1,0 +1,61 @@
+/**
+ * Gives queues the messages whose publisher cannot be refused any more: records of bound topics, and what other nodes pass on.
+ * A queue that fails to store one is tried again, alone. The source bounds what waits here: it sends no more until it is answered.
+ */
+import type { Time } from "@effectmq/messaging/Time"
+import type { AmqpMessage } from "../AmqpMessage.js"
+import type { Publisher, Queue } from "../queue/Queue.js"
+
+const retryMs = 1000
+
+class Handover implements Publisher {
+  private openCount: number
+  private isAccepted = true
+
+  constructor(
+    private readonly owner: QueueHandover,
+    readonly message: AmqpMessage,
+    readonly queues: ReadonlyArray<Queue>,
+    private readonly source: Publisher
+  ) {
+    this.openCount = queues.length
+  }
+
+  /** The tag is the queue's index. */
+  settled(index: number, accepted: boolean, isByRule?: boolean): void {
+    if (accepted || isByRule === true) {
+      this.isAccepted &&= accepted
+      if (--this.openCount === 0) this.source.settled(0, this.isAccepted)
+    } else this.owner.retryLater(this, index)
+  }
+}
+
+export class QueueHandover {
+  private readonly failed: Array<readonly [Handover, number]> = []
+
+  constructor(
+    private readonly time: Time,
+    private readonly queueNamed: (name: string) => Queue | undefined,
+    private readonly isStopped: () => boolean
+  ) {}
+
+  /** `source` is told once, when each queue has the message or has refused it by a rule of its own. */
+  deliver(message: AmqpMessage, queues: ReadonlyArray<Queue>, source: Publisher): void {
+    if (queues.length === 0) source.settled(0, true)
+    const handover = new Handover(this, message, queues, source)
+    for (let index = 0; index < queues.length; index++) (queues[index] as Queue).publish(message, handover, index)
+  }
+
+  retryLater(handover: Handover, index: number): void {
+    if (this.failed.push([handover, index]) === 1) this.time.after(retryMs, () => this.retry())
+  }
+
+  private retry(): void {
+    if (this.isStopped()) return
+    for (const [handover, index] of this.failed.splice(0)) {
+      const queue = this.queueNamed((handover.queues[index] as Queue).name)
+      if (queue === undefined) handover.settled(index, true)
+      else queue.publish(handover.message, handover, index)
+    }
+  }
+}

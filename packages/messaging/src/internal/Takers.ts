@@ -1,0 +1,66 @@
+/**
+ * The way from a tenant's topics to other protocols that store messages themselves: the queues bound to `amq.topic`.
+ */
+import type { StorageError } from "@effectmq/storage/StorageError"
+import type { MessageTaker, PendingTake, RouteTable, StreamBinding } from "../core/RouteTable.js"
+import type { Message } from "../Message.js"
+
+const hasTaker = ({ taker }: StreamBinding): boolean => taker !== undefined
+
+/** Answers once for several takers. */
+class AllTaken implements PendingTake {
+  openCount = 1
+  private error: StorageError | undefined
+
+  constructor(private readonly pending: PendingTake) {}
+
+  get isAccepted(): boolean {
+    return this.pending.isAccepted === true
+  }
+
+  done(error: StorageError | undefined): void {
+    this.error ??= error
+    if (--this.openCount === 0) this.pending.done(this.error)
+  }
+}
+
+export class Takers {
+  /** Accepted messages that a queue refused, since the log last said so. */
+  refusedCount = 0
+  private holder: MessageTaker | undefined
+
+  constructor(private readonly routes: RouteTable) {}
+
+  wants(topic: string): boolean {
+    return this.routes.route(topic).streams.some(hasTaker)
+  }
+
+  give(taker: MessageTaker, message: Message, pending: PendingTake | undefined): void {
+    const isHeld = this.holder !== undefined && taker !== this.holder && !message.topic.startsWith("$")
+    if (isHeld) pending?.done(undefined)
+    else taker.take(message, pending)
+  }
+
+  giveAll(message: Message, pending: PendingTake | undefined): void {
+    const all = pending && new AllTaken(pending)
+    for (const { taker } of this.routes.route(message.topic).streams) {
+      if (taker === undefined) continue
+      if (all !== undefined) all.openCount++
+      this.give(taker, message, all)
+    }
+    all?.done(undefined)
+  }
+
+  /** Keeps messages back until the answer is called. */
+  hold(): () => void {
+    const held: Array<readonly [Message, PendingTake | undefined]> = []
+    this.holder = { take: (message, pending) => void held.push([message, pending]) }
+    const binding = { topic: "\u0000held", filter: "#", taker: this.holder }
+    this.routes.bindStream(binding)
+    return () => {
+      this.routes.unbindStream(binding)
+      this.holder = undefined
+      for (const [message, pending] of held.splice(0)) this.giveAll(message, pending)
+    }
+  }
+}
