@@ -33,6 +33,8 @@ export interface QueuesService {
   check?(tenant: string, declaration: QueueDeclaration): void
   /** That which a stream of this name has, or would have. */
   foreignTopic?(tenant: string, queue: string): ForeignTopic | undefined
+  /** Run before a new durable queue is declared, so that it gets nothing of a deleted one of its name. */
+  prepare?(tenant: string, queue: string): Effect.Effect<void, StorageError>
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError>
 }
 
@@ -78,8 +80,10 @@ export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageE
       const run = (effect: Effect.Effect<void>) => void runFork(effect)
       const streams = yield* StreamTopics.make(engines, run)
       const queues = yield* NodeQueues.open({ engine, engines: engines.all, durability: options.durability, run, streams })
+      yield* Effect.addFinalizer(() => queues.close)
       return {
         pressure: queues.pressure,
+        prepare: (tenant, queue) => queues.prepare(tenant, queue),
         declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
         check: (tenant, { kind, name, settings }) => {
           if (kind === "stream") streams?.check(tenant, name, settings)

@@ -16,6 +16,7 @@ import { layerMemory, Queues, type QueuesService } from "./Queues.js"
 import { hostOfTenant } from "./VirtualHostName.js"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import { declarationOf } from "./queue/QueueArguments.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -139,10 +140,20 @@ export class VirtualHosts {
 
   private hostOf(tenant: string, topics: SharedTopics, queues = this.parts.queues): VirtualHost {
     const { authorizer, definitions, defaultTenant, random, run } = this.parts
+    /** A queue stays declared although the node has lost the engine that it names. */
+    const declared: QueuesService["declaration"] = (definition, policy) => {
+      try {
+        return queues.declaration(definition, policy)
+      } catch {
+        return declarationOf(definition, policy?.definition)
+      }
+    }
+    const prepare = ({ change, definition }: DefinitionChange) =>
+      (change === "put" && definition.kind === "queue" && queues.prepare?.(tenant, definition.queue.name)) || Effect.void
     const host: VirtualHost = new VirtualHost(hostOfTenant(tenant, defaultTenant), {
       random,
       openQueue: (definition, policy, queueHost, done) => {
-        const open = queues.open(tenant, queues.declaration(definition, policy), queueHost)
+        const open = queues.open(tenant, declared(definition, policy), queueHost)
         run(
           open.pipe(
             Effect.map(done),
@@ -155,12 +166,17 @@ export class VirtualHosts {
           )
         )
       },
-      settingsOf: (definition, policy) => queues.declaration(definition, policy).settings,
-      checkQueue: (definition) => queues.check?.(tenant, queues.declaration(definition, undefined)),
+      settingsOf: (definition, policy) => declared(definition, policy).settings,
+      checkQueue: (definition) => {
+        const declaration = queues.declaration(definition, undefined)
+        queues.check?.(tenant, declaration)
+      },
       foreignTopic: (queue) => queues.foreignTopic?.(tenant, queue),
       defaultQueueType: () => definitions.defaultQueueType?.(tenant),
       keep: (changes, done) => {
-        const submit = definitions.submit(tenant, changes)
+        const submit = Effect.andThen(Effect.forEach(changes, prepare, { discard: true }), () =>
+          definitions.submit(tenant, changes)
+        )
         run(
           Effect.match(submit, {
             onSuccess: () => done(undefined),

@@ -103,12 +103,13 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     const publishedBefore = counters.published
     const load = this.opened?.host.topicsLoad
     const givenBefore = load?.givenCount
+    this.context.pressure.takeHigh()
     this.taking(() => this.splitter.feed(chunk))
     if (load !== undefined && load.givenCount !== givenBefore && load.isCongested()) this.waitForTopics()
     this.limitRate(counters.published - publishedBefore, chunk.length)
-    const { pressure } = this.context
+    const pressure = this.context.pressure.takeHigh()
     // Consumers go on: their acknowledgements make room.
-    if (!this.publishes || !pressure.isHigh) return
+    if (counters.published === publishedBefore || pressure === undefined) return
     this.output.pause(pausedByPressure)
     pressure.wait(() => this.output.resume(pausedByPressure))
   }

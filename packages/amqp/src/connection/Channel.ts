@@ -77,6 +77,26 @@ export class Channel {
     }
   }
 
+  /** Acts when the queue has dealt with what came before; frames of this connection wait until then. */
+  whenCurrent(queue: Queue, culprit: MethodName, act: () => void): void {
+    if (queue.whenCurrent === undefined) return act()
+    const guarded = (): void => {
+      try {
+        act()
+      } catch (error) {
+        if (!(error instanceof AmqpError)) throw error
+        this.connection.fail(this, error, culprit)
+      }
+    }
+    this.wait((done) => queue.whenCurrent?.(() => done(undefined, guarded)), culprit)
+  }
+
+  /** For what needs the queue's messages now. RabbitMQ answers 404 too while a queue's node is down. */
+  checkAvailable({ fault, name }: Queue): void {
+    if (fault === undefined) return
+    throw new AmqpError("notFound", `the store of queue '${name}' in vhost '${this.host.name}' is down or inaccessible`)
+  }
+
   /** Why the client may not consume from the queue; undefined: it may. */
   refusalToConsume(queue: Queue): AmqpError | undefined {
     const { connection, rights } = this

@@ -17,7 +17,11 @@ export class Consumers {
   count = 0
   isExclusive = false
 
-  constructor(public isSingle: boolean) {}
+  constructor(
+    public isSingle: boolean,
+    /** The single active consumer gives way to one of higher priority, once it has settled what it holds. */
+    private readonly givesWay = false
+  ) {}
 
   add(subscription: QueueSubscription): void {
     const { priority, exclusive } = subscription.options
@@ -26,6 +30,7 @@ export class Consumers {
     if (this.groups[index]?.priority !== priority) this.groups.splice(index, 0, { priority, members: [], next: 0 })
     ;(this.groups[index] as Equals).members.push(subscription)
     this.count++
+    if (this.isSingle) this.active ??= subscription
     if (exclusive) this.isExclusive = true
   }
 
@@ -47,8 +52,14 @@ export class Consumers {
   /** Who gets the next message; undefined where nobody can take one. */
   next(): QueueSubscription | undefined {
     if (this.isSingle) {
-      this.active ??= this.groups[0]?.members[0]
-      return this.active?.canTake() === true ? this.active : undefined
+      const best = this.groups[0]?.members[0]
+      if (best === undefined) return undefined
+      this.active ??= best
+      if (this.givesWay && best.options.priority > this.active.options.priority) {
+        if (this.active.unsettled > 0) return undefined
+        this.active = best
+      }
+      return this.active.canTake() ? this.active : undefined
     }
     for (let index = 0; index < this.groups.length; index++) {
       const group = this.groups[index] as Equals

@@ -35,6 +35,8 @@ import { QueueTimer } from "./QueueTimer.js"
 import { Receipts } from "./Receipts.js"
 import { restMsOf, RestingEntries } from "./RestingEntries.js"
 import type { Turns, TurnTaker } from "./Turns.js"
+import { ConsumerTimeouts } from "../internal/ConsumerTimeouts.js"
+import { Observers } from "../internal/Observers.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
 const heldBytesMax = 64 * 1024 * 1024
@@ -67,8 +69,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private isMarked = false
   private isRemoved = false
   private hadConsumer = false
-  /** When a consumer may have kept a message for too long. */
-  private consumerDueMs = Number.POSITIVE_INFINITY
+  private enteredCount = 0
+  private observers: Observers | undefined
+  private readonly timeouts: ConsumerTimeouts
 
   constructor(
     readonly declaration: QueueDeclaration,
@@ -80,7 +83,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.name = declaration.name
     this.kind = declaration.kind
     this.settings = declaration.settings
-    this.consumers = new Consumers(this.settings.singleActiveConsumer)
+    this.consumers = new Consumers(this.settings.singleActiveConsumer, this.kind === "quorum")
+    this.timeouts = new ConsumerTimeouts(this, this.consumers)
     this.deadLetters = new DeadLetters(this, host, turns.time)
     this.timer = new QueueTimer(turns.time, () => this.wake())
     this.timer.used(turns.now())
@@ -95,6 +99,16 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       consumers: this.consumers.count,
       readyBytes: this.readyBytes
     }
+  }
+
+  whenCurrent(callback: () => void): void {
+    if (!this.isMarked && !this.waitsForStore()) return callback()
+    this.observers ??= new Observers(this.turns.time)
+    this.observers.add(this.enteredCount + this.late.length, callback)
+  }
+
+  private waitsForStore(): boolean {
+    return this.lanes.some((lane) => lane.length > 0 && lane.first() === undefined)
   }
 
   // What comes in
@@ -119,6 +133,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private enter(message: AmqpMessage, publisher: Publisher | undefined, tag: number): void {
     const lane = this.laneOf(message.priority)
     const mustStore = this.declaration.durable && (message.persistent || this.kind === "quorum")
+    this.enteredCount++
     this.readyCount++
     this.readyBytes += message.bodySize
     if (!lane.publish(message, mustStore, this.turns.now(), publisher, tag)) this.receipts.add(publisher, tag, true)
@@ -180,6 +195,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       this.lookAhead(nowMs)
     }
     this.receipts.send()
+    if (this.observers?.isEmpty === false)
+      this.observers.notify(this.waitsForStore() ? this.enteredCount - this.readyCount : undefined)
   }
 
   /** The next message that can be given out. What has expired before it leaves. */
@@ -246,12 +263,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.heldCount++
     if (subscription !== undefined) {
       subscription.unsettled++
-      const timeoutMs = subscription.options.timeoutMs ?? this.settings.consumerTimeoutMs
-      if (timeoutMs !== undefined) {
-        entry.heldSinceMs = nowMs
-        subscription.remember(entry)
-        this.lookAtConsumers(nowMs + timeoutMs, nowMs)
-      }
+      this.timeouts.held(entry, subscription, nowMs)
     }
     // What is stored is read again if it comes back.
     if (entry.offset !== -1) entry.message = undefined
@@ -290,9 +302,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY) this.timer.at(head.expiresAtMs, nowMs)
     const { dueMs: restedMs } = this.resting
     if (restedMs !== Number.POSITIVE_INFINITY) this.timer.at(restedMs, nowMs)
-    if (this.consumerDueMs <= nowMs) this.endSlowConsumers(nowMs)
-    // The timer knows only the earliest time, which may have been another.
-    else this.timer.at(this.consumerDueMs, nowMs)
+    this.timeouts.check(nowMs)
+    this.timer.at(this.timeouts.dueMs, nowMs)
     const { expiresMs } = this.settings
     const isIdle = this.consumers.count === 0
     if (isIdle && this.declaration.autoDelete && this.hadConsumer) this.host.ended(this)
@@ -319,28 +330,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     if (!this.consumers.remove(subscription)) return
     this.timer.used(this.turns.now())
     this.wake()
-  }
-
-  private lookAtConsumers(dueMs: number, nowMs: number): void {
-    if (dueMs >= this.consumerDueMs) return
-    this.consumerDueMs = dueMs
-    this.timer.at(dueMs, nowMs)
-  }
-
-  private endSlowConsumers(nowMs: number): void {
-    this.consumerDueMs = Number.POSITIVE_INFINITY
-    for (const subscription of this.consumers.all()) {
-      const timeoutMs = subscription.options.timeoutMs ?? this.settings.consumerTimeoutMs
-      let entry = subscription.oldest()
-      if (timeoutMs === undefined || entry === undefined) continue
-      if (entry.heldSinceMs + timeoutMs > nowMs) {
-        this.lookAtConsumers(entry.heldSinceMs + timeoutMs, nowMs)
-        continue
-      }
-      subscription.cancel()
-      for (; entry !== undefined; entry = subscription.oldest()) this.release(entry, true)
-      subscription.consumer.cancelled("timeout")
-    }
   }
 
   get(noAck: boolean, callback: GetCallback): void {

@@ -7,6 +7,8 @@
  * | u8 version, u8 flags (1 persistent, 2 it has died before)               |
  * | varint priority (-1 none), varlong expiration in ms (-1 none)           |
  * | varint size of the exchange's name, the name, then the properties       |
+ *
+ * Version 2 begins a `SplitMessage`: the size of the whole body follows the flags, as a varlong.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
@@ -18,6 +20,7 @@ import { type EncodedHeaders, noHeaders, type RecordHeader } from "@effectmq/sch
 import { AmqpMessage } from "../AmqpMessage.js"
 
 const version = 1
+const splitVersion = 2
 const headerName = "emq-amqp"
 const persistentFlag = 1
 const diedFlag = 2
@@ -27,7 +30,7 @@ export class MessageWriter {
   private last: AmqpMessage | undefined
   private headers: EncodedHeaders = noHeaders
 
-  constructor(private readonly headersOf: (message: AmqpMessage) => EncodedHeaders = plainHeaders) {}
+  constructor(private readonly headersOf: (message: AmqpMessage) => EncodedHeaders = recordHeaders) {}
 
   append(builder: RecordBatchBuilder, message: AmqpMessage, arrivedAtMs: number): void {
     if (this.last === undefined || !isAlike(this.last, message)) {
@@ -50,8 +53,8 @@ const valueWriter = new ByteWriter({ sizeBytes: 1024 })
 const headersWriter = new ByteWriter({ sizeBytes: 1024 })
 const writerBytesMax = 64 * 1024
 
-const plainHeaders = (message: AmqpMessage): EncodedHeaders => {
-  const { buffer, position } = encode(message)
+export const recordHeaders = (message: AmqpMessage, isSplit = false): EncodedHeaders => {
+  const { buffer, position } = encode(message, isSplit)
   headersWriter.reset(writerBytesMax)
   headersWriter.varint(1)
   headersWriter.varint(headerName.length)
@@ -63,14 +66,21 @@ const plainHeaders = (message: AmqpMessage): EncodedHeaders => {
 
 const flagsReader = new ByteReader()
 
-/** Whether a queue's message was to outlive the process; reads no more of it. @throws BytesError */
-export const isPersistentRecord = ({ bytes, end, valueEnd }: RecordCursor): boolean => {
+const atVersion = ({ bytes, end, valueEnd }: RecordCursor): ByteReader => {
   const reader = flagsReader.reset(bytes, valueEnd, end)
   reader.varint()
   reader.skip(reader.varint())
   reader.varint()
-  reader.skip(1)
-  return (reader.uint8() & persistentFlag) !== 0
+  return reader
+}
+
+/** Whether a queue's message was to outlive the process; reads no more of it. @throws BytesError */
+export const isPersistentRecord = (record: RecordCursor): boolean => (atVersion(record).uint16() & persistentFlag) !== 0
+
+/** The size of the whole body where the record has only its first part, else 0. @throws BytesError */
+export const splitSizeOf = (record: RecordCursor): number => {
+  const reader = atVersion(record)
+  return reader.uint16() >>> 8 === splitVersion ? reader.varlong() : 0
 }
 
 /** Exchange and properties of a record that came by AMQP; undefined for others. @throws BytesError */
@@ -99,11 +109,12 @@ const isAlike = (left: AmqpMessage, right: AmqpMessage): boolean => {
 }
 
 /** Good until the next call. */
-const encode = (message: AmqpMessage): ByteWriter => {
+const encode = (message: AmqpMessage, isSplit = false): ByteWriter => {
   const writer = valueWriter
   writer.reset(writerBytesMax)
-  writer.uint8(version)
+  writer.uint8(isSplit ? splitVersion : version)
   writer.uint8((message.persistent ? persistentFlag : 0) | (message.hasDied ? diedFlag : 0))
+  if (isSplit) writer.varlong(message.bodySize)
   writer.varint(message.priority)
   writer.varlong(message.expirationMs)
   writer.varint(utf8SizeBytes(message.exchange))
@@ -131,6 +142,8 @@ class TextReader {
 }
 
 export class MessageReader {
+  /** As `splitSizeOf`, of the last record. */
+  splitSize = 0
   private readonly keys = new TextReader()
   private readonly exchanges = new TextReader()
   private readonly reader = new ByteReader()
@@ -145,8 +158,9 @@ export class MessageReader {
     reader.skip(nameSize)
     reader.varint()
     const found = reader.uint8()
-    if (found !== version) throw new BytesError(`a queue's message of version ${found}`)
+    if (found !== version && found !== splitVersion) throw new BytesError(`a queue's message of version ${found}`)
     const flags = reader.uint8()
+    this.splitSize = found === splitVersion ? reader.varlong() : 0
     const priority = reader.varint()
     const expirationMs = reader.varlong()
     const exchangeSize = reader.varint()

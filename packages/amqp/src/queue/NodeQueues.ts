@@ -15,6 +15,7 @@ import { StoredQueues } from "./StoredQueues.js"
 import { StreamQueue } from "./StreamQueue.js"
 import { Turns } from "./Turns.js"
 import { WritePressure } from "./WritePressure.js"
+import { QueueOpener } from "../internal/QueueOpener.js"
 
 export interface NodeQueuesOptions {
   /** Of queues that name none, and of what is settled. */
@@ -34,7 +35,11 @@ export interface NodeQueuesOptions {
 
 export { streamTopicOf }
 
+/** How long a stop waits for the disk. */
+const closeMsMax = 2000
+
 export class NodeQueues {
+  private readonly opener: QueueOpener
   readonly pressure: WritePressure
 
   private constructor(
@@ -45,6 +50,7 @@ export class NodeQueues {
     pressure: WritePressure
   ) {
     this.pressure = pressure
+    this.opener = new QueueOpener(turns.time, pressure.branch())
   }
 
   static open(options: NodeQueuesOptions): Effect.Effect<NodeQueues, StorageError> {
@@ -56,8 +62,28 @@ export class NodeQueues {
     )
   }
 
-  /** The queue with what it held when the process ended, or a new one. */
+  /** To be run once no client is connected. Without it all stored messages count as redelivered at the next start. */
+  get close(): Effect.Effect<void> {
+    const stored = this.stored.close.pipe(Effect.interruptible, Effect.timeout(closeMsMax), Effect.ignoreLogged)
+    return Effect.zipRight(this.opener.close, stored)
+  }
+
+  /** As `StoredQueues.setAside`. */
+  prepare(tenant: string, name: string): Effect.Effect<void, StorageError> {
+    return this.stored.setAside(tenant, name)
+  }
+
+  /** The queue with what it held when the process ended, or a new one. A durable queue outlasts an outage of its store. */
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError> {
+    const { durable, kind, name } = declaration
+    const open = (its: QueueHost) => this.openOnce(tenant, declaration, its)
+    // The topic of a new stream may be refused, which its client has to hear.
+    if (!durable || (kind === "stream" && host.isRestoring !== true)) return open(host)
+    const foreignTopic = kind === "stream" ? this.options.streams?.foreignTopic(tenant, name)?.name : undefined
+    return this.opener.open({ tenant, declaration, open, foreignTopic, discard: this.stored.discard(tenant, name) }, host)
+  }
+
+  private openOnce(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError> {
     if (declaration.kind === "stream") return this.openStream(tenant, declaration, host)
     return Effect.map(
       this.stored.storageOf(tenant, declaration),
@@ -69,8 +95,9 @@ export class NodeQueues {
     const { engine: usual, engines = [], run, streams } = this.options
     const { name, settings } = declaration
     const { ageMaxMs, lengthBytesMax } = settings
-    const { pressure, turns } = this
+    const { turns } = this
     const engine = engines.find((one) => one.name === settings.engine) ?? usual
+    const pressure = this.stored.pressureOf(streams?.foreignTopic(tenant, name)?.engine ?? engine.name)
     if (streams !== undefined) {
       let queue: Queue | undefined
       const ended = () => queue !== undefined && host.ended(queue)

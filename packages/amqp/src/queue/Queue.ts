@@ -106,7 +106,11 @@ export interface Queue {
   readonly settings: QueueSettings
   /** Of a stream that has a `ForeignTopic`: its name. */
   readonly foreignTopic?: string | undefined
+  /** Why its store could not be opened yet. Until then it is not known what the queue holds. */
+  readonly fault?: string | undefined
   counts(): QueueCounts
+  /** Calls back, perhaps at once, when limits, expiry and consumers have acted on all that the queue was given; after a second at the latest. */
+  whenCurrent?(callback: () => void): void
   /** Of a stream whose topic is bound to one: its consumers must be allowed to subscribe to this MQTT filter. */
   mqttFilter?(): string | undefined
   /** Puts a message at its end. `publisher` undefined: nobody wants to know. */

@@ -80,6 +80,7 @@ const argumentByKey: Readonly<Record<string, Argument>> = {
   "queue-leader-locator": { kinds: all, read: words },
   "quorum-initial-group-size": { kinds: ["quorum"], read: whole(1) },
   "initial-cluster-size": { kinds: ["stream"], read: whole(1) },
+  "effectmq-recover": { kinds: queues, read: truth },
   [engineArgument]: { kinds: all, read: engineName }
 }
 
@@ -176,6 +177,7 @@ const settingsOf = (kind: QueueKind, values: Values, policy: Values): QueueSetti
     consumerTimeoutMs: isQuorum ? (number("consumer-timeout") ?? consumerTimeoutMs) : undefined,
     ageMaxMs: number("max-age"),
     segmentBytes: number("stream-max-segment-size-bytes"),
+    recoversLeftovers: (values.get("effectmq-recover") ?? policy.get("effectmq-recover")) as boolean | undefined,
     engine: word(engineArgument)
   }
 }

@@ -39,6 +39,8 @@ export interface QueueSettings {
   readonly segmentBytes?: number | undefined
   /** The storage engine of a queue that is made; undefined: the one of all. One that has messages stays where they are. */
   readonly engine?: string | undefined
+  /** When it opens, it takes the messages that an earlier queue of its name has left. */
+  readonly recoversLeftovers?: boolean | undefined
 }
 
 export const plainSettings: QueueSettings = {

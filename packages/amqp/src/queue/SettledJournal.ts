@@ -1,6 +1,6 @@
 /**
  * Keeps what the lanes of all queues have settled, in one compacted shard (`SettledRecords`). Nobody waits for it: a crash gives out again
- * what was settled in the last moments, marked as redelivered.
+ * what was settled in the last moments. It is not known then which messages were delivered, so all are marked as redelivered.
  *
  * Invariant: changes are written in the tick in which they came, and then at most every 20 ms; all that changed makes one batch.
  */
@@ -20,15 +20,20 @@ import {
   encodePage,
   headKey,
   type LaneHead,
+  leftoverSuffix,
   pageKey,
   readKey,
-  removedKey
+  removedKey,
+  runningKey
 } from "./SettledRecords.js"
 import type { ShardLane } from "./ShardLane.js"
 
 const intervalMs = 20
+const beyondAllOffsets = 2 ** 50
 const retryMs = 1000
 const batchBytesMax = 512 * 1024
+
+type Records = ReadonlyArray<readonly [key: string, value: Buffer | undefined]>
 
 interface Restored {
   head: LaneHead | undefined
@@ -39,6 +44,11 @@ export class SettledJournal {
   private readonly restoredByShard = new Map<string, Restored>()
   /** Queues whose removal had begun when the process ended. */
   readonly removedQueues = new Set<string>()
+  /** Queues that were not declared when a new one took their name. */
+  readonly leftoverQueues = new Set<string>()
+  private hasCrashed = false
+  private isRunning = false
+  private isClosed = false
   private changed = new Set<ShardLane>()
   /** Lanes of which not everything could be written yet. */
   private readonly again: Array<ShardLane> = []
@@ -73,6 +83,13 @@ export class SettledJournal {
   }
 
   private restore(key: string, value: Buffer | undefined): void {
+    if (key === runningKey) this.hasCrashed = value !== undefined
+    else if (!key.endsWith(leftoverSuffix)) this.restoreLane(key, value)
+    else if (value === undefined) this.leftoverQueues.delete(key.slice(0, -leftoverSuffix.length))
+    else this.leftoverQueues.add(key.slice(0, -leftoverSuffix.length))
+  }
+
+  private restoreLane(key: string, value: Buffer | undefined): void {
     const { name, page } = readKey(key)
     if (page === "removed") {
       if (value === undefined) this.removedQueues.delete(name)
@@ -91,21 +108,56 @@ export class SettledJournal {
     else restored.head = decodeHead(value)
   }
 
-  /** Gives a lane what was stored of it; once. */
+  /** Gives a lane what was stored of it. It is kept for another try until `adopt`. */
   hand(lane: ShardLane, shard: Shard): LaneHead | undefined {
     const restored = this.restoredByShard.get(lane.name)
-    this.restoredByShard.delete(lane.name)
     lane.settled = new SettledOffsets(Math.max(shard.startOffset(), restored?.head?.lowest ?? 0))
     const pages = [...(restored?.pagesByNumber ?? [])].sort(([left], [right]) => left - right)
-    for (const [number, page] of pages) lane.settled.restorePage(number, page)
+    for (const [number, page] of pages) lane.settled.restorePage(number, { ...page, bits: page.bits?.slice() })
     // After a loss of power a page may reach beyond what is there.
     lane.settled.rollBack(shard.endOffset())
-    lane.restoredGivenOut = restored?.head?.givenOut ?? 0
+    const givenOut = this.hasCrashed ? undefined : restored?.head?.givenOut
+    lane.restoredGivenOut = Math.min(givenOut ?? Number.POSITIVE_INFINITY, shard.endOffset())
     lane.givenOutOffset = lane.restoredGivenOut
     ;[lane.passingFrom, lane.passingTo] = restored?.head?.passing ?? [0, 0]
     for (const [offset, failures] of restored?.head?.failures ?? []) lane.failuresByOffset.set(offset, failures)
     return restored?.head
   }
+
+  /** The lane is in use from now on. */
+  adopt(lane: ShardLane): void {
+    if (lane.givenOutOffset !== this.restoredByShard.get(lane.name)?.head?.givenOut) this.change(lane)
+    this.restoredByShard.delete(lane.name)
+  }
+
+  /** Whether a shard whose name begins so was in use and has not been opened. */
+  knows(prefix: string): boolean {
+    for (const name of this.restoredByShard.keys()) if (name.startsWith(prefix)) return true
+    return false
+  }
+
+  /** To be done before a stored message is delivered. A full disk must not keep consumers from emptying it. */
+  readonly begin: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.isRunning || this.hasCrashed) return Effect.void
+    return Effect.match(this.putDurably([[runningKey, Buffer.of(1)]]), {
+      onSuccess: () => {
+        this.isRunning = true
+      },
+      onFailure: () => void this.time.after(retryMs, () => this.isClosed || this.run(this.begin))
+    })
+  })
+
+  /** Nothing is delivered any more: the next start may believe what is stored. */
+  readonly close: Effect.Effect<void, StorageError> = Effect.gen(this, function* () {
+    this.isClosed = true
+    if (!this.isRunning && !this.hasCrashed) return
+    const isDurable = yield* Effect.async<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
+    if (!isDurable || this.isPartial) return
+    const unopened = [...(this.hasCrashed ? this.restoredByShard : [])].flatMap(([name, { head }]) =>
+      head === undefined ? [] : [[headKey(name), encodeHead({ ...head, givenOut: beyondAllOffsets })] as const]
+    )
+    yield* this.put([...unopened, [runningKey, undefined]])
+  })
 
   change(lane: ShardLane): void {
     this.changed.add(lane)
@@ -128,7 +180,7 @@ export class SettledJournal {
         lane.settled.keepAllChanged()
         this.changed.add(lane)
       }
-      this.time.after(retryMs, this.task)
+      if (!this.isClosed) this.time.after(retryMs, this.task)
     }
     const drops: Array<() => void> = []
     for (const lane of changed) {
@@ -147,7 +199,7 @@ export class SettledJournal {
     const nowMs = this.writtenAtMs
     const committed = lane.committedOffset()
     const lowest = Math.min(settled.lowest, committed)
-    if (settled.end > committed) {
+    if (settled.end > committed || lane.givenOutOffset > committed) {
       this.isPartial = true
       this.again.push(lane)
     }
@@ -201,11 +253,22 @@ export class SettledJournal {
     return this.put([[removedKey(queue), Buffer.of(1)]])
   }
 
+  /** Done when a restart would know. */
+  setLeftover(queue: string, isLeftover: boolean): Effect.Effect<void, StorageError> {
+    if (this.leftoverQueues.has(queue) === isLeftover) return Effect.void
+    return Effect.map(this.putDurably([[queue + leftoverSuffix, isLeftover ? Buffer.of(1) : undefined]]), () => {
+      if (isLeftover) this.leftoverQueues.add(queue)
+      else this.leftoverQueues.delete(queue)
+    })
+  }
+
   /** Forgets a queue whose shards are gone. What is left of their pages is cleared at the next start. */
   forget(queue: string, lanes: ReadonlyArray<ShardLane>): Effect.Effect<void, StorageError> {
     for (const lane of lanes) this.changed.delete(lane)
     this.removedQueues.delete(queue)
-    return this.put([...lanes.map(({ name }) => headKey(name)), removedKey(queue)].map((key) => [key, undefined]))
+    const keys = [...lanes.map(({ name }) => headKey(name)), removedKey(queue)]
+    if (this.leftoverQueues.delete(queue)) keys.push(queue + leftoverSuffix)
+    return this.put(keys.map((key) => [key, undefined]))
   }
 
   /** Clears what is said of shards that are no more. */
@@ -219,11 +282,15 @@ export class SettledJournal {
     return keys.length === 0 ? Effect.void : this.put(keys.map((key) => [key, undefined]))
   }
 
-  private put(records: ReadonlyArray<readonly [key: string, value: Buffer | undefined]>): Effect.Effect<void, StorageError> {
+  private putDurably(records: Records): Effect.Effect<void, StorageError> {
+    return Effect.zipRight(this.put(records), this.put([["barrier", Buffer.of(1)]], this.barrier))
+  }
+
+  private put(records: Records, shard = this.shard): Effect.Effect<void, StorageError> {
     return Effect.async((resume) => {
       const builder = new RecordBatchBuilder()
       for (const [key, value] of records) builder.append(this.time.nowMs(), key, value)
-      this.shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
+      shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
     })
   }
 }

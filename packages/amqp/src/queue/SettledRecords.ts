@@ -8,6 +8,8 @@
  * |                     | version 2 goes on: from which offset, less the lowest, and up to which there may be messages that a restart forgets |
  * | shard 0 page        | u8 version, then one bit for each of 8192 offsets, 1 settled, the lowest first; zeros at the end are left out |
  * | queue 0 removed     | u8 version: its shards are being removed                                                            |
+ * | queue 0 leftover    | u8 version: its shards are not those of the queue that has its name now                             |
+ * | 0 running           | u8 version: queues are open. Found at a start, it means that they were not closed                   |
  *
  * No record speaks of an offset that was not committed when it was written: after a crash another message could have it.
  */
@@ -36,6 +38,8 @@ export interface LaneHead {
 
 export const headKey = (shard: string): string => shard
 export const pageKey = (shard: string, page: number): string => `${shard}${separator}${page}`
+export const leftoverSuffix = `${separator}leftover`
+export const runningKey = `${separator}running`
 export const removedKey = (queue: string): string => `${queue}${separator}${removedMark}`
 
 /** The parts of a key: `page` undefined for a head, "removed" for a queue that is being removed. */

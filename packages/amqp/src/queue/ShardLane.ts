@@ -4,11 +4,12 @@
  * Invariants
  * - All messages of a tick make one batch, unless it grows too large. Offsets are known before: nobody else appends to the shard.
  * - When a batch is refused, so is everything appended after it: the shard gives their offsets to others.
+ * - A `SplitMessage` is committed when its last part is.
  * - `unsettledBytes` counts bodies from the lowest unsettled message to the end.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { AmqpMessage } from "../AmqpMessage.js"
@@ -19,9 +20,13 @@ import type { Publisher } from "./Queue.js"
 import { SettledOffsets } from "@effectmq/messaging/core/SettledOffsets"
 import type { TickWriter } from "./Turns.js"
 import type { WritePressure } from "./WritePressure.js"
+import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { encodePart, isLaterPart, joinParts, partCountOf, partsMax } from "../internal/SplitMessage.js"
 
 /** A batch is appended before the tick ends when it has grown to this: whoever reads one message reads its batch. */
 const batchBytesMax = 128 * 1024
+/** A larger message is copied only when the engine has room for it: many queues may be about to store it. */
+const gatheredBytesMax = 64 * 1024
 const readRetryMs = 1000
 /** Settled messages at the beginning that are worth a trim. */
 const trimOffsets = 4096
@@ -54,6 +59,23 @@ class Batch {
   otherBytes = 0
   /** Of all bodies. */
   bytes = 0
+  /** Of a `SplitMessage`: its offset. */
+  splitOffset: number | undefined
+}
+
+const answer = ({ publishers, tags }: Batch, accepted: boolean): void => {
+  for (let index = 0; index < publishers.length; index++)
+    (publishers[index] as Publisher).settled(tags[index] as number, accepted)
+}
+
+/** A batch that has its offsets and waits for the shard. */
+interface Outgoing {
+  readonly baseOffset: number
+  readonly count: number
+  readonly sizeBytes: number
+  readonly encode: () => Buffer
+  /** Absent from all parts of a message but the last. */
+  readonly batch: Batch | undefined
 }
 
 export class ShardLane implements LaneStore, TickWriter {
@@ -62,6 +84,13 @@ export class ShardLane implements LaneStore, TickWriter {
   private readonly reader = new MessageReader()
   private gathered = new Batch()
   private isScheduled = false
+  private readonly outgoing = new Fifo<Outgoing>()
+  private outgoingCount = 0
+  private waitsForEngine = false
+  /** Offsets of split messages that are not committed yet. */
+  private readonly splitOffsets: Array<number> = []
+  /** No part of a split message lies beyond. */
+  private splitEnd = 0
   private reads: Array<{ readonly fromOffset: number; readonly bytesMax: number; readonly callback: ReadCallback }> = []
   private shard: Shard | undefined
   owner: LaneStoreOwner | undefined
@@ -102,15 +131,17 @@ export class ShardLane implements LaneStore, TickWriter {
   /** Its shard is there: a new one, or the one whose state has been restored. */
   open(shard: Shard): void {
     this.shard = shard
-    if (this.builder.count > 0) this.flush()
+    this.splitEnd = Math.max(this.splitEnd, shard.endOffset())
+    this.flush()
   }
 
   endOffset(): number {
-    return (this.shard?.endOffset() ?? 0) + this.builder.count
+    return (this.shard?.endOffset() ?? 0) + this.outgoingCount + this.builder.count
   }
 
   committedOffset(): number {
-    return this.shard?.committedOffset() ?? 0
+    const committed = this.shard?.committedOffset() ?? 0
+    return this.splitOffsets.length === 0 ? committed : Math.min(committed, this.splitOffsets[0] as number)
   }
 
   append(
@@ -120,9 +151,11 @@ export class ShardLane implements LaneStore, TickWriter {
     publisher: Publisher | undefined,
     tag: number
   ): number {
+    const isLarge = message.sizeBytes > gatheredBytesMax
+    if (isLarge) this.seal()
     const offset = this.endOffset()
     const { gathered } = this
-    this.writer.append(this.builder, message, arrivedAtMs)
+    if (!isLarge) this.writer.append(this.builder, message, arrivedAtMs)
     this.unsettledBytes += message.bodySize
     this.waitingBytes += message.bodySize
     gathered.bytes += message.bodySize
@@ -141,8 +174,10 @@ export class ShardLane implements LaneStore, TickWriter {
       gathered.publishers.push(publisher)
       gathered.tags.push(tag)
     }
-    if (this.builder.sizeBytes >= batchBytesMax && this.shard !== undefined) this.flush()
-    else if (!this.isScheduled) {
+    if (isLarge) this.sealLarge(message, arrivedAtMs)
+    else if (this.builder.sizeBytes >= batchBytesMax) this.seal()
+    this.ports.pressure.touch()
+    if (!this.isScheduled) {
       this.isScheduled = true
       this.ports.flushLater(this)
     }
@@ -152,67 +187,129 @@ export class ShardLane implements LaneStore, TickWriter {
   /** Appends what has gathered. */
   flush(): void {
     this.isScheduled = false
-    if (this.builder.count === 0) return
-    if (this.shard === undefined) {
-      this.openLater?.()
-      return
-    }
+    this.seal()
+    if (this.shard !== undefined) this.send()
+    else if (this.outgoing.length > 0) this.openLater?.()
+    if (this.outgoing.length > 0 && this.ports.pressure.isOverrun) this.refuseAll()
+  }
+
+  private takeGathered(): Batch {
     const batch = this.gathered
     this.gathered = new Batch()
     this.writer.forget()
-    const { pressure } = this.ports
-    const bytes = this.builder.sizeBytes
-    pressure.add(bytes)
-    this.shard.append(this.builder.finish(), (error) => {
-      pressure.remove(bytes)
-      if (error === undefined) this.stored(batch)
-      else this.refuse(batch)
-    })
+    return batch
   }
 
-  private stored({ bytes, publishers, tags }: Batch): void {
-    this.waitingBytes -= bytes
-    for (let index = 0; index < publishers.length; index++) (publishers[index] as Publisher).settled(tags[index] as number, true)
+  private seal(): void {
+    const { count } = this.builder
+    if (count === 0) return
+    const bytes = this.builder.finish()
+    this.enqueue(count, bytes.length, () => bytes, this.takeGathered())
+    this.send()
+  }
+
+  private sealLarge(message: AmqpMessage, arrivedAtMs: number): void {
+    const batch = this.takeGathered()
+    const offset = this.endOffset()
+    const count = partCountOf(message.bodySize)
+    if (count > 1) {
+      batch.splitOffset = offset
+      this.splitOffsets.push(offset)
+      this.splitEnd = offset + count
+      this.settled.settle(offset + 1, offset + count)
+    }
+    const sizeBytes = Math.ceil(message.sizeBytes / count)
+    for (let index = 0; index < count; index++) {
+      this.enqueue(1, sizeBytes, () => encodePart(message, index, arrivedAtMs), index === count - 1 ? batch : undefined)
+    }
+    this.send()
+  }
+
+  private enqueue(count: number, sizeBytes: number, encode: () => Buffer, batch: Batch | undefined): void {
+    this.outgoing.push({ baseOffset: this.endOffset(), count, sizeBytes, encode, batch })
+    this.outgoingCount += count
+    this.ports.pressure.add(sizeBytes)
+  }
+
+  private readonly sendAgain = (): void => {
+    this.waitsForEngine = false
+    this.send()
+  }
+
+  private send(): void {
+    const { outgoing, shard } = this
+    const { pressure } = this.ports
+    // Where the offsets differ, the shard has refused a batch and is about to say so.
+    while (shard !== undefined && !this.waitsForEngine && outgoing.at(0)?.baseOffset === shard.endOffset()) {
+      const { batch, count, encode, sizeBytes } = outgoing.at(0) as Outgoing
+      this.waitsForEngine = !pressure.beginAppend(sizeBytes, this.sendAgain)
+      if (this.waitsForEngine) return
+      outgoing.shift()
+      this.outgoingCount -= count
+      shard.append(encode(), (error) => {
+        if (error !== undefined) this.refuse(batch, shard.committedOffset())
+        else if (batch !== undefined) this.stored(batch)
+        pressure.endAppend(sizeBytes)
+        pressure.remove(sizeBytes)
+      })
+    }
+  }
+
+  /** Takes back all that the shard has not been given. */
+  private takeUnsent(): ReadonlyArray<Batch> {
+    const batches: Array<Batch> = []
+    let bytes = 0
+    for (let one = this.outgoing.shift(); one !== undefined; one = this.outgoing.shift()) {
+      if (one.batch !== undefined) batches.push(one.batch)
+      bytes += one.sizeBytes
+    }
+    if (this.builder.count > 0) batches.push(this.takeGathered())
+    this.builder.clear()
+    this.outgoingCount = 0
+    this.ports.after(0, () => this.ports.pressure.remove(bytes))
+    return batches
+  }
+
+  private endSplit(offset: number): void {
+    this.splitOffsets.splice(this.splitOffsets.indexOf(offset), 1)
+  }
+
+  private stored(batch: Batch): void {
+    if (batch.splitOffset !== undefined) this.endSplit(batch.splitOffset)
+    this.waitingBytes -= batch.bytes
+    answer(batch, true)
     if (this.reads.length > 0) this.readAgain()
     this.owner?.committed()
     this.touch()
   }
 
-  private refuse(batch: Batch): void {
-    this.settled.rollBack(this.committedOffset())
-    this.refuseOne(batch)
-    if (this.builder.count === 0) return
-    this.builder.clear()
-    const gathered = this.gathered
-    this.gathered = new Batch()
-    this.refuseOne(gathered)
+  private refuse(failed: Batch | undefined, fromOffset: number): void {
+    this.settled.rollBack(fromOffset)
+    const batches = [...(failed === undefined ? [] : [failed]), ...this.takeUnsent()]
+    for (const batch of batches) this.takeBack(batch)
+    for (const batch of batches) answer(batch, false)
+    this.readAgain()
   }
 
   /** Its queue is deleted: what has gathered is accepted and never written, and no shard is made for it. */
   discard(): void {
-    const { publishers, tags } = this.gathered
-    this.gathered = new Batch()
-    this.builder.clear()
-    if (publishers.length === 0) return
-    this.ports.flushLater({
-      flush: () => {
-        for (const [index, publisher] of publishers.entries()) publisher.settled(tags[index] as number, true)
-      }
-    })
+    for (const batch of this.takeUnsent()) this.ports.flushLater({ flush: () => answer(batch, true) })
   }
 
-  /** Its shard cannot be opened, or has refused a batch. */
+  /** Refuses what the shard has not been given: it cannot be opened, or is too far behind. */
   refuseAll(): void {
-    this.refuse(new Batch())
+    this.refuse(undefined, this.shard?.endOffset() ?? 0)
   }
 
-  private refuseOne({ bytes, entries, publishers, tags, otherCount, otherBytes }: Batch): void {
+  private takeBack({ bytes, entries, otherCount, otherBytes, splitOffset }: Batch): void {
+    if (splitOffset !== undefined) {
+      this.endSplit(splitOffset)
+      // Its first parts may be stored.
+      if (splitOffset < (this.shard?.committedOffset() ?? 0)) this.settled.settle(splitOffset)
+    }
     this.waitingBytes -= bytes
-    this.unsettledBytes -= otherBytes
-    for (const entry of entries) this.unsettledBytes -= entry.bodySize
+    this.unsettledBytes -= bytes
     this.owner?.refused(entries, otherCount, otherBytes)
-    for (let index = 0; index < publishers.length; index++) (publishers[index] as Publisher).settled(tags[index] as number, false)
-    this.readAgain()
   }
 
   private readAgain(): void {
@@ -223,7 +320,7 @@ export class ShardLane implements LaneStore, TickWriter {
 
   read(fromOffset: number, bytesMax: number, callback: ReadCallback): void {
     const { shard } = this
-    if (shard === undefined || (fromOffset >= shard.committedOffset() && fromOffset < this.endOffset())) {
+    if (shard === undefined || (fromOffset >= this.committedOffset() && fromOffset < this.endOffset())) {
       this.reads.push({ fromOffset, bytesMax, callback })
       return
     }
@@ -233,7 +330,7 @@ export class ShardLane implements LaneStore, TickWriter {
     }
     const start = Math.max(fromOffset, shard.startOffset())
     const reading = shard.read(start, { bytesMax }).pipe(
-      Effect.map(({ batches, nextOffset }) => callback(this.decode(batches, start), nextOffset)),
+      Effect.flatMap((result) => this.decode(shard, result, start, callback)),
       Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], Math.max(shard.startOffset(), fromOffset + 1)))),
       Effect.catchAll((error: StorageError) =>
         Effect.zipRight(
@@ -245,7 +342,8 @@ export class ShardLane implements LaneStore, TickWriter {
     this.ports.run(reading)
   }
 
-  private decode(batches: ReadonlyArray<Uint8Array>, fromOffset: number): ReadonlyArray<StoredMessage> {
+  /** A split message ends the read. */
+  private decode(shard: Shard, { batches, nextOffset }: ReadResult, fromOffset: number, callback: ReadCallback) {
     const found: Array<StoredMessage> = []
     const cursor = new RecordCursor()
     for (const batch of batches) {
@@ -253,12 +351,28 @@ export class ShardLane implements LaneStore, TickWriter {
       while (cursor.next()) {
         const { offset } = cursor
         if (offset < fromOffset || this.settled.isSettled(offset)) continue
+        if (isLaterPart(cursor)) {
+          this.settled.settle(offset)
+          continue
+        }
         const failures = this.failuresByOffset.size === 0 ? 0 : (this.failuresByOffset.get(offset) ?? 0)
         const wasGivenOut = offset < this.restoredGivenOut
-        found.push({ message: this.reader.read(cursor), offset, arrivedAtMs: cursor.timestampMs, failures, wasGivenOut })
+        const one = { message: this.reader.read(cursor), offset, arrivedAtMs: cursor.timestampMs, failures, wasGivenOut }
+        if (this.reader.splitSize === 0) found.push(one)
+        else if (found.length > 0 || offset >= this.committedOffset()) return Effect.sync(() => callback(found, offset))
+        else return this.join(shard, one, this.reader.splitSize, callback)
       }
     }
-    return found
+    return Effect.sync(() => callback(found, nextOffset))
+  }
+
+  private join(shard: Shard, first: StoredMessage, bodySize: number, callback: ReadCallback) {
+    const { offset } = first
+    return Effect.map(joinParts(shard, offset, first.message, bodySize), (message) => {
+      if (message !== undefined) return callback([{ ...first, message }], offset + partCountOf(bodySize))
+      this.settle(offset, 0)
+      callback([], offset + 1)
+    })
   }
 
   settle(offset: number, bodySize: number): void {
@@ -271,7 +385,7 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   settleFrom(offset: number, bytes: number): void {
-    this.flush()
+    this.seal()
     this.settled.settle(offset, this.endOffset())
     this.unsettledBytes -= bytes
     this.settledBytes += bytes
@@ -285,7 +399,7 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   givenOut(offset: number): void {
-    this.givenOutOffset = offset
+    this.givenOutOffset = Math.max(this.givenOutOffset, offset)
     this.touch()
   }
 
@@ -312,7 +426,11 @@ export class ShardLane implements LaneStore, TickWriter {
     const runs = settled.outstandingCount <= stayingMax ? settled.settledRuns() : settled.wholeRuns()
     const committed = shard.committedOffset()
     return () => {
-      for (const [from, to] of runs) shard.drop?.(from, Math.min(to, committed))
+      for (const [first, to] of runs) {
+        // The message before the run may have its later parts in it.
+        const from = Math.max(first, Math.min(first + partsMax, this.splitEnd))
+        if (from < Math.min(to, committed)) shard.drop?.(from, Math.min(to, committed))
+      }
     }
   }
 

@@ -5,27 +5,23 @@
  * A queue's shards are called `__amqp.<hash of its name>.<when it was made>`, the partition being the priority: a queue that is made again
  * under its old name begins with new ones. Those of queues that do not outlive the process begin with `__amqp-passing.`, and go at the start.
  */
-import { createHash } from "node:crypto"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Live } from "@effectmq/schemas/config/Live"
-import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
-import { replayShard } from "@effectmq/storage/replayShard"
-import type { Cleanup, Durability, Shard, ShardOptions } from "@effectmq/storage/Shard"
+import type { Cleanup, Durability, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { isPersistentRecord } from "./MessageRecord.js"
 import type { QueueDeclaration } from "./Queue.js"
-import type { QueueStorage, StoredLane } from "./QueueStorage.js"
+import type { QueueStorage } from "./QueueStorage.js"
 import { SettledJournal } from "./SettledJournal.js"
-import type { LaneHead } from "./SettledRecords.js"
 import { ShardLane, type ShardLanePorts } from "./ShardLane.js"
 import type { Turns } from "./Turns.js"
 import type { WritePressure } from "./WritePressure.js"
+import { noEngine } from "@effectmq/storage/ShardEngines"
+import { type FoundShard, FoundShards, hashOf, keptPrefix, passingPrefix, queueOf } from "../internal/FoundShards.js"
+import { copyMessages, takeStock } from "../internal/LaneRecovery.js"
 
-const keptPrefix = "__amqp."
-const passingPrefix = "__amqp-passing."
 const journalTenant = "default"
 const journalTopic = "__amqp-settled"
 const barrierTopic = "__amqp-barrier"
@@ -42,14 +38,6 @@ export interface StoredQueuesOptions {
   readonly pressure: WritePressure
 }
 
-interface FoundShard {
-  readonly engine: ShardEngineService
-  readonly id: ShardId
-}
-
-const hashOf = (name: string): string => createHash("sha256").update(name).digest("hex").slice(0, 32)
-const queueOf = ({ tenant, topic }: ShardId): string => `${tenant}/${topic}`
-
 /** Options that follow a setting: a shard looks at its durability with each append. */
 const optionsOf = (durability: () => Durability, cleanup: Cleanup): ShardOptions => ({
   get durability() {
@@ -61,9 +49,20 @@ const optionsOf = (durability: () => Durability, cleanup: Cleanup): ShardOptions
 const quorumOptions: ShardOptions = { durability: "fsync", cleanup: "delete" }
 const passingOptions: ShardOptions = { durability: "os", cleanup: "delete" }
 
+/** Where and how one queue keeps its lanes. */
+interface Layout extends FoundShard {
+  readonly options: ShardOptions
+  readonly keepsAll: boolean
+  readonly lanesByPriority: Map<number, ShardLane>
+  /** Each opening of a shard holds one permit. A removal takes all, and so waits for them. */
+  readonly opening: Effect.Semaphore
+}
+
+const unsettledCount = ({ settled }: ShardLane, endOffset: number): number => endOffset - settled.lowest - settled.aboveCount
+
 export class StoredQueues {
-  /** Shards found at the start, by tenant and the hash of the queue's name. */
-  private readonly foundByQueue = new Map<string, Array<FoundShard>>()
+  private readonly found: FoundShards
+  private readonly pressureByEngine = new Map<string, WritePressure>()
   private made = 0
   private readonly classicOptions = optionsOf(() => this.options.durability.current, "delete")
   private readonly ports: ShardLanePorts
@@ -72,7 +71,9 @@ export class StoredQueues {
     private readonly options: StoredQueuesOptions,
     private readonly journal: SettledJournal
   ) {
-    const { pressure, run, turns } = options
+    const { engine, pressure, run, turns } = options
+    this.found = new FoundShards(engine, journal, run)
+    this.pressureByEngine.set(engine.name, pressure)
     this.ports = {
       pressure,
       flushLater: (writer) => turns.addWriter(writer),
@@ -94,142 +95,152 @@ export class StoredQueues {
       const barrier = yield* open(barrierTopic, { durability: "fsync", cleanup: "compact" })
       const journal = yield* Effect.orDie(SettledJournal.open(shard, barrier, turns.time as Time, run))
       const stored = new StoredQueues(options, journal)
-      yield* stored.find
+      yield* stored.found.find(options.engines ?? [])
       return stored
     })
   }
 
-  /** Finds the shards of queues; finishes removals that had begun, and removes what does not outlive a process. */
-  private get find(): Effect.Effect<void, StorageError> {
-    const { engine: usual, engines = [] } = this.options
-    return Effect.gen(this, function* () {
-      const exists = new Set<string>()
-      const shards: Array<FoundShard> = []
-      for (const engine of new Set([usual, ...engines])) for (const id of yield* engine.list) shards.push({ engine, id })
-      for (const { engine, id } of shards) {
-        if (id.topic.startsWith(passingPrefix) || this.journal.removedQueues.has(queueOf(id))) yield* engine.remove(id)
-        else if (id.topic.startsWith(keptPrefix)) {
-          exists.add(shardIdToString(id))
-          const queue = `${id.tenant}/${id.topic.split(".")[1]}`
-          this.foundByQueue.set(queue, [...(this.foundByQueue.get(queue) ?? []), { engine, id }])
-        }
-      }
-      for (const queue of this.journal.removedQueues) yield* this.journal.forget(queue, [])
-      yield* this.journal.clear((shard) => exists.has(shard))
-    })
+  /** Without it the next start counts as one after a crash. */
+  get close(): Effect.Effect<void, StorageError> {
+    return this.journal.close
   }
 
-  /** The storage of a queue, with what it held when the process ended. */
-  storageOf(tenant: string, declaration: QueueDeclaration): Effect.Effect<QueueStorage, StorageError> {
-    const { durable, kind, name, settings } = declaration
-    return Effect.gen(this, function* () {
-      const hash = hashOf(name)
-      const found = durable ? (this.foundByQueue.get(`${tenant}/${hash}`) ?? []) : []
-      // They stay known past a transient namesake: a second set of shards under one name would hide one of the two after a restart.
-      if (durable) this.foundByQueue.delete(`${tenant}/${hash}`)
-      const generation = `${this.options.turns.time.nowMs().toString(36)}-${(this.made++).toString(36)}`
-      const topic = found[0]?.id.topic ?? `${durable ? keptPrefix : passingPrefix}${hash}.${generation}`
-      const { engine: usual, engines = [] } = this.options
-      const engine = found[0]?.engine ?? engines.find((one) => one.name === settings.engine) ?? usual
-      const shardOptions = kind === "quorum" ? quorumOptions : durable ? this.classicOptions : passingOptions
-      const lanesByPriority = new Map<number, StoredLane>()
-      const keepsAll = kind === "quorum"
-      for (const one of found) lanesByPriority.set(one.id.partition, yield* this.restore(one, shardOptions, keepsAll))
-      return this.storage(engine, { tenant, topic, partition: 0 }, shardOptions, lanesByPriority, keepsAll)
-    })
-  }
-
-  private restore(
-    { engine, id }: FoundShard,
-    shardOptions: ShardOptions,
-    keepsAll: boolean
-  ): Effect.Effect<StoredLane, StorageError> {
-    return Effect.gen(this, function* () {
-      const shard = yield* engine.open(id, shardOptions)
-      const lane = new ShardLane(shardIdToString(id), this.ports, keepsAll)
-      const head = this.journal.hand(lane, shard)
-      const { settled } = lane
-      const countUnsettled = () => shard.endOffset() - settled.lowest - settled.aboveCount
-      if (countUnsettled() > 0) lane.unsettledBytes = yield* this.takeStock(lane, shard, head)
-      const count = countUnsettled()
-      lane.open(shard)
-      return { store: lane, fromOffset: settled.lowest, count, bytes: lane.unsettledBytes }
-    })
+  pressureOf(engine: string): WritePressure {
+    const pressure = this.pressureByEngine.get(engine) ?? this.options.pressure.branch()
+    this.pressureByEngine.set(engine, pressure)
+    return pressure
   }
 
   /**
-   * Bytes of the bodies that are not settled: those that were counted, and those that came since. On the way, what was only here for want of
-   * memory is settled: the process that it was to live in has ended.
+   * A new queue is about to be declared, so what is stored under its name is that of a deleted one. It is set aside and not removed: a queue
+   * that is missing from restored metadata looks the same.
    */
-  private takeStock(lane: ShardLane, shard: Shard, head: LaneHead | undefined): Effect.Effect<number, StorageError> {
-    const { keepsAll, settled } = lane
-    const isCounted = head !== undefined && head.countedTo <= shard.endOffset()
-    const countedTo = isCounted ? head.countedTo : 0
-    let bytes = isCounted ? head.bytes : 0
-    const passingFrom = !keepsAll && lane.passingTo > settled.lowest ? lane.passingFrom : countedTo
-    const from = Math.max(settled.lowest, Math.min(countedTo, passingFrom))
-    const replay = replayShard(shard, from, (batch) =>
-      forEachRecord(batch, (record) => {
-        const { offset, valueEnd, valueStart } = record
-        if (offset < from || settled.isSettled(offset)) return
-        const isKept = keepsAll || isPersistentRecord(record)
-        if (!isKept) settled.settle(offset)
-        if (isKept && offset >= countedTo) bytes += valueEnd - valueStart
-        else if (!isKept && offset < countedTo) bytes -= valueEnd - valueStart
-      })
-    )
-    return Effect.orDie(replay).pipe(Effect.map(() => Math.max(0, bytes)))
+  setAside(tenant: string, name: string): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const shards = yield* this.found.of(tenant, name, undefined)
+      if (shards.length === 0) return
+      yield* this.found.setLeftover(shards, true)
+      const warning = Effect.logWarning("messages of an earlier queue of this name are set aside until the queue is deleted")
+      yield* Effect.annotateLogs(warning, { tenant, queue: name })
+    })
   }
 
-  private storage(
-    engine: ShardEngineService,
-    id: ShardId,
-    shardOptions: ShardOptions,
-    lanesByPriority: Map<number, StoredLane>,
-    keepsAll: boolean
-  ): QueueStorage {
-    const { journal } = this
-    const queue = queueOf(id)
-    // Each opening of a shard holds one permit. A removal takes all, and so waits for them.
-    const opening = Effect.unsafeMakeSemaphore(Number.MAX_SAFE_INTEGER)
-    const open = (lane: ShardLane, partition: number) =>
-      this.options.run(
-        engine.open({ ...id, partition }, shardOptions).pipe(
-          Effect.map((shard) => lane.open(shard)),
-          Effect.catchAll((error) =>
-            Effect.zipRight(
-              Effect.logError("a queue cannot store messages", { queue, error: error.message }),
-              Effect.sync(() => lane.refuseAll())
-            )
-          ),
-          opening.withPermits(1)
+  /** Forgets the messages of a queue that is deleted before it could be opened. */
+  discard(tenant: string, name: string): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => this.found.remove(this.found.take(tenant, name)))
+  }
+
+  /** The storage of a queue, with what it held when the process ended. After a failure it can be tried again. */
+  storageOf(tenant: string, declaration: QueueDeclaration): Effect.Effect<QueueStorage, StorageError> {
+    const { durable, name, settings } = declaration
+    const { found, journal } = this
+    return Effect.gen(this, function* () {
+      if (!durable) return this.storage(yield* this.layoutOf(tenant, declaration, undefined), Effect.void)
+      yield* journal.begin
+      const all = yield* found.of(tenant, name, settings.engine)
+      if (settings.recoversLeftovers === true) yield* found.setLeftover(all, false)
+      const own = all.filter(({ id }) => !journal.leftoverQueues.has(queueOf(id)))
+      const layout = yield* this.layoutOf(tenant, declaration, own[0])
+      // A queue has a second set of shards if it was used while the first was out of sight.
+      const later = own.filter(({ id }) => id.topic !== layout.id.topic)
+      const lanes = yield* Effect.forEach(own, (shard) => Effect.map(this.restore(shard, layout), (lane) => ({ shard, lane })))
+      for (const { lane, shard } of lanes) {
+        if (later.includes(shard)) yield* copyMessages(lane, yield* this.openLane(layout, shard.id.partition))
+        else layout.lanesByPriority.set(shard.id.partition, lane)
+      }
+      yield* found.remove(found.take(tenant, name, (shard) => later.includes(shard)))
+      found.take(tenant, name, (shard) => own.includes(shard))
+      for (const lane of layout.lanesByPriority.values()) journal.adopt(lane)
+      return this.storage(layout, this.discard(tenant, name))
+    })
+  }
+
+  private layoutOf(
+    tenant: string,
+    { durable, kind, name, settings }: QueueDeclaration,
+    found: FoundShard | undefined
+  ): Effect.Effect<Layout, StorageError> {
+    const { engine: usual, engines = [], turns } = this.options
+    const wanted = settings.engine ?? usual.name
+    const engine = found?.engine ?? [usual, ...engines].find((one) => one.name === wanted)
+    if (engine === undefined)
+      return Effect.fail(
+        noEngine(
+          wanted,
+          engines.map((one) => one.name)
         )
       )
+    const generation = `${turns.time.nowMs().toString(36)}-${(this.made++).toString(36)}`
+    const topic = found?.id.topic ?? `${durable ? keptPrefix : passingPrefix}${hashOf(name)}.${generation}`
+    return Effect.succeed({
+      engine,
+      id: { tenant, topic, partition: 0 },
+      options: kind === "quorum" ? quorumOptions : durable ? this.classicOptions : passingOptions,
+      keepsAll: kind === "quorum",
+      lanesByPriority: new Map(),
+      opening: Effect.unsafeMakeSemaphore(Number.MAX_SAFE_INTEGER)
+    })
+  }
+
+  private newLane({ engine, id }: FoundShard, keepsAll: boolean): ShardLane {
+    return new ShardLane(shardIdToString(id), { ...this.ports, pressure: this.pressureOf(engine.name) }, keepsAll)
+  }
+
+  private restore(found: FoundShard, { keepsAll, options }: Layout): Effect.Effect<ShardLane, StorageError> {
+    return Effect.gen(this, function* () {
+      const shard = yield* found.engine.open(found.id, options)
+      const lane = this.newLane(found, keepsAll)
+      const head = this.journal.hand(lane, shard)
+      if (unsettledCount(lane, shard.endOffset()) > 0) lane.unsettledBytes = yield* takeStock(lane, shard, head)
+      lane.open(shard)
+      return lane
+    })
+  }
+
+  private openLane(layout: Layout, partition: number): Effect.Effect<ShardLane, StorageError> {
+    const { engine, id, lanesByPriority } = layout
+    const known = lanesByPriority.get(partition)
+    if (known !== undefined) return Effect.succeed(known)
+    return Effect.tap(this.restore({ engine, id: { ...id, partition } }, layout), (lane) => lanesByPriority.set(partition, lane))
+  }
+
+  /** Its shard is made when the first message needs it. */
+  private emptyLane({ engine, id: first, keepsAll, opening, options }: Layout, partition: number): ShardLane {
+    const id: ShardId = { ...first, partition }
+    const lane = this.newLane({ engine, id }, keepsAll)
+    const open = () => {
+      lane.openLater = undefined
+      const failed = (error: StorageError) => {
+        lane.openLater = open
+        lane.refuseAll()
+        return Effect.logError("a queue cannot store messages", { queue: queueOf(id), error: error.message })
+      }
+      const opened = Effect.map(engine.open(id, options), (shard) => lane.open(shard))
+      this.options.run(opened.pipe(Effect.catchAll(failed), opening.withPermits(1)))
+    }
+    lane.openLater = open
+    return lane
+  }
+
+  private storage(layout: Layout, removeLeftovers: Effect.Effect<void, StorageError>): QueueStorage {
+    const { engine, id, lanesByPriority, opening } = layout
     return {
       priorities: [...lanesByPriority.keys()],
       lane: (priority, owner) => {
-        let stored = lanesByPriority.get(priority)
-        if (stored === undefined) {
-          const lane = new ShardLane(shardIdToString({ ...id, partition: priority }), this.ports, keepsAll)
-          lane.openLater = () => open(lane, priority)
-          stored = { store: lane, fromOffset: 0, count: 0, bytes: 0 }
-          lanesByPriority.set(priority, stored)
-        }
-        ;(stored.store as ShardLane).owner = owner
-        return stored
+        const store = lanesByPriority.get(priority) ?? this.emptyLane(layout, priority)
+        lanesByPriority.set(priority, store)
+        store.owner = owner
+        const count = unsettledCount(store, store.endOffset())
+        return { store, fromOffset: store.settled.lowest, count, bytes: store.unsettledBytes }
       },
-      whenSettled: (callback) => journal.whenDurable(callback),
+      whenSettled: (callback) => this.journal.whenDurable(callback),
       remove: Effect.suspend(() => {
-        const lanes = [...lanesByPriority.values()].map(({ store }) => store as ShardLane)
+        const lanes = [...lanesByPriority.values()]
         for (const lane of lanes) lane.discard()
         if (!lanes.some((lane) => lane.isOpen)) return Effect.void
-        return journal
-          .markRemoved(queue)
-          .pipe(
-            Effect.andThen(Effect.forEach(lanesByPriority.keys(), (partition) => engine.remove({ ...id, partition }))),
-            Effect.andThen(journal.forget(queue, lanes))
-          )
-      }).pipe(opening.withPermits(Number.MAX_SAFE_INTEGER))
+        const shards = [...lanesByPriority.keys()].map((partition) => ({ engine, id: { ...id, partition } }))
+        return this.found.remove(shards, lanes)
+      }).pipe(opening.withPermits(Number.MAX_SAFE_INTEGER), Effect.zipRight(removeLeftovers))
     }
   }
 }

@@ -140,6 +140,9 @@ export class StreamQueue implements Queue, TurnTaker {
       this.wake()
       return
     }
+    // If the shard refuses it for its size, that must hit no others.
+    if (message.bodySize >= batchBytesMax) this.flush()
+    this.more.pressure?.touch()
     this.writer.append(this.builder, message, this.turns.now())
     if (publisher !== undefined) {
       this.publishers.push(publisher)

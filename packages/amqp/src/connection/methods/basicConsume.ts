@@ -30,6 +30,7 @@ export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
   if (refusal !== undefined) throw refusal
   const { noAck, exclusive, nowait, arguments: given } = method
   if (queue.kind === "stream") {
+    channel.checkAvailable(queue)
     if (noAck)
       throw new AmqpError("notImplemented", `no_ack is not supported by streams: queue '${name}' in vhost '${host.name}'`)
     if (channel.prefetch === 0) {

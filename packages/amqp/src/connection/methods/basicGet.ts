@@ -2,6 +2,8 @@
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Handler } from "../methodHandlers.js"
 import { queueNameOf } from "../names.js"
+import type { Queue } from "../../queue/Queue.js"
+import type { Channel } from "../Channel.js"
 
 export const basicGet: Handler<"basic.get"> = (channel, { noAck, queue: given }) => {
   const { connection, host, rights } = channel
@@ -16,6 +18,12 @@ export const basicGet: Handler<"basic.get"> = (channel, { noAck, queue: given })
       `cannot obtain access to single active consumer queue '${name}' in vhost '${host.name}'`
     )
   }
+  channel.whenCurrent(queue, "basic.get", () => get(channel, queue, noAck))
+}
+
+const get = (channel: Channel, queue: Queue, noAck: boolean): void => {
+  const { connection } = channel
+  channel.checkAvailable(queue)
   channel.wait((done) => {
     queue.get(noAck, (message, redelivered, delivery, left) => {
       // The channel has gone meanwhile: the message goes back.

@@ -17,8 +17,10 @@ import { replyAddress } from "../publish.js"
 const answer = (channel: Channel, queue: Queue, nowait: boolean): void => {
   channel.lastQueue = queue.name
   if (nowait) return
-  const { consumers, ready } = queue.counts()
-  channel.send("queue.declare-ok", { queue: queue.name, messageCount: ready, consumerCount: consumers })
+  channel.whenCurrent(queue, "queue.declare", () => {
+    const { consumers, ready } = queue.counts()
+    channel.send("queue.declare-ok", { queue: queue.name, messageCount: ready, consumerCount: consumers })
+  })
 }
 
 const checkTopic = ({ connection, host, rights }: Channel, definition: QueueDefinition): void => {

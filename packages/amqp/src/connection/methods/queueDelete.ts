@@ -15,8 +15,11 @@ export const queueDelete: Handler<"queue.delete"> = (channel, { ifEmpty, ifUnuse
     return
   }
   const hosted = host.queueNamed(name, connection)
-  const { consumers, ready } = hosted.queue.counts()
-  if (ifUnused && consumers > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' in use`)
-  if (ifEmpty && ready > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' not empty`)
-  channel.wait((done) => host.deleteQueue(hosted, (error, count = 0) => done(error, () => answer(count))), "queue.delete")
+  channel.whenCurrent(hosted.queue, "queue.delete", () => {
+    if (ifEmpty) channel.checkAvailable(hosted.queue)
+    const { consumers, ready } = hosted.queue.counts()
+    if (ifUnused && consumers > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' in use`)
+    if (ifEmpty && ready > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' not empty`)
+    channel.wait((done) => host.deleteQueue(hosted, (error, count = 0) => done(error, () => answer(count))), "queue.delete")
+  })
 }

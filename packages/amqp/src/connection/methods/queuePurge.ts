@@ -10,6 +10,9 @@ export const queuePurge: Handler<"queue.purge"> = (channel, { nowait, queue: giv
   if (!rights.read(name)) throw connection.refused("read", `queue '${name}'`)
   if (queue.kind === "stream")
     throw new AmqpError("notImplemented", `queue.purge not supported by stream queue '${name}' in vhost '${host.name}'`)
-  const messageCount = queue.purge()
-  if (!nowait) channel.send("queue.purge-ok", { messageCount })
+  channel.whenCurrent(queue, "queue.purge", () => {
+    channel.checkAvailable(queue)
+    const messageCount = queue.purge()
+    if (!nowait) channel.send("queue.purge-ok", { messageCount })
+  })
 }

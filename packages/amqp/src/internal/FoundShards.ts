@@ -1,0 +1,105 @@
+/**
+ * The shards of queues that were in the engines at the start, until their queues are open. An engine that is down holds up only its own.
+ */
+import { createHash } from "node:crypto"
+import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import type { SettledJournal } from "../queue/SettledJournal.js"
+import type { ShardLane } from "../queue/ShardLane.js"
+
+export const keptPrefix = "__amqp."
+export const passingPrefix = "__amqp-passing."
+
+export interface FoundShard {
+  readonly engine: ShardEngineService
+  readonly id: ShardId
+}
+
+export const hashOf = (name: string): string => createHash("sha256").update(name).digest("hex").slice(0, 32)
+export const queueOf = ({ tenant, topic }: ShardId): string => `${tenant}/${topic}`
+const keyOf = (tenant: string, name: string): string => `${tenant}/${keptPrefix}${hashOf(name)}`
+const queuesOf = (shards: ReadonlyArray<FoundShard>): ReadonlySet<string> => new Set(shards.map(({ id }) => queueOf(id)))
+
+export class FoundShards {
+  private readonly shardsByKey = new Map<string, ReadonlyArray<FoundShard>>()
+  private readonly unlisted = new Set<ShardEngineService>()
+
+  constructor(
+    private readonly usual: ShardEngineService,
+    private readonly journal: SettledJournal,
+    private readonly run: (effect: Effect.Effect<void>) => void
+  ) {}
+
+  /** Finds the shards of queues; finishes removals that had begun, and removes what does not outlive a process. */
+  find(engines: ReadonlyArray<ShardEngineService>): Effect.Effect<void, StorageError> {
+    const { journal, usual } = this
+    return Effect.gen(this, function* () {
+      const all: Array<FoundShard> = []
+      for (const engine of new Set([usual, ...engines])) {
+        const listed = yield* Effect.either(engine.list)
+        if (listed._tag === "Right") for (const id of listed.right) all.push({ engine, id })
+        else if (engine === usual) return yield* listed.left
+        else this.unlisted.add(engine)
+      }
+      for (const shard of all) this.add(shard)
+      const dead = all.filter(({ id }) => id.topic.startsWith(passingPrefix) || journal.removedQueues.has(queueOf(id)))
+      yield* this.erase(dead, this.unlisted.size === 0 ? [...journal.removedQueues] : [], [])
+      const exists = new Set(all.map(({ id }) => shardIdToString(id)))
+      if (this.unlisted.size === 0) yield* journal.clear((shard) => exists.has(shard))
+    })
+  }
+
+  private add(shard: FoundShard): void {
+    const queue = queueOf(shard.id)
+    if (!shard.id.topic.startsWith(keptPrefix) || this.journal.removedQueues.has(queue)) return
+    const key = queue.slice(0, queue.lastIndexOf("."))
+    this.shardsByKey.set(key, [...(this.shardsByKey.get(key) ?? []), shard])
+  }
+
+  /** All under that name, the oldest first. Fails while an engine that may have some cannot be listed. */
+  of(tenant: string, name: string, engineName: string | undefined): Effect.Effect<ReadonlyArray<FoundShard>, StorageError> {
+    const key = keyOf(tenant, name)
+    return Effect.gen(this, function* () {
+      for (const engine of this.unlisted) {
+        if (engine.name !== engineName && (this.shardsByKey.has(key) || !this.journal.knows(key))) continue
+        const ids = yield* engine.list
+        if (this.unlisted.delete(engine)) for (const id of ids) this.add({ engine, id })
+      }
+      return [...(this.shardsByKey.get(key) ?? [])].sort((left, right) => (left.id.topic < right.id.topic ? -1 : 1))
+    })
+  }
+
+  /** Takes those under that name off the list, and answers them. */
+  take(tenant: string, name: string, which: (shard: FoundShard) => boolean = () => true): ReadonlyArray<FoundShard> {
+    const key = keyOf(tenant, name)
+    const all = this.shardsByKey.get(key) ?? []
+    const rest = all.filter((shard) => !which(shard))
+    if (rest.length === 0) this.shardsByKey.delete(key)
+    else this.shardsByKey.set(key, rest)
+    return all.filter(which)
+  }
+
+  setLeftover(shards: ReadonlyArray<FoundShard>, isLeftover: boolean): Effect.Effect<void, StorageError> {
+    return Effect.forEach(queuesOf(shards), (queue) => this.journal.setLeftover(queue, isLeftover), { discard: true })
+  }
+
+  /** Done when no restart would bring them back. */
+  remove(shards: ReadonlyArray<FoundShard>, lanes: ReadonlyArray<ShardLane> = []): Effect.Effect<void, StorageError> {
+    const queues = [...queuesOf(shards)]
+    const marked = Effect.forEach(queues, (queue) => this.journal.markRemoved(queue))
+    return Effect.zipRight(marked, this.erase(shards, queues, lanes))
+  }
+
+  /** Nobody waits for another engine than the usual one. What fails there is done at the next start. */
+  private erase(shards: ReadonlyArray<FoundShard>, queues: ReadonlyArray<string>, lanes: ReadonlyArray<ShardLane>) {
+    const erased = Effect.zipRight(
+      Effect.forEach(shards, ({ engine, id }) => engine.remove(id)),
+      Effect.forEach(queues, (queue) => this.journal.forget(queue, lanes), { discard: true })
+    )
+    if (shards.every(({ engine }) => engine === this.usual)) return erased
+    const warn = ({ message }: StorageError) => Effect.logWarning("a deleted queue keeps its space until the next start", message)
+    return Effect.sync(() => this.run(Effect.catchAll(erased, warn)))
+  }
+}
