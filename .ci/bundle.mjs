@@ -6,7 +6,7 @@
  */
 import { existsSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
-import { dirname, join } from "node:path"
+import { dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
 import { machineCode } from "./machineCode.mjs"
 
@@ -14,8 +14,15 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = join(root, "services", "cli", "dist", "bundle")
 const inputsPath = join(folder, "inputs.json")
 
-/** What `ws` and `msgpackr` use only where it is there. */
-const optional = ["msgpackr-extract", "bufferutil", "utf-8-validate"]
+/** What storage, `ws` and `msgpackr` use only where it is there. */
+const optional = ["better-sqlite3", "msgpackr-extract", "bufferutil", "utf-8-validate"]
+
+/** What CommonJS packages inside the bundle expect. */
+const forCommonJs = [
+  'import { createRequire as requireFrom } from "node:module";',
+  "const require = requireFrom(import.meta.url);",
+  'const bundleFolder = require("node:url").fileURLToPath(new globalThis.URL(".", import.meta.url));'
+].join(" ")
 
 const isFresh = () => {
   try {
@@ -44,7 +51,7 @@ const linkBinaries = ({ inputs }) => {
   // Its loader takes whatever fits the machine, whosever it is.
   if (found.length > 1) throw new Error(`more than one package brings its binaries: ${found.join(", ")}`)
   rmSync(binaries, { force: true, recursive: true })
-  if (found[0] !== undefined) symlinkSync(found[0], binaries)
+  if (found[0] !== undefined) symlinkSync(relative(dirname(binaries), found[0]), binaries)
 }
 
 /** Brings the bundle up to date; throws where that fails, and leaves none then. */
@@ -71,8 +78,8 @@ export const bundle = async () => {
     legalComments: "none",
     logLevel: "warning",
     external: [...Object.keys(machineCode()), ...optional],
-    // For CommonJS packages inside.
-    banner: { js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url)' }
+    banner: { js: forCommonJs },
+    define: { __dirname: "bundleFolder" }
   })
   importedOnDemandOnlyModules(metafile)
   linkBinaries(metafile)

@@ -7,15 +7,14 @@
  *     dist/bundle/       the code, of other packages too, all but those of machine code
  *     dist/bundle/dashboard/   the page for operators
  *     dist/testing/      types of `effectmq/testing`
- *     dist/prebuilds/    binaries of SQLite for all machines
+ *     dist/prebuilds/    binaries of the fallback SQLite driver for all machines
  */
 import { spawnSync } from "node:child_process"
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs"
-import { dirname, join } from "node:path"
+import { join } from "node:path"
 import process from "node:process"
-import { fileURLToPath } from "node:url"
+import { installPackages, root } from "./dependencies.mjs"
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const made = join(root, "services", "cli", "dist")
 const target = join(root, "dist")
 
@@ -36,6 +35,7 @@ const compiler = join(root, "node_modules", "typescript", "bin", "tsc")
 const { npm_lifecycle_event: event, _PACOTE_NO_PREPARE_: clonedByNpm } = process.env
 // Who works in a clone of his own packs nothing when he installs its tools.
 if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler))) {
+  installPackages()
   const { status } = spawnSync(process.execPath, [compiler, "-b"], { cwd: root, stdio: "inherit" })
   if (status !== 0) process.exit(1)
   const { bundle } = await import("./bundle.mjs")

@@ -6,51 +6,16 @@
  * says that it did not run.
  */
 import { spawnSync } from "node:child_process"
-import { createHash } from "node:crypto"
-import { accessSync, constants, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
-import { dirname, join } from "node:path"
-import { fileURLToPath } from "node:url"
+import { accessSync, constants, existsSync, rmSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
 import { bundle } from "./bundle.mjs"
 import { buildDashboard } from "./dashboard.mjs"
-
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const stampPath = join(root, "node_modules", ".effectmq-setup")
-const say = (text) => process.stderr.write(`setup: ${text}\n`)
-
-const run = (command, args, options = {}) =>
-  spawnSync(command, args, { cwd: root, stdio: ["ignore", "inherit", "inherit"], ...options })
+import { buildSqlite, installPackages, root, run, say } from "./dependencies.mjs"
 
 const major = Number(process.versions.node.split(".")[0])
 if (major < 20) {
   say(`Node 20 or newer is needed; this is ${process.version}`)
   process.exit(1)
-}
-
-/** One hash over everything that decides what npm installs. */
-const dependenciesHash = () => {
-  const hash = createHash("sha256").update(process.version)
-  const below = (folder) =>
-    existsSync(join(root, folder)) ? readdirSync(join(root, folder)).map((name) => `${folder}/${name}`) : []
-  const folders = [".", "schemas", "test", ...below("packages"), ...below("services")]
-  for (const file of ["package-lock.json", ...folders.map((folder) => `${folder}/package.json`)]) {
-    const path = join(root, file)
-    if (existsSync(path)) hash.update(file).update(readFileSync(path))
-  }
-  return hash.digest("hex")
-}
-
-const installPackages = () => {
-  const stamp = existsSync(stampPath) ? readFileSync(stampPath, "utf8") : ""
-  if (stamp === dependenciesHash()) return
-  say("installing npm packages, which takes a minute the first time")
-  // Not `npm ci`: it fails where optional packages of other platforms cannot be had. Nothing is saved: versions of npm differ in
-  // what they write to a lock file, and who starts a broker wants a clean tree. No package needs its scripts: binaries come as files.
-  const result = run("npm", ["install", "--ignore-scripts", "--no-save", "--no-audit", "--no-fund", "--loglevel=error"])
-  if (result.status !== 0) {
-    say("npm install failed")
-    process.exit(1)
-  }
-  writeFileSync(stampPath, dependenciesHash())
 }
 
 const compile = () => {
@@ -162,6 +127,7 @@ const bundleCommandLine = () =>
 const buildPage = () => buildDashboard().catch((error) => say(`the dashboard could not be built: ${error.message}`))
 
 installPackages()
+buildSqlite()
 compile()
 await buildPage()
 await bundleCommandLine()

@@ -9,12 +9,16 @@ import { execPath } from "node:process"
 import { fileURLToPath } from "node:url"
 import { freePort } from "../support/BrokerProcess.js"
 import { Tool } from "../support/Tool.js"
+import { until } from "../support/Until.js"
 
 export const root = fileURLToPath(new URL("../../", import.meta.url))
 
 /** npm sets variables for what it runs, as these tests are: the npm of the project must not hear of them. */
 const environment = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm_|EFFECTMQ_|NODE_ENV$|VITEST)/i.test(name))),
+  // Nothing but the registry is asked: no binary of better-sqlite3 and no headers are downloaded.
+  npm_config_build_from_source: "better-sqlite3",
+  npm_config_nodedir: join(execPath, "..", ".."),
   CC: "false",
   CXX: "false"
 }
@@ -55,7 +59,7 @@ export class Project {
   }
 
   /** Starts a broker by the command line that was installed, and has it deliver a message. */
-  async serves(): Promise<string> {
+  async serves(driver = "@photostructure/sqlite"): Promise<string> {
     const port = await freePort()
     const settings = ["mqtt.ws.enabled=false", "kafka.tcp.enabled=false", `mqtt.tcp.port=${port}`, "admin.http.port=0"]
     const data = join(this.folder, "data")
@@ -63,6 +67,7 @@ export class Project {
     try {
       await broker.says(/ serves /)
       await broker.says(/http:\/\/127\.0\.0\.1:\d+/)
+      await until(() => (broker.stdout + broker.stderr).includes(driver), `the log names ${driver}`)
       const [admin = ""] = /http:\/\/127\.0\.0\.1:\d+/.exec(broker.stdout) ?? []
       const page = await (await fetch(admin)).text()
       if (!page.includes("<title>EffectMQ</title>")) throw new Error(`no dashboard: ${page.slice(0, 200)}`)

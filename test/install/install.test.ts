@@ -3,7 +3,7 @@
  * empty project, without a compiler, and they run there.
  */
 import { execFile } from "node:child_process"
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs"
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { execPath } from "node:process"
@@ -32,6 +32,13 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   it("the command line of a tarball starts a broker that delivers", async () => {
     await project.install(tarball("effectmq"))
     expect(await project.serves()).toBe("hello")
+  })
+
+  const binary = join("node_modules", "better-sqlite3", "build", "Release", "better_sqlite3.node")
+  it.runIf(existsSync(join(root, binary)))("it runs on @effect/sql-sqlite-node once better-sqlite3 is built", async () => {
+    await project.install("--ignore-scripts", tarball("effectmq"))
+    cpSync(join(root, binary), join(project.folder, binary))
+    expect(await project.serves("@effect/sql-sqlite-node")).toBe("hello")
   })
 
   it.runIf(isFull)(

@@ -74,6 +74,7 @@ export interface Workspace {
 interface Manifest {
   readonly name: string
   readonly dependencies?: Record<string, string>
+  readonly optionalDependencies?: Record<string, string>
   readonly peerDependencies?: Record<string, string>
   readonly devDependencies?: Record<string, string>
 }
@@ -86,12 +87,12 @@ export const workspaces: ReadonlyArray<Workspace> = paths
   .filter((path) => /^(schemas|test|packages\/[^/]+|services\/[^/]+)\/package\.json$/.test(path))
   .map((path) => {
     const folder = path.slice(0, -"/package.json".length)
-    const { name, dependencies = {}, peerDependencies = {}, devDependencies = {} } = manifest(path)
+    const { name, dependencies = {}, optionalDependencies = {}, peerDependencies = {}, devDependencies = {} } = manifest(path)
     return {
       name: folder.split("/").at(-1) as string,
       folder,
       packageName: name,
-      dependencies: new Set(Object.keys({ ...dependencies, ...peerDependencies })),
+      dependencies: new Set(Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies })),
       devDependencies: new Set(Object.keys(devDependencies))
     }
   })

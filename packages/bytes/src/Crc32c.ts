@@ -4,7 +4,18 @@
  * Short ranges are done here eight bytes at a time; longer ones by the native code, whose call costs more than it saves below
  * about 256 bytes.
  */
-import { crc32c as crc32cNative } from "@node-rs/crc32"
+import { createRequire } from "node:module"
+
+/** undefined on a machine for which the package has no binary. */
+const loadNative = (): ((bytes: Uint8Array, previous: number) => number) | undefined => {
+  try {
+    return (createRequire(import.meta.url)("@node-rs/crc32") as typeof import("@node-rs/crc32")).crc32c
+  } catch {
+    return undefined
+  }
+}
+
+const crc32cNative = loadNative()
 
 const nativeBytesMin = 256
 
@@ -26,7 +37,7 @@ for (let index = 256; index < tables.length; index++) {
  * `previous` is the checksum of what comes before the range, so that a text can be summed in pieces.
  */
 export const crc32c = (bytes: Uint8Array, start = 0, end = bytes.length, previous = 0): number =>
-  end - start > nativeBytesMin
+  end - start > nativeBytesMin && crc32cNative !== undefined
     ? crc32cNative(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end), previous)
     : crc32cSliced(bytes, start, end, previous)
 

@@ -15,7 +15,7 @@
  */
 import * as SqlClient from "@effect/sql/SqlClient"
 import type { SqlError } from "@effect/sql/SqlError"
-import * as SqliteClient from "@effectmq/storage/SqliteClient"
+import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -29,6 +29,8 @@ import { EventsCut, EventStoreError, type EventStoreErrorReason, SequenceConflic
 export interface SqliteEventStoreOptions {
   /** Its directory must be there. SQLite keeps `<filename>-wal` beside it while the store is open. */
   readonly filename: string
+  /** Default: `@effect/sql-sqlite-node` where its binary loads. */
+  readonly driver?: SqliteDriver.SqliteDriver
 }
 
 const schemaVersion = 1
@@ -102,7 +104,7 @@ interface SnapshotRow {
 const snapshotOf = (row: SnapshotRow | undefined): StoredSnapshot | undefined =>
   row === undefined ? undefined : { sequence: row.sequence, count: row.count, text: row.events, hash: row.hash }
 
-const open = (filename: string) => {
+const open = ({ driver, filename }: SqliteEventStoreOptions) => {
   const errorOf = (doing: string) => (reason: EventStoreErrorReason, what: string, cause?: unknown) =>
     new EventStoreError({ reason, message: `${doing} ${filename}: ${what}. ${adviceByReason[reason]}`, cause })
   const textOf = (cause: unknown) => (cause instanceof Error ? cause.message : String(cause))
@@ -122,7 +124,7 @@ const open = (filename: string) => {
   return guarded(
     "opening",
     Effect.gen(function* () {
-      const context = yield* Layer.build(SqliteClient.layer({ filename }))
+      const context = yield* Layer.build(SqliteDriver.layer({ filename, driver }))
       const sql = Context.get(context, SqlClient.SqlClient)
       const refuse = (reason: EventStoreErrorReason, what: string) => Effect.fail(errorOf("opening")(reason, what))
 
@@ -261,7 +263,7 @@ const open = (filename: string) => {
 }
 
 export const make = (options: SqliteEventStoreOptions): Effect.Effect<EventStoreService, EventStoreError, Scope.Scope> =>
-  open(options.filename)
+  open(options)
 
 export const layer = (options: SqliteEventStoreOptions): Layer.Layer<EventStore, EventStoreError> =>
   Layer.scoped(EventStore, make(options))

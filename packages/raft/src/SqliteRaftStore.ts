@@ -12,7 +12,7 @@
 import * as SqlClient from "@effect/sql/SqlClient"
 import type { Disk } from "@effectmq/storage/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
-import * as SqliteClient from "@effectmq/storage/SqliteClient"
+import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -27,6 +27,8 @@ import { RaftStore, type RaftStoreError, type RaftStoreService } from "./RaftSto
 export interface SqliteRaftStoreOptions {
   /** Its directory must be there. `<filename>-wal` and `<filename>-witness` belong to it. */
   readonly filename: string
+  /** Default: `@effect/sql-sqlite-node` where its binary loads. */
+  readonly driver?: SqliteDriver.SqliteDriver
   /** Size of SQLite's log from which it is carried into the database; 1 MiB where not given. */
   readonly checkpointBytes?: number
 }
@@ -63,4 +65,4 @@ export const layerOver = (
 
 /** On this machine's disk. */
 export const layer = (options: SqliteRaftStoreOptions): Layer.Layer<RaftStore, RaftStoreError> =>
-  layerOver(options, (filename) => SqliteClient.layer({ filename })).pipe(Layer.provide(NodeDisk.layer))
+  layerOver(options, (filename) => SqliteDriver.layer({ filename, driver: options.driver })).pipe(Layer.provide(NodeDisk.layer))

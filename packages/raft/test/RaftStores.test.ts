@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { driverCases } from "@effectmq/testing/SqliteDrivers"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as MemoryRaftStore from "../src/MemoryRaftStore.js"
@@ -19,10 +20,12 @@ raftStoreSuite("MemoryRaftStore", 40, () => {
   return { use: over(() => MemoryRaftStore.layerOver(contents)), remove: () => {} }
 })
 
-raftStoreSuite("SqliteRaftStore", 12, () => {
-  const directory = mkdtempSync(join(tmpdir(), "effectmq-raft-store-"))
-  return {
-    use: over(() => SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") })),
-    remove: () => rmSync(directory, { recursive: true, force: true })
-  }
-})
+for (const { name, next } of await driverCases()) {
+  raftStoreSuite(`SqliteRaftStore on ${name}`, 6, () => {
+    const directory = mkdtempSync(join(tmpdir(), "effectmq-raft-store-"))
+    return {
+      use: over(() => SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite"), driver: next() })),
+      remove: () => rmSync(directory, { recursive: true, force: true })
+    }
+  })
+}

@@ -29,7 +29,7 @@ beforeAll(async () => {
     platform: "node",
     format: "cjs",
     conditions: ["source"],
-    external: ["@photostructure/sqlite", "@node-rs/crc32"],
+    external: ["better-sqlite3", "@photostructure/sqlite", "@node-rs/crc32"],
     logLevel: "error",
     logOverride: { "empty-import-meta": "silent" }
   })

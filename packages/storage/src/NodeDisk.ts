@@ -9,6 +9,7 @@ import { dirname, join } from "node:path"
 import { pid } from "node:process"
 import * as Layer from "effect/Layer"
 import { Disk, DiskError, type DiskErrorCode, type DiskFile, type DiskService } from "./Disk.js"
+import { hasBetterSqlite, openBetterSqlite, openPrebuilt } from "./internal/SqliteLibraries.js"
 import { SqliteFile } from "./SqliteClient.js"
 
 interface OpenFile extends DiskFile {
@@ -41,7 +42,11 @@ const descriptorOf = (file: DiskFile): number => (file as OpenFile).descriptor
 
 const lockDirectory = (directory: string): (() => void) => {
   const ownerPath = join(directory, "lock.owner")
-  const database = attempt("open the lock of", directory, () => new SqliteFile(join(directory, "lock")))
+  const database = attempt(
+    "open the lock of",
+    directory,
+    () => new SqliteFile(join(directory, "lock"), hasBetterSqlite() ? openBetterSqlite : openPrebuilt)
+  )
   try {
     database.run("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE")
   } catch (cause) {

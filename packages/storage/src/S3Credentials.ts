@@ -27,7 +27,7 @@ const tokenSeconds = 300
 export const keysOfFile = (text: string, profile: string): S3Keys | undefined => {
   const values = new Map<string, string>()
   let current = ""
-  for (const line of text.split(/\r?\n/)) {
+  for (const line of text.split(/[\r\n]+/)) {
     const heading = /^\s*\[\s*(?:profile\s+)?([^\]]+?)\s*\]/.exec(line)
     if (heading !== null) current = heading[1] as string
     const setting = /^\s*([a-z_]+)\s*=\s*(.*?)\s*$/.exec(line)

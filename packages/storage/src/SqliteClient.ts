@@ -1,22 +1,18 @@
 /**
- * SQLite files of this machine, each as a `SqlClient`. The engine comes as a binary inside its npm package: nothing is compiled at an
- * installation (docs/adr/0008-what-is-installed.md).
+ * SQLite files as a `SqlClient`, over `@photostructure/sqlite`, whose binaries are in its npm package. It is the fallback of `SqliteDriver`.
  *
  * Invariants
  * - Statements run where they are called, one after the other; SQLite's own settings are left as they are.
  * - Errors of SQLite carry the name of their code (`SQLITE_BUSY`) as `code`.
  * - What a scope opened is closed with it: no statement outlives it and keeps the file locked.
  */
-import { rmSync, writeFileSync } from "node:fs"
-import * as Reactivity from "@effect/experimental/Reactivity"
-import * as SqlClient from "@effect/sql/SqlClient"
+import type * as SqlClient from "@effect/sql/SqlClient"
 import type { Connection } from "@effect/sql/SqlConnection"
 import { SqlError } from "@effect/sql/SqlError"
-import * as Statement from "@effect/sql/Statement"
-import { DatabaseSync, type DatabaseSyncInstance, type StatementSyncInstance } from "@photostructure/sqlite"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
-import { SqliteError } from "./SqliteError.js"
+import type * as Layer from "effect/Layer"
+import { clientOver, errorOfFile } from "./internal/SqliteConnection.js"
+import { type NativeDatabase, type NativeStatement, openPrebuilt } from "./internal/SqliteLibraries.js"
 
 export interface SqliteClientOptions {
   /** Its directory must be there. */
@@ -28,29 +24,16 @@ type Row = Record<string, unknown>
 /** Of one connection. Who writes values into the text of statements must not fill the memory. */
 const statementsMax = 200
 
-/** As much as SQLite may have wanted for a page and what goes with it. */
-const triedBytes = 64 * 1024
-
-/** Whether files beside that one can still grow. */
-const hasRoomBeside = (filename: string): boolean => {
-  const tried = `${filename}-room`
-  try {
-    writeFileSync(tried, Buffer.alloc(triedBytes))
-    return true
-  } catch (error) {
-    return !["ENOSPC", "EDQUOT"].includes(String((error as NodeJS.ErrnoException).code))
-  } finally {
-    rmSync(tried, { force: true })
-  }
-}
-
 /** One open file, without a client around it. */
 export class SqliteFile {
-  private readonly database: DatabaseSyncInstance
-  private readonly statements = new Map<string, StatementSyncInstance>()
+  private readonly database: NativeDatabase
+  private readonly statements = new Map<string, NativeStatement>()
 
-  constructor(private readonly filename: string) {
-    this.database = this.attempt(() => new DatabaseSync(filename))
+  constructor(
+    private readonly filename: string,
+    open = openPrebuilt
+  ) {
+    this.database = this.attempt(() => open(filename))
   }
 
   /** All statements of a text that takes no values. */
@@ -71,11 +54,11 @@ export class SqliteFile {
     try {
       return run()
     } catch (cause) {
-      throw SqliteError.from(cause, () => hasRoomBeside(this.filename))
+      throw errorOfFile(this.filename, cause)
     }
   }
 
-  private prepared(text: string): StatementSyncInstance {
+  private prepared(text: string): NativeStatement {
     const known = this.statements.get(text)
     if (known !== undefined) return known
     const statement = this.database.prepare(text)
@@ -105,20 +88,7 @@ const connectionTo = (file: SqliteFile): Connection => {
 
 /** Dies with a `SqliteError` where the file cannot be opened. */
 export const layer = ({ filename }: SqliteClientOptions): Layer.Layer<SqlClient.SqlClient> =>
-  Layer.scoped(
-    SqlClient.SqlClient,
-    Effect.gen(function* () {
-      const file = yield* Effect.acquireRelease(
-        Effect.sync(() => new SqliteFile(filename)),
-        (open) => Effect.sync(() => open.close())
-      )
-      const connection = connectionTo(file)
-      const semaphore = yield* Effect.makeSemaphore(1)
-      return yield* SqlClient.make({
-        acquirer: semaphore.withPermits(1)(Effect.succeed(connection)),
-        transactionAcquirer: Effect.acquireRelease(Effect.as(semaphore.take(1), connection), () => semaphore.release(1)),
-        compiler: Statement.makeCompilerSqlite(),
-        spanAttributes: []
-      })
-    }).pipe(Effect.provideServiceEffect(Reactivity.Reactivity, Reactivity.make))
-  )
+  Effect.acquireRelease(
+    Effect.sync(() => new SqliteFile(filename)),
+    (file) => Effect.sync(() => file.close())
+  ).pipe(Effect.map(connectionTo), clientOver)

@@ -6,7 +6,7 @@
 const shortRead = 522
 
 /** A write failed, or a file could not be made longer: SQLite tells want of space alone from that, and no quota. */
-const writeCodes: ReadonlyArray<unknown> = [778, 4874]
+const writeCodes: ReadonlyArray<unknown> = [778, "SQLITE_IOERR_WRITE", 4874, "SQLITE_IOERR_SHMSIZE"]
 
 const nameByCode: { readonly [code: number]: string } = {
   1: "SQLITE_ERROR",
@@ -38,11 +38,16 @@ export class SqliteError extends Error {
     super(message, options)
   }
 
-  /** What the driver throws: errors of SQLite have its code as `errcode`; others, of wrong use, stay what they are. `hasRoom` is asked
+  /** What the driver throws: errors of SQLite have its code as `errcode` or its name as `code`; others, of wrong use, stay what they are. `hasRoom` is asked
    * where it may have been for want of that: a quota ends a write otherwise than a full disk. */
   static from(cause: unknown, hasRoom: () => boolean = () => true): unknown {
-    const code = (cause as { readonly errcode?: unknown } | undefined)?.errcode
+    const thrown = cause as { readonly errcode?: unknown; readonly code?: unknown } | undefined
+    const code = thrown?.errcode ?? thrown?.code
     if (writeCodes.includes(code) && !hasRoom()) return new SqliteError((cause as Error).message, "SQLITE_FULL", { cause })
+    if (typeof code === "string" && code.startsWith("SQLITE_")) {
+      const name = code === nameByCode[shortRead] ? code : code.split("_", 2).join("_")
+      return new SqliteError((cause as Error).message, name, { cause })
+    }
     return typeof code === "number" ? new SqliteError((cause as Error).message, nameOfCode(code), { cause }) : cause
   }
 }

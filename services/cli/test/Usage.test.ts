@@ -72,6 +72,12 @@ describe("config", () => {
     }
   })
 
+  it("reads a file whose lines end with CR", async () => {
+    const file = join(directory, "cr.yaml")
+    await writeFile(file, "# comment\rnode.name: from-the-file\r")
+    expect((await run(["config", "show", "--config", file])).stdout).toContain("from-the-file")
+  })
+
   it("refuses a file that is no UTF-8, and says so", async () => {
     const utf16 = join(directory, "utf16.yaml")
     await writeFile(utf16, Buffer.from("\ufeffnode.name: a\n", "utf16le"))

@@ -44,7 +44,8 @@ const withoutJsonComments = (text: string): string =>
 /** YAML to plain values; the first fault is told with its line. */
 const parse = (path: string, text: string): Effect.Effect<unknown, ConfigFileError> =>
   Effect.suspend(() => {
-    const document = parseDocument(withoutJsonComments(text), { prettyErrors: true, uniqueKeys: true })
+    // A lone CR is a line break [YAML 1.2, 5.4], but not to the parser.
+    const document = parseDocument(withoutJsonComments(text.replace(/\r\n?/g, "\n")), { prettyErrors: true, uniqueKeys: true })
     const fault = document.errors[0]
     return fault === undefined
       ? Effect.try({

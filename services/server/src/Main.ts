@@ -4,6 +4,7 @@
 import process from "node:process"
 import * as Log from "@effectmq/metrics/Log"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
+import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as Context from "effect/Context"
@@ -59,10 +60,13 @@ export const run = (
       })
     )
     yield* Deferred.succeed(started, state)
+    const sqlite = yield* SqliteDriver.available
     state.startMs = Math.round(performance.now())
     state.phase = "serving"
     if (!isQuiet) yield* print(bannerLines(settings, state))
-    yield* Effect.logInfo("serving").pipe(Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication() }))
+    yield* Effect.logInfo("serving").pipe(
+      Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication(), sqlite })
+    )
     const warning = roomWarning(serverSettings.live.current, openFilesMax())
     if (warning !== undefined) yield* Effect.logWarning(warning)
     return yield* Effect.never

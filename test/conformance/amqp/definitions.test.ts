@@ -33,6 +33,10 @@ describe.skipIf(isStandIn || isGuest)("definitions", () => {
     expect(await get("amqp/queues/end")).toMatchObject({ durable: true, ready: 1 })
   })
 
+  it("list a queue without a name, which nobody could delete", async () => {
+    expect(await send({ queues: [{ name: "" }] })).toContain("a queue needs a name")
+  })
+
   it("bring the default queue type for clients too", async () => {
     await send({ vhosts: [{ name: "safe" }], queues: [{ name: "before", vhost: "safe" }] })
     await send({ vhosts: [{ name: "safe", default_queue_type: "quorum" }], queues: [{ name: "imported", vhost: "safe" }] })

@@ -126,12 +126,12 @@ export interface RocksDatabaseOptions {
   readonly cacheBytes: number
 }
 
-const install = `needs the package ${rocksPackage}: npm install ${rocksPackage}@${rocksVersion} (it has binaries for Linux on x64 and macOS on arm64)`
+const install = `needs the package ${rocksPackage}: npm install ${rocksPackage}@${rocksVersion} (it has binaries for Linux on x64 with glibc 2.34 and macOS on arm64)`
 
-/** What is missing where the package is not installed; completes "engine rocksdb ...". */
+/** What is missing where the package or its binary does not load; completes "engine rocksdb ...". */
 export const missingRocks = (): string | undefined => {
   try {
-    createRequire(import.meta.url).resolve(rocksPackage)
+    load()
     return undefined
   } catch {
     return install

@@ -91,7 +91,9 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
       given.queues,
       ({ name }) => name,
       ({ auto_delete: autoDelete, type: _, vhost, ...queue }) =>
-        make("queues", queue.name, vhost, (host) => declareQueue(host, { ...queue, autoDelete }))
+        make("queues", queue.name, vhost, (host) =>
+          queue.name === "" ? Effect.fail(badRequest("a queue needs a name")) : declareQueue(host, { ...queue, autoDelete })
+        )
     )
     yield* forEachNamed(
       given.bindings.filter(({ source }) => source !== ""),

@@ -1,0 +1,69 @@
+/**
+ * Installs a clone's npm packages, and the one binary that npm does not carry.
+ */
+import { spawnSync } from "node:child_process"
+import { createHash } from "node:crypto"
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import { fileURLToPath } from "node:url"
+
+export const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const modules = join(root, "node_modules")
+const stampPath = join(modules, ".effectmq-setup")
+const sqlite = join(modules, "better-sqlite3")
+
+export const say = (text) => process.stderr.write(`setup: ${text}\n`)
+
+/** All output goes to stderr: scripts read the name of the tarball from the stdout of `npm pack`. */
+export const run = (command, args, options = {}) => spawnSync(command, args, { cwd: root, stdio: ["ignore", 2, 2], ...options })
+
+/** One hash over everything that decides what npm installs. */
+const dependenciesHash = () => {
+  const hash = createHash("sha256").update(process.version)
+  const below = (folder) =>
+    existsSync(join(root, folder)) ? readdirSync(join(root, folder)).map((name) => `${folder}/${name}`) : []
+  const folders = [".", "schemas", "test", ...below("packages"), ...below("services")]
+  for (const file of ["package-lock.json", ...folders.map((folder) => `${folder}/package.json`)]) {
+    const path = join(root, file)
+    if (existsSync(path)) hash.update(file).update(readFileSync(path))
+  }
+  return hash.digest("hex")
+}
+
+export const installPackages = () => {
+  const stamp = existsSync(stampPath) ? readFileSync(stampPath, "utf8") : ""
+  // A plain `npm install` removes the SQLite driver where it cannot build it, and the bundle needs its code.
+  if (stamp === dependenciesHash() && existsSync(sqlite)) return
+  say("installing npm packages, which takes a minute the first time")
+  // Not `npm ci`: it fails where optional packages of other platforms cannot be had. Nothing is saved: versions of npm differ in
+  // what they write to a lock file, and who starts a broker wants a clean tree.
+  const options = ["--ignore-scripts", "--no-save", "--no-audit", "--no-fund", "--loglevel=error"]
+  // The npm that runs this script passes its own options on.
+  const overrides = ["--include=dev", "--include=optional", "--no-dry-run", "--no-global"]
+  if (run("npm", ["install", ...options, ...overrides]).status !== 0) {
+    say("npm install failed")
+    process.exit(1)
+  }
+  writeFileSync(stampPath, dependenciesHash())
+}
+
+const sqliteLoads = () => run(process.execPath, ["-e", 'require("better-sqlite3")(":memory:")'], { stdio: "ignore" }).status === 0
+
+/** Downloads the binary of better-sqlite3, or compiles it. A failure is remembered, so that it does not delay every start. */
+export const buildSqlite = () => {
+  const failurePath = join(modules, `.better-sqlite3-${process.version}.log`)
+  if (existsSync(failurePath) || sqliteLoads()) return
+  run(process.execPath, [join(modules, "prebuild-install", "bin.js")], { cwd: sqlite, stdio: "ignore", timeout: 15_000 })
+  if (sqliteLoads()) return
+  say("compiling SQLite, which takes a minute or two, once")
+  // node-gyp downloads Node's headers unless it is shown those beside the program.
+  const prefix = dirname(dirname(process.execPath))
+  const headers = existsSync(join(prefix, "include", "node", "node.h")) ? { npm_config_nodedir: prefix } : {}
+  // -O1 compiles much faster, and the stores wait for the disk, not for SQLite.
+  const env = { JOBS: "2", CFLAGS: "-O1", ...headers, ...process.env }
+  const { error, signal, stderr } = run("npm", ["run", "build-release"], { cwd: sqlite, env, stdio: "pipe", timeout: 600_000 })
+  if (sqliteLoads() || signal === "SIGINT") return
+  writeFileSync(failurePath, `${error ?? stderr}`)
+  say("better-sqlite3 did not compile, so the fallback driver is used. It needs g++, make, python3 and Node's headers.")
+  say(`the reason is in ${failurePath}; delete that file to try again`)
+}

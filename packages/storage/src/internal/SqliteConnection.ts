@@ -1,0 +1,47 @@
+/**
+ * What both SQLite drivers share: their errors, and a client over one connection.
+ */
+import { rmSync, writeFileSync } from "node:fs"
+import * as Reactivity from "@effect/experimental/Reactivity"
+import * as SqlClient from "@effect/sql/SqlClient"
+import type { Connection } from "@effect/sql/SqlConnection"
+import * as Statement from "@effect/sql/Statement"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Scope } from "effect/Scope"
+import { SqliteError } from "../SqliteError.js"
+
+/** As much as SQLite may have wanted for a page and what goes with it. */
+const triedBytes = 64 * 1024
+
+/** Whether files beside that one can still grow. */
+const hasRoomBeside = (filename: string): boolean => {
+  const tried = `${filename}-room`
+  try {
+    writeFileSync(tried, Buffer.alloc(triedBytes))
+    return true
+  } catch (error) {
+    return !["ENOSPC", "EDQUOT"].includes(String((error as NodeJS.ErrnoException).code))
+  } finally {
+    rmSync(tried, { force: true })
+  }
+}
+
+export const errorOfFile = (filename: string, cause: unknown): unknown => SqliteError.from(cause, () => hasRoomBeside(filename))
+
+export const clientOver = (
+  open: Effect.Effect<Connection, never, Scope | Reactivity.Reactivity>
+): Layer.Layer<SqlClient.SqlClient> =>
+  Layer.scoped(
+    SqlClient.SqlClient,
+    Effect.gen(function* () {
+      const connection = yield* open
+      const semaphore = yield* Effect.makeSemaphore(1)
+      return yield* SqlClient.make({
+        acquirer: semaphore.withPermits(1)(Effect.succeed(connection)),
+        transactionAcquirer: Effect.acquireRelease(Effect.as(semaphore.take(1), connection), () => semaphore.release(1)),
+        compiler: Statement.makeCompilerSqlite(),
+        spanAttributes: []
+      })
+    }).pipe(Effect.provideServiceEffect(Reactivity.Reactivity, Reactivity.make))
+  )

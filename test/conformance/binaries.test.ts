@@ -1,0 +1,47 @@
+/**
+ * A binary that does not load disables only its own feature.
+ */
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { available } from "@effectmq/storage/SqliteDriver"
+import * as Effect from "effect/Effect"
+import { connectAsync } from "mqtt"
+import { expect, it, onTestFinished } from "vitest"
+import { BrokerProcess } from "../support/BrokerProcess.js"
+import { until } from "../support/Until.js"
+
+const hook = `const { dlopen } = process
+process.dlopen = (module, path, ...rest) => {
+  if (!new RegExp(process.env.LOADABLE).test(path)) throw new Error("no binary for this machine")
+  return dlopen(module, path, ...rest)
+}`
+
+it("with either SQLite as its only binary, a broker names the driver and has what the other stored before a crash", async () => {
+  const environment: Record<string, string> = {}
+  const broker = await BrokerProcess.prepare({ environment })
+  onTestFinished(() => broker.remove())
+  writeFileSync(join(broker.dataDir, "hook.cjs"), hook)
+  environment.NODE_OPTIONS = `--require ${join(broker.dataDir, "hook.cjs")}`
+  const topic = (name: string, body?: object) =>
+    fetch(
+      `${broker.adminUrl}/api/v1/topics/${name}`,
+      body && { method: "PUT", headers: { "content-type": "application/json" }, body: JSON.stringify(body) }
+    )
+  const preferred = await Effect.runPromise(available)
+  const payload = "x".repeat(2000)
+  for (const [round, driver] of [preferred, "@photostructure/sqlite", preferred].entries()) {
+    environment.LOADABLE = driver === "@photostructure/sqlite" ? "photostructure" : "better_sqlite3"
+    broker.output = ""
+    await broker.start()
+    await until(() => broker.output.includes(driver), `the log names ${driver}`)
+    expect((await topic(`t${round}`, {})).ok).toBe(true)
+    expect((await topic(`t${Math.max(0, round - 1)}`)).ok).toBe(true)
+    const refused = await topic("rocks", { engine: "rocksdb" })
+    expect([refused.ok, await refused.text()]).toEqual([false, expect.stringContaining("@nxtedition/rocksdb")])
+    const client = await connectAsync(`mqtt://127.0.0.1:${broker.port}`)
+    if (round === 0) await client.publishAsync("kept", payload, { qos: 1, retain: true })
+    expect(await new Promise((resolve) => client.subscribe("kept").on("message", (_, got) => resolve(String(got))))).toBe(payload)
+    await client.endAsync()
+    await broker.kill9()
+  }
+})
