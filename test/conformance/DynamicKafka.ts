@@ -97,7 +97,7 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
       const takes = async (sizeBytes: number): Promise<boolean> => {
         const client = await open()
         await client.call("Metadata", 9, { topics: [] })
-        const beginning = Buffer.alloc(5)
+        const beginning = Buffer.alloc(Math.ceil(sizeBytes / 20))
         beginning.writeInt32BE(sizeBytes)
         client.send("Metadata", 9, { topics: [] }, beginning)
         return client.answer("Metadata", 9).then(
@@ -161,6 +161,17 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
       await set("kafka.groups.sessionTimeoutMinMs", 5000)
       await set("kafka.groups.sessionTimeoutMaxMs", 19_999)
       expect([await asked(5000), await asked(20_000)]).toEqual([ErrorCode.none, ErrorCode.invalidSessionTimeout])
+    })
+
+    shows("kafka.groups.bytesMax", "what groups may hold", async () => {
+      await set("kafka.groups.initialDelayMs", 0)
+      const protocols = [{ name: "range", metadata: Buffer.alloc(1024 * 1024) }]
+      const request = { groupId: unique(), sessionTimeoutMs: 6000, protocolType: "t", protocols }
+      const joined = async () => (await (await open()).call("JoinGroup", 3, request)).errorCode
+      await set("kafka.groups.bytesMax", 1024 * 1024)
+      expect(await joined()).toBe(ErrorCode.groupMaxSizeReached)
+      await unset("kafka.groups.bytesMax")
+      expect(await joined()).toBe(ErrorCode.none)
     })
 
     shows("kafka.groups.offsetRetentionSeconds", "offsets that are older go at once", async () => {

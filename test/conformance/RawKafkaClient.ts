@@ -7,12 +7,11 @@ import { apis } from "@effectmq/kafka/Apis"
 import { WireReader } from "@effectmq/kafka/codec/WireReader"
 import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { until } from "../support/Until.js"
 
 // biome-ignore lint/suspicious/noExplicitAny: answers are read by name, as a client would
-type Fields = any
+export type Fields = any
 
-const tableNamed = (name: string) => {
+export const tableNamed = (name: string) => {
   const found = apis.find(({ table }) => table.name === name)
   if (found === undefined) throw new Error(`there is no API ${name}`)
   return found.table
@@ -22,13 +21,16 @@ export class RawKafkaClient {
   isClosed = false
   private received: Buffer = Buffer.alloc(0)
   private correlationId = 0
+  private wake = () => {}
 
   private constructor(readonly socket: Socket) {
     socket.on("data", (chunk: Buffer) => {
       this.received = Buffer.concat([this.received, chunk])
+      this.wake()
     })
     socket.on("close", () => {
       this.isClosed = true
+      this.wake()
     })
     // A reset is a way of closing.
     socket.on("error", () => {})
@@ -43,8 +45,14 @@ export class RawKafkaClient {
     return new RawKafkaClient(socket)
   }
 
-  /** Sends a request, and `more` behind it. */
-  send(name: string, version: number, request: Fields = {}, more: Buffer = Buffer.alloc(0)): void {
+  /** Sends a request, and `more` behind it; returns its correlation id. */
+  send(name: string, version: number, request: Fields = {}, more: Buffer = Buffer.alloc(0)): number {
+    this.socket.write(Buffer.concat([this.encode(name, version, request), more]))
+    return this.correlationId
+  }
+
+  /** The frame of the next request. */
+  encode(name: string, version: number, request: Fields): Buffer {
     const table = tableNamed(name)
     const writer = new WireWriter().begin(version, version >= table.flexibleSince)
     writer.uint32(0)
@@ -56,19 +64,27 @@ export class RawKafkaClient {
     table.request.write(writer, request)
     const bytes = Buffer.from(writer.buffer.subarray(0, writer.position))
     bytes.writeInt32BE(bytes.length - 4)
-    this.socket.write(Buffer.concat([bytes, more]))
+    return bytes
   }
 
-  /** The answer to the request that was sent last. */
-  async answer(name: string, version: number): Promise<Fields> {
+  /** The next answer, by default to the request that was sent last. */
+  async answer(name: string, version: number, correlationId = this.correlationId): Promise<Fields> {
     const sizeBytes = () => (this.received.length < 4 ? Number.POSITIVE_INFINITY : 4 + this.received.readInt32BE(0))
-    await until(() => this.isClosed || this.received.length >= sizeBytes(), `${name} is answered`)
+    while (!this.isClosed && this.received.length < sizeBytes()) {
+      await new Promise<void>((resolve, reject) => {
+        const timer = setTimeout(
+          () => reject(new Error(`${name} ${version} is not answered at port ${this.socket.remotePort}`)),
+          20_000
+        )
+        this.wake = () => resolve(clearTimeout(timer))
+      })
+    }
     if (this.received.length < sizeBytes()) throw new Error(`the connection closed where an answer to ${name} was expected`)
     const table = tableNamed(name)
     const frame = this.received.subarray(4, sizeBytes())
     this.received = this.received.subarray(sizeBytes())
     const reader = new WireReader(frame).begin(version, version >= table.flexibleSince)
-    if (reader.int32() !== this.correlationId) throw new Error("an answer to another request")
+    if (reader.int32() !== correlationId) throw new Error("an answer to another request")
     if (reader.flexible && name !== "ApiVersions") reader.skipTags()
     return table.response.read(reader)
   }

@@ -10,6 +10,8 @@ export interface ExchangeHost extends Pick<Call, "log"> {
   readonly session: Session
   /** An exchange of this host has its answer. */
   answered(): void
+  /** Begins the requests that can begin. */
+  advance(): void
 }
 
 export class Exchange implements Call, AnswerListener<unknown> {
@@ -18,6 +20,8 @@ export class Exchange implements Call, AnswerListener<unknown> {
   answer: unknown = undefined
   /** Stops the Effect that makes the answer. */
   stop: (() => void) | undefined = undefined
+  /** What the request counts in the memory budget until it is answered. */
+  heldBytes = 0
   private pending: PendingAnswer<unknown> | undefined = undefined
 
   constructor(
@@ -30,7 +34,7 @@ export class Exchange implements Call, AnswerListener<unknown> {
 
   /** Another request of the same API may begin. */
   get isOverlapping(): boolean {
-    return this.served.options.overlaps === true && this.pending !== undefined
+    return this.served.options.overlaps === true && this.pending?.isBlocking === false
   }
 
   get session(): Session {
@@ -56,6 +60,10 @@ export class Exchange implements Call, AnswerListener<unknown> {
     this.isAnswered = true
     this.answer = answer
     this.host.answered()
+  }
+
+  unblocked(): void {
+    this.host.advance()
   }
 
   /** Nobody waits for the answer any more. */

@@ -5,6 +5,7 @@
  * - A request begins when all before it are answered, or when all of them are of its own API and that `overlaps`.
  * - While more than a few requests wait, or the client does not read its answers, nothing more is read from it.
  * - Produce requests that came whole are handled even if their client has left: with acks=0 it does not wait.
+ * - Requests count in the memory budget until they are answered or with storage, and answers until they are sent.
  * - What breaks the protocol ends the connection: no answer would be understood.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
@@ -17,18 +18,26 @@ import { RequestFrames } from "./codec/RequestFrames.js"
 import { readRequestHeader } from "./codec/RequestHeader.js"
 import { WireReader } from "./codec/WireReader.js"
 import { Exchange } from "./Exchange.js"
+import { elementBytes, limits } from "./internal/limits.js"
 import { PendingAnswer } from "./PendingAnswer.js"
 import type { ServedApi, ServerContext } from "./ServerContext.js"
 import { Session } from "./Session.js"
 
 /** Requests that wait before reading stops. */
 const waitingMax = 64
-const waitingBytesMax = 16 * 1024 * 1024
+const waitingBytesMax = 1024 * 1024
 /** Longest request of a client that has not shown who it is. */
 const strangerBytesMax = 64 * 1024
 
+/** Work units of a request, and of each element in it. */
+const requestUnits = 32
+const elementUnits = 8
+
 const pausedForRequests = 1
 const pausedForAnswers = 2
+
+const noBytes = Buffer.alloc(0)
+const noMemory = "the memory budget of connections has no room for a request"
 
 const isProduce = (frame: Buffer): boolean => frame.length >= 2 && frame.readInt16BE(0) === produce.table.key
 
@@ -40,17 +49,24 @@ export class KafkaConnection implements ConnectionHandler {
   /** Begun and not answered, oldest first. */
   private begun: Array<Exchange> = []
   private isAdvancing = false
-  /** The connection is gone; records may still wait. */
-  private isClosed = false
+  private hasYielded = false
   private stopLogin: (() => void) | undefined = undefined
-  private readonly onFrame = (frame: Buffer): void => void this.waiting.push(frame)
+  private readonly onFrame = (frame: Buffer): void => {
+    if (!this.session.takeMemory(frame.length)) throw new BytesError(noMemory)
+    this.waiting.push(frame)
+  }
+  private readonly onTurn = (): void => {
+    this.hasYielded = false
+    this.advance()
+  }
 
   constructor(
     readonly connection: Connection,
     private readonly context: ServerContext
   ) {
     this.session = new Session(connection)
-    this.frames = new RequestFrames(context.memory, (length) => this.allows(length))
+    this.reader.elementsMax = limits.requestElementsMax
+    this.frames = new RequestFrames(context.memory.shareOf(this.session.budget), (length) => this.allows(length))
     connection.setIdleTimeout(context.options.current.idleMs)
   }
 
@@ -71,13 +87,17 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   onClose(reason: CloseReason): void {
-    this.isClosed = true
+    this.session.isClosed = true
     this.frames.clear()
     const hasLeft = reason === "peer-closed" || reason === "peer-reset"
     if (!hasLeft || this.session.sasl !== undefined) return this.release()
     this.waiting = this.waiting.filter(isProduce)
     if (this.begun[0]?.served.table !== produce.table) this.cancelBegun()
     this.advance()
+  }
+
+  onEvicted(): void {
+    this.log("warn", "a Kafka client is disconnected: it held the most of the memory budget of connections", {})
   }
 
   /** Clients take a closed connection as a broker that goes away, and look for another. */
@@ -90,7 +110,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   private close(reason: CloseReason): void {
-    if (this.isClosed) this.release()
+    if (this.session.isClosed) this.release()
     else this.connection.close(reason)
   }
 
@@ -122,11 +142,17 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   /** Begins what can begin. */
-  private advance(): void {
+  advance(): void {
     if (this.isAdvancing) return
     this.isAdvancing = true
     try {
-      while (this.waiting.length > 0 && this.stopLogin === undefined && (this.isClosed || !this.connection.saturated)) {
+      while (this.waiting.length > 0 && this.stopLogin === undefined && (this.session.isClosed || !this.connection.saturated)) {
+        if (this.hasYielded) break
+        if (this.session.budget.charge(requestUnits)) {
+          this.hasYielded = true
+          this.session.budget.yield(this.onTurn)
+          break
+        }
         if (!this.begin(this.waiting[0] as Buffer)) break
         this.waiting.shift()
       }
@@ -135,7 +161,8 @@ export class KafkaConnection implements ConnectionHandler {
     }
     this.isAdvancing = false
     // Batches that are with their shard need the connection no more.
-    if (this.isClosed && this.waiting.length === 0 && this.begun.every(({ isOverlapping }) => isOverlapping)) this.release()
+    if (this.session.isClosed && this.waiting.length === 0 && this.begun.every(({ isOverlapping }) => isOverlapping))
+      this.release()
     if (!this.isBacklogOver(waitingMax / 2)) this.connection.resume(pausedForRequests)
     if (this.connection.saturated) this.connection.pause(pausedForAnswers)
   }
@@ -149,10 +176,15 @@ export class KafkaConnection implements ConnectionHandler {
     const served = apisByKey[apiKey]
     const last = this.begun[this.begun.length - 1]
     if (last !== undefined && !(last.served === served && last.isOverlapping)) return false
+    if (this.begun.length >= limits.overlappingMax) return false
     if (served === undefined) throw new BytesError(`API ${apiKey} is not known`)
+    if (frame.length > limits.controlRequestBytesMax && !isProduce(frame)) {
+      throw new BytesError(`a ${served.table.name} request of ${frame.length} bytes`)
+    }
     this.session.clientId = clientId
     if (!served.table.has(version)) {
       if (apiKey !== apiVersionsKey) throw new BytesError(`${served.table.name} has no version ${version}`)
+      this.session.budget.memory.give(frame.length)
       this.write(served.table, 0, correlationId, unsupportedApiVersions)
       return true
     }
@@ -163,15 +195,26 @@ export class KafkaConnection implements ConnectionHandler {
     served.requests++
     // Clients open connections ahead and leave them silent: it may stay for as long as any other.
     if (apiKey === apiVersionsKey) this.connection.established()
-    if (version >= served.table.flexibleSince) reader.skipTags()
-    this.handle(served, new Exchange(this, served, version, correlationId, clientId), reader)
+    if (version >= served.table.flexibleSince) reader.begin(version, true).skipTags()
+    this.handle(served, new Exchange(this, served, version, correlationId, clientId), frame.length)
     return true
   }
 
-  private handle(served: ServedApi, exchange: Exchange, reader: WireReader): void {
+  private handle(served: ServedApi, exchange: Exchange, frameBytes: number): void {
+    const { reader, session } = this
     const request = served.table.readRequest(reader, exchange.version)
+    // An idle connection must not hold its last request.
+    reader.reset(noBytes)
+    session.budget.charge(reader.elements * elementUnits + (frameBytes >> 10))
+    if (!session.takeMemory(reader.elements * elementBytes)) throw new BytesError(noMemory)
+    exchange.heldBytes = frameBytes + reader.elements * elementBytes
     const answer = served.handler(request, exchange)
     if (answer instanceof PendingAnswer) {
+      if (served.options.overlaps === true && !answer.isBlocking) {
+        // Storage has limits of its own.
+        session.budget.memory.give(frameBytes)
+        exchange.heldBytes -= frameBytes
+      }
       this.begun.push(exchange)
       exchange.follow(answer)
     } else if (Effect.isEffect(answer)) {
@@ -183,8 +226,9 @@ export class KafkaConnection implements ConnectionHandler {
     } else if (this.begun.length > 0) {
       this.begun.push(exchange)
       exchange.answered(answer)
-    } else if (answer !== undefined) {
-      this.write(served.table, exchange.version, exchange.correlationId, answer)
+    } else {
+      session.budget.memory.give(exchange.heldBytes)
+      if (answer !== undefined) this.write(served.table, exchange.version, exchange.correlationId, answer)
     }
   }
 
@@ -196,6 +240,7 @@ export class KafkaConnection implements ConnectionHandler {
       if (!isAnswered) break
       exchange.answer = undefined
       count++
+      this.session.budget.memory.give(exchange.heldBytes)
       if (answer !== undefined) this.write(served.table, version, correlationId, answer)
     }
     if (count === 0) return
@@ -204,14 +249,22 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   private write(table: ApiTable, version: number, correlationId: number, answer: unknown): void {
-    if (this.isClosed) return
+    if (this.session.isClosed) return
     const { connection, context } = this
     const { writer } = context
     writer.reset(64 * 1024)
     writer.uint32(0)
     table.writeResponseHeader(writer, version, correlationId)
     table.writeResponse(writer, version, answer as never)
-    writer.setUint32(0, writer.position - 4 + writer.sharedBytes)
+    const sizeBytes = writer.position + writer.sharedBytes
+    const { budget } = this.session
+    budget.charge(writer.position >> 6)
+    if (!budget.memory.take(sizeBytes)) {
+      this.log("warn", "the memory budget of connections has no room for an answer", { api: table.name, sizeBytes })
+      connection.close("closed-by-broker")
+      return
+    }
+    writer.setUint32(0, sizeBytes - 4)
     let from = 0
     for (const { at, bytes } of writer.shared) {
       connection.write(writer.buffer.subarray(from, at))
@@ -219,6 +272,7 @@ export class KafkaConnection implements ConnectionHandler {
       from = at
     }
     connection.write(writer.buffer.subarray(from, writer.position))
+    budget.giveWhenSent(sizeBytes)
     if (this.session.endsAfterAnswer) connection.close("closed-by-broker")
   }
 
@@ -245,6 +299,7 @@ export class KafkaConnection implements ConnectionHandler {
   private bareToken(token: Buffer): boolean {
     if (this.begun.length > 0) return false
     this.waiting.shift()
+    this.session.budget.memory.give(token.length)
     let isDone = false
     const stop = this.context.run(Effect.either(this.context.sasl.step(this.session, token)), (result) => {
       isDone = true

@@ -17,7 +17,7 @@ export interface KafkaOptions {
   readonly tenant: string
   readonly nodeId: number
   readonly advertised: AdvertisedAddress
-  /** Where what belongs to Kafka itself is kept, and topics of Kafka clients where nothing else is said. */
+  /** Where what belongs to Kafka itself is kept, and topics of Kafka clients where nothing else is said. Default: see `usualEngine`. */
   readonly engine: EngineName
   /** Of topics made by Kafka clients that do not say; undefined: as `engine`. */
   readonly topicEngine?: EngineName | undefined
@@ -59,3 +59,7 @@ export const defaultKafkaOptions: KafkaOptions = {
   idleMs: 10 * 60 * 1000,
   groups: defaultGroupLimits
 }
+
+/** Of the engines that a composition has: `file`, else another that outlives the process, else `memory`. */
+export const usualEngine = (engines: ReadonlyArray<{ readonly name: EngineName }>): EngineName =>
+  (engines.find(({ name }) => name === "file") ?? engines.find(({ name }) => name !== "memory"))?.name ?? "memory"

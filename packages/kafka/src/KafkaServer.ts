@@ -18,7 +18,7 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import type { Bans } from "@effectmq/security/Bans"
-import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -34,7 +34,7 @@ import { WireWriter } from "./codec/WireWriter.js"
 import type { GroupOperations } from "./groups/GroupOperations.js"
 import * as Groups from "./groups/Groups.js"
 import { KafkaConnection } from "./KafkaConnection.js"
-import { defaultKafkaOptions, type KafkaOptions } from "./KafkaOptions.js"
+import { defaultKafkaOptions, type KafkaOptions, usualEngine } from "./KafkaOptions.js"
 import * as Login from "./Login.js"
 import { UnfinishedRequests } from "./UnfinishedRequests.js"
 import type { ServedApi, ServerContext } from "./ServerContext.js"
@@ -68,8 +68,10 @@ export const layer = (
   KafkaServer,
   ListenError,
   Metadata | Controller | ShardEngines | Authenticator | Authorizer | Bans | Network | Meters
-> => {
-  const options = liveOf(given.kafka ?? {}).map((now): KafkaOptions => ({ ...defaultKafkaOptions, ...now }))
+> => Layer.unwrapEffect(Effect.map(ShardEngines, ({ all }) => layerOver(given, usualEngine(all))))
+
+const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) => {
+  const options = liveOf(given.kafka ?? {}).map((now): KafkaOptions => ({ ...defaultKafkaOptions, engine, ...now }))
   return Layer.scoped(KafkaServer, make(given.listeners)).pipe(
     Layer.provide(Sasl.layer),
     Layer.provide(Login.layer),

@@ -5,9 +5,12 @@ import * as Effect from "effect/Effect"
 
 export interface AnswerListener<A> {
   answered(answer: A | undefined): void
+  unblocked?(): void
 }
 
 export class PendingAnswer<A> {
+  /** The handler is still working through the request: no other may overlap it yet. */
+  isBlocking = false
   private isSettled = false
   private answer: A | undefined = undefined
   private listener: AnswerListener<A> | undefined = undefined
@@ -21,6 +24,11 @@ export class PendingAnswer<A> {
     this.isSettled = true
     this.answer = answer
     this.listener?.answered(answer)
+  }
+
+  unblock(): void {
+    this.isBlocking = false
+    this.listener?.unblocked?.()
   }
 
   /** Told at once where the answer is there already. */

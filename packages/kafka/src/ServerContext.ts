@@ -5,11 +5,11 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type * as Effect from "effect/Effect"
 import type { Api, Handler } from "./Api.js"
 import type { ApiTable } from "./codec/ApiTable.js"
-import type { RequestMemory } from "./codec/RequestFrames.js"
 import type { WireWriter } from "./codec/WireWriter.js"
 import type { KafkaOptions } from "./KafkaOptions.js"
 import type { LoginService } from "./Login.js"
 import type { SaslService } from "./Sasl.js"
+import type { UnfinishedRequests } from "./UnfinishedRequests.js"
 
 /** An API that is answered, and how. */
 export interface ServedApi {
@@ -25,7 +25,7 @@ export interface ServerContext {
   readonly apisByKey: ReadonlyArray<ServedApi | undefined>
   readonly login: LoginService
   readonly sasl: SaslService
-  readonly memory: RequestMemory
+  readonly memory: UnfinishedRequests
   /** Lent to whoever writes an answer, for as long as that takes. */
   readonly writer: WireWriter
   /** Runs an Effect that answers all its errors; returns how to stop it. `done` is not called for one that was stopped. */

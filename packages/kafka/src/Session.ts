@@ -7,6 +7,7 @@ import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
 import type { AuthenticationExchange, Principal } from "@effectmq/security/Authenticator"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import type { Connection } from "@effectmq/network/Connection"
+import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import type { FetchSet } from "./fetch/FetchSet.js"
 import type { GroupCoordinator } from "./groups/GroupCoordinator.js"
 import type { TenantTopics } from "./topics/TenantTopics.js"
@@ -59,7 +60,18 @@ export class Session {
 
   private waitsForStorage = false
 
-  constructor(readonly connection: Connection) {}
+  readonly budget: ConnectionBudget
+  /** The connection is gone; records may still wait. */
+  isClosed = false
+
+  constructor(readonly connection: Connection) {
+    this.budget = budgetOf(connection)
+  }
+
+  /** Takes from the memory budget. A client that has left has no account any more, and what it has sent is still stored. */
+  takeMemory(bytes: number): boolean {
+    return this.isClosed || this.budget.memory.take(bytes)
+  }
 
   /** Nothing is read from the client for so long. */
   restFor(waitMs: number): void {

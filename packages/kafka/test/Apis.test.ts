@@ -109,7 +109,7 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
     await change(set, "retention.ms", "5000")
     await change(append, "cleanup.policy", "compact")
     expect(await change(set, "no.such.config", "1")).toBe(ErrorCode.invalidConfig)
-    expect(await changed()).toEqual({ "retention.ms": "5000", "cleanup.policy": "compact,delete" })
+    expect(await changed()).toEqual({ "retention.ms": "5000", "cleanup.policy": "delete,compact" })
     await change(remove, "cleanup.policy", null)
     expect(await changed()).toEqual({ "retention.ms": "5000" })
     await alter("AlterConfigs", { name: "retention.bytes", value: "9000" })

@@ -65,7 +65,7 @@ describe("a batch without its greatest timestamp, as Sarama sends it", () => {
 
 it.each([
   ["producerId", ErrorCode.invalidRecord],
-  ["maxTimestamp", ErrorCode.invalidTimestamp]
+  ["baseTimestamp", ErrorCode.invalidTimestamp]
 ] as const)("a %s that could not be read back at the next start is refused, and logged", async (field, errorCode) => {
   await world.createTopic("any", { settings: [{ key: "message.timestamp.after.max.ms", value: "9223372036854775807" }] })
   const batch = batchOf(["v"], { producerId: 1, producerEpoch: 0, baseSequence: 0 })

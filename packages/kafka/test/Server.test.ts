@@ -129,9 +129,10 @@ describe("produce and fetch", () => {
   it("ends a session that grows without end", async () => {
     const client = await open()
     const { sessionId } = await client.call("Fetch", 11, fetchOf("a", 0, { sessionEpoch: 0 }))
-    const partitions = Array.from({ length: 100_000 }, (_, partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1 }))
-    const grown = fetchOf("", 0, { topics: [{ topic: "b", partitions }], sessionId, sessionEpoch: 1 })
-    expect((await client.call("Fetch", 11, grown)).errorCode).toBe(ErrorCode.fetchSessionIdNotFound)
+    const partitions = Array.from({ length: 50_000 }, (_, partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1 }))
+    const grow = async (topic: string, sessionEpoch: number) =>
+      (await client.call("Fetch", 11, fetchOf("", 0, { topics: [{ topic, partitions }], sessionId, sessionEpoch }))).errorCode
+    expect([await grow("b", 1), await grow("c", 2)]).toEqual([0, ErrorCode.fetchSessionIdNotFound])
   })
 
   it("refuses what may not be stored, with the error that clients act on", async () => {
@@ -212,10 +213,7 @@ describe("configs", () => {
     const resources = [{ resourceType: 2, resourceName: "streams", configurationKeys: null }]
     const described = await client.call("DescribeConfigs", 4, { resources, includeSynonyms: false, includeDocumentation: false })
     const shown = new Map(described.results[0].configs.map(({ name, value }: Fields) => [name, value]))
-    expect(Object.fromEntries(Object.keys(wanted).map((name) => [name, shown.get(name)]))).toEqual({
-      ...wanted,
-      "retention.ms": "-1"
-    })
+    expect(Object.fromEntries(Object.keys(wanted).map((name) => [name, shown.get(name)]))).toEqual(wanted)
     expect(shown.get("segment.index.bytes")).toBe("10485760")
     for (const [name, value] of [
       ["min.insync.replicas", "2"],

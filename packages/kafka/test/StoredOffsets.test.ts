@@ -63,7 +63,8 @@ it("lag is reported after a start before any client comes, also of a topic made 
 })
 
 it("names that are too long to be stored are refused", async () => {
-  const long = "x".repeat(40_000)
+  // Sent as the longest string there is, cut within a character, which is read as three bytes.
+  const long = "é".repeat(20_000)
   expect(await commit(long, "t")).toBe(ErrorCode.invalidGroupId)
   const join = { groupId: "g", sessionTimeoutMs: 60_000, protocolType: "consumer", protocols: [{ name: "range" }] }
   expect((await client.call("JoinGroup", 9, { ...join, groupId: long })).errorCode).toBe(ErrorCode.invalidGroupId)

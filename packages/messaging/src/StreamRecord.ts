@@ -8,7 +8,7 @@ import { Message } from "./Message.js"
 import { headerText, propertiesOfHeaders } from "./MessageHeaders.js"
 
 /** The record's key as text; undefined where it is null or no text. */
-export const streamKeyOf = ({ key }: RecordCursor): string | undefined => headerText(key) || undefined
+export const streamKeyOf = ({ key }: Pick<RecordCursor, "key">): string | undefined => headerText(key) || undefined
 
 const expiryOf = (headers: ReadonlyArray<ReadHeader>): number => {
   const value = headers.find(({ name }) => name === headerName.expiry)?.value

@@ -17,6 +17,13 @@ export const kafkaGroupKeys = {
     max: 1_000_000,
     doc: "Members of one consumer group [group.max.size]."
   }),
+  "kafka.groups.bytesMax": integer({
+    fallback: 256 * 1024 * 1024,
+    min: 1024 * 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes",
+    doc: "Memory for the members and offsets of a tenant's consumer groups; beyond it new ones are refused."
+  }),
   "kafka.groups.initialDelayMs": integer({
     fallback: 3000,
     min: 0,

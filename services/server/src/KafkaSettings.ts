@@ -31,6 +31,7 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     idleMs: settings["kafka.idleSeconds"] * 1000,
     groups: {
       groupsMax: settings["kafka.groups.countMax"],
+      bytesMax: settings["kafka.groups.bytesMax"],
       membersPerGroupMax: settings["kafka.groups.membersMax"],
       initialRebalanceDelayMs: settings["kafka.groups.initialDelayMs"],
       sessionTimeoutMsMin: settings["kafka.groups.sessionTimeoutMinMs"],

@@ -6,8 +6,9 @@ import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
 import { alterTopic } from "../topics/alterTopic.js"
-import { configProblem, defaultTexts, isForeign } from "../topics/topicConfigs.js"
+import { isForeign, withConfigs } from "../topics/topicConfigs.js"
 import { TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
@@ -43,23 +44,13 @@ export const alterConfigs = api(
     const { options } = yield* Broker
     const alter = alterTopic(yield* TopicMaker, options)
 
-    const handler: Handler<typeof table> = ({ resources, validateOnly }, call) =>
-      Effect.map(
-        Effect.forEach(resources, ({ configs, resourceName, resourceType }) =>
-          alter({ resourceName, resourceType }, validateOnly, call, (before) => {
-            // What is not Kafka's own is not changed by who does not know it.
-            const texts = defaultTexts(options.current)
-            for (const [name, text] of before) if (isForeign(name)) texts.set(name, text)
-            for (const { name, value } of configs) {
-              const problem = configProblem(name, value)
-              if (problem !== undefined) return problem
-              if (value !== null) texts.set(name, value)
-            }
-            return texts
-          })
-        ),
-        (responses) => ({ responses })
+    const handler: Handler<typeof table> = (request, call) => {
+      const each = alter(request, call, ({ configs }, before) =>
+        // What is not Kafka's own is not changed by who does not know it.
+        withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs)
       )
+      return answerList(call, table, { field: "responses", rest: {}, items: request.resources, each })
+    }
     return handler
   })
 )

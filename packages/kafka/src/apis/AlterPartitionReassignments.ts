@@ -7,6 +7,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
 
 const table = new ApiTable({
   key: 45,
@@ -50,14 +51,16 @@ export const alterPartitionReassignments = api(
       if (replicas === null) return ErrorCode.noReassignmentInProgress
       return replicas.length === 1 && replicas[0] === current[0] ? ErrorCode.none : ErrorCode.invalidReplicaAssignment
     }
-    return ({ allowReplicationFactorChange, topics }, { client, session }) => {
+    return ({ allowReplicationFactorChange, topics }, call) => {
+      const { client, session } = call
       if (!client.isManager()) {
         return { allowReplicationFactorChange, errorCode: ErrorCode.clusterAuthorizationFailed, responses: [] }
       }
-      return {
-        allowReplicationFactorChange,
-        errorCode: ErrorCode.none,
-        responses: topics.map(({ name, partitions }) => {
+      return answerList(call, table, {
+        field: "responses",
+        rest: { allowReplicationFactorChange, errorCode: ErrorCode.none },
+        items: topics,
+        each: ({ name, partitions }) => {
           const topic = client.topics.get(name)
           const now = topic === undefined ? [] : leaders(topic, session.connection)
           const answers = partitions.map(({ partitionIndex, replicas }) => {
@@ -65,8 +68,8 @@ export const alterPartitionReassignments = api(
             return { partitionIndex, errorCode, errorMessage: errorCode === ErrorCode.invalidReplicaAssignment ? notMoved : null }
           })
           return { name, partitions: answers }
-        })
-      }
+        }
+      })
     }
   })
 )

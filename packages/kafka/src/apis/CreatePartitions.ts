@@ -7,6 +7,8 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
+import { distinct, repeatsIn } from "../internal/repeats.js"
 import { brokersNamed, ownerIn } from "../topics/assignment.js"
 import { managersOnly } from "../topics/rights.js"
 import { errorCodeOf, partitionsMax, TopicMaker } from "../topics/TopicMaker.js"
@@ -74,11 +76,18 @@ export const createPartitions = api(
       })
     }
 
-    const handler: Handler<typeof table> = ({ topics, validateOnly }, call) =>
-      Effect.map(
-        Effect.forEach(topics, (wanted) => grow(wanted, validateOnly, call)),
-        (results) => ({ results })
-      )
+    const handler: Handler<typeof table> = ({ topics, validateOnly }, call) => {
+      const isRepeated = repeatsIn(topics, ({ name }) => name)
+      return answerList(call, table, {
+        field: "results",
+        rest: {},
+        items: distinct(topics, ({ name }) => name),
+        each: (wanted) =>
+          isRepeated(wanted)
+            ? { name: wanted.name, errorCode: ErrorCode.invalidRequest, errorMessage: "the topic is named twice" }
+            : grow(wanted, validateOnly, call)
+      })
+    }
     return handler
   })
 )

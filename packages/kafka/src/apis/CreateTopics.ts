@@ -8,9 +8,11 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int8, nullable, optional, since, string, tagged, uuid, zeroUuid } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
+import { distinct, repeatsIn } from "../internal/repeats.js"
 import { showTopicConfigs } from "../topics/describeConfigs.js"
 import { mayCreate } from "../topics/rights.js"
-import { configProblem, mqttFilterName } from "../topics/topicConfigs.js"
+import { fieldsOf, mqttFilterName, withConfigs } from "../topics/topicConfigs.js"
 import { brokersNamed, ownerIn } from "../topics/assignment.js"
 import { errorCodeOf, partitionsMax, TopicMaker, type TopicWish, topicNameProblem } from "../topics/TopicMaker.js"
 
@@ -85,6 +87,8 @@ interface Refusal {
 
 const refusal = (errorCode: number, message: string): Refusal => ({ errorCode, message })
 
+const wrongCount = refusal(ErrorCode.invalidPartitions, `a topic has 1 to ${partitionsMax} partitions`)
+
 /** What is wrong with the partitions that are asked for; else how many there are to be, and on which nodes where that is said. */
 const partitionsOf = (
   { assignments, numPartitions, replicationFactor }: Wanted,
@@ -94,6 +98,7 @@ const partitionsOf = (
     if (numPartitions !== byDefault || replicationFactor !== byDefault) {
       return refusal(ErrorCode.invalidRequest, "a manual assignment leaves partitions and replication factor at -1")
     }
+    if (assignments.length > partitionsMax) return wrongCount
     const indexes = new Set(assignments.map(({ partitionIndex }) => partitionIndex))
     const isDense = indexes.size === assignments.length && [...indexes].every((index) => index >= 0 && index < indexes.size)
     const owners = [...assignments]
@@ -107,9 +112,7 @@ const partitionsOf = (
     return refusal(ErrorCode.invalidReplicationFactor, "this broker keeps one replica of each partition")
   }
   if (numPartitions === byDefault) return {}
-  return numPartitions >= 1 && numPartitions <= partitionsMax
-    ? { partitions: numPartitions }
-    : refusal(ErrorCode.invalidPartitions, `a topic has 1 to ${partitionsMax} partitions`)
+  return numPartitions >= 1 && numPartitions <= partitionsMax ? { partitions: numPartitions } : wrongCount
 }
 
 export const createTopics = api(
@@ -139,21 +142,24 @@ export const createTopics = api(
       if (nameProblem !== undefined) return refuse(ErrorCode.invalidTopic, nameProblem)
       const { client } = call
       if (client.topics.get(name) !== undefined) return refuse(ErrorCode.topicAlreadyExists, `topic ${name} exists`)
+      const texts = withConfigs(new Map(), configs)
+      if (typeof texts === "string") return refuse(ErrorCode.invalidConfig, texts)
       const nodeIds = brokers(call.session.connection).map(({ nodeId }) => nodeId)
       const wish = partitionsOf(wanted, nodeIds)
       if ("errorCode" in wish) return refuse(wish.errorCode, wish.message)
-      for (const config of configs) {
-        const problem = configProblem(config.name, config.value)
-        if (problem !== undefined) return refuse(ErrorCode.invalidConfig, problem)
-      }
-      const texts = new Map(configs.flatMap(({ name, value }) => (value === null ? [] : [[name, value] as const])))
       const filter = texts.get(mqttFilterName)
       if (!mayCreate(client, name, filter === "" ? undefined : filter)) {
         return refuse(ErrorCode.topicAuthorizationFailed, "the client may not make this topic")
       }
       if (validateOnly) {
         const numPartitions = wish.partitions ?? options.current.partitions
-        return Effect.succeed({ ...refused(name, ErrorCode.none, ""), errorMessage: null, numPartitions, replicationFactor: 1 })
+        return Effect.succeed({
+          ...refused(name, ErrorCode.none, ""),
+          errorMessage: null,
+          numPartitions,
+          replicationFactor: 1,
+          configs: showTopicConfigs(fieldsOf(texts, options.current), options.current)
+        })
       }
       return Effect.match(maker.create(client.principal.tenant, name, { ...wish, configs: texts }), {
         onSuccess: () => made(name, call),
@@ -162,11 +168,9 @@ export const createTopics = api(
     }
 
     const handler: Handler<typeof table> = ({ topics, validateOnly }, call) => {
-      const isDouble = ({ name }: Wanted) => topics.filter((other) => other.name === name).length > 1
-      return Effect.map(
-        Effect.forEach(topics, (wanted) => create(wanted, validateOnly, isDouble(wanted), call)),
-        (answers) => ({ topics: answers })
-      )
+      const isRepeated = repeatsIn(topics, ({ name }) => name)
+      const each = (wanted: Wanted) => create(wanted, validateOnly, isRepeated(wanted), call)
+      return answerList(call, table, { field: "topics", rest: {}, items: distinct(topics, ({ name }) => name), each })
     }
     return handler
   })

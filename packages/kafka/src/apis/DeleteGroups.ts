@@ -7,6 +7,7 @@ import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { forEachInTurns } from "../internal/turns.js"
 
 const table = new ApiTable({
   key: 42,
@@ -16,6 +17,9 @@ const table = new ApiTable({
   request: { groupsNames: array(string) },
   response: { throttleTimeMs: optional(int32), results: array({ groupId: string, errorCode: int16 }) }
 })
+
+/** They share a sync of the disk. */
+const groupsAtOnce = 64
 
 const remove = (groupId: string, { client }: Call): Effect.Effect<number> =>
   Effect.async((resume) => {
@@ -28,7 +32,10 @@ const remove = (groupId: string, { client }: Call): Effect.Effect<number> =>
   })
 
 export const deleteGroups = plainApi(table, ({ groupsNames }, call) =>
-  Effect.forEach(groupsNames, (groupId) => Effect.map(remove(groupId, call), (errorCode) => ({ groupId, errorCode })), {
-    concurrency: "unbounded"
-  }).pipe(Effect.map((results) => ({ results })))
+  forEachInTurns(
+    call,
+    new Set(groupsNames),
+    (groupId) => Effect.map(remove(groupId, call), (errorCode) => ({ groupId, errorCode })),
+    groupsAtOnce
+  ).pipe(Effect.map((results) => ({ results })))
 )

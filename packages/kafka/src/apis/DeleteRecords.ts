@@ -7,6 +7,7 @@ import { type Call, type Handler, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
+import { forEachInTurns } from "../internal/turns.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 
 const table = new ApiTable({
@@ -69,9 +70,9 @@ const trim = (name: string, { offset, partitionIndex }: Wanted, { client }: Call
 
 const handler: Handler<typeof table> = ({ topics }, call) =>
   Effect.map(
-    Effect.forEach(topics, ({ name, partitions }) =>
+    forEachInTurns(call, topics, ({ name, partitions }) =>
       Effect.map(
-        Effect.forEach(partitions, (wanted) => trim(name, wanted, call)),
+        forEachInTurns(call, partitions, (wanted) => trim(name, wanted, call)),
         (answers) => ({ name, partitions: answers })
       )
     ),

@@ -7,6 +7,8 @@ import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, nullable, nullableSince, optional, since, string, uuid, zeroUuid } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
+import { distinct, repeatsIn } from "../internal/repeats.js"
 import { managersOnly } from "../topics/rights.js"
 import { errorCodeOf, TopicMaker } from "../topics/TopicMaker.js"
 
@@ -65,13 +67,18 @@ export const deleteTopics = api(
 
     return ({ topicNames, topics }, call) => {
       const wanted = [...topicNames.map((name) => ({ name, topicId: zeroUuid })), ...topics]
-      return Effect.map(
-        Effect.forEach(wanted, (one) => {
+      const keyOf = ({ name, topicId }: (typeof wanted)[number]) => name ?? topicId
+      const isRepeated = repeatsIn(wanted, keyOf)
+      return answerList(call, table, {
+        field: "responses",
+        rest: {},
+        items: distinct(wanted, keyOf),
+        each: (one) => {
+          if (isRepeated(one)) return { ...one, errorCode: ErrorCode.invalidRequest, errorMessage: "the topic is named twice" }
           const { name, topicId } = one
           return remove(name === null ? call.client.topics.byUuid(topicId) : call.client.topics.get(name), one, call)
-        }),
-        (responses) => ({ responses })
-      )
+        }
+      })
     }
   })
 )

@@ -38,6 +38,10 @@ const table = new ApiTable({
 })
 
 const brokerEndpoints = 1
+const controllerEndpoints = 2
+
+const refusalOf = (endpointType: number): number =>
+  endpointType === controllerEndpoints ? ErrorCode.mismatchedEndpointType : ErrorCode.unsupportedEndpointType
 
 export const describeCluster = api(
   table,
@@ -48,7 +52,7 @@ export const describeCluster = api(
         const isKnown = endpointType === brokerEndpoints
         const found = brokers(call.session.connection).filter(({ isFenced }) => includeFencedBrokers || !isFenced)
         return {
-          errorCode: isKnown ? ErrorCode.none : ErrorCode.unsupportedEndpointType,
+          errorCode: isKnown ? ErrorCode.none : refusalOf(endpointType),
           errorMessage: isKnown ? null : "only brokers can be asked for here",
           endpointType,
           clusterId: clusterId(),

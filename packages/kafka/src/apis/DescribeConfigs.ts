@@ -7,8 +7,10 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
+import { missingTopicCode } from "../internal/missingTopicCode.js"
 import { resource, type ShownConfig, showBrokerConfigs, showTopicConfigs, source } from "../topics/describeConfigs.js"
-import { maySee } from "../topics/rights.js"
+import { managersOnly, maySee } from "../topics/rights.js"
 
 const table = new ApiTable({
   key: 32,
@@ -57,44 +59,56 @@ const table = new ApiTable({
 type Wanted = RequestOf<typeof table>["resources"][number]
 type Result = ResponseOf<typeof table>["results"][number]
 
+type Refusal = Pick<Result, "errorCode" | "errorMessage">
+
+const refusal = (errorCode: number, errorMessage: string): Refusal => ({ errorCode, errorMessage })
+
 export const describeConfigs = api(
   table,
   Effect.map(Broker, ({ nodeId, options }): Handler<typeof table> => {
-    const configsOf = ({ resourceName, resourceType }: Wanted, { client }: Call): ReadonlyArray<ShownConfig> | number => {
+    const configsOf = ({ resourceName, resourceType }: Wanted, { client }: Call): ReadonlyArray<ShownConfig> | Refusal => {
       if (resourceType === resource.topic) {
         const topic = client.topics.get(resourceName)
-        if (topic === undefined || !maySee(client, topic)) return ErrorCode.unknownTopicOrPartition
+        if (topic === undefined || !maySee(client, topic)) {
+          return refusal(missingTopicCode(resourceName), "there is no such topic")
+        }
         return showTopicConfigs(topic, options.current)
       }
-      if (resourceType !== resource.broker) return ErrorCode.invalidRequest
-      if (!client.isManager()) return ErrorCode.clusterAuthorizationFailed
+      if (resourceType !== resource.broker) {
+        return refusal(ErrorCode.invalidRequest, "only topics and brokers have configs here: see effectmq config")
+      }
+      if (!client.isManager()) return refusal(ErrorCode.clusterAuthorizationFailed, managersOnly)
       // "" asks for the defaults of all brokers, which are set elsewhere.
       if (resourceName === "") return []
-      return resourceName === String(nodeId) ? showBrokerConfigs(options.current) : ErrorCode.invalidRequest
+      return resourceName === String(nodeId)
+        ? showBrokerConfigs(options.current)
+        : refusal(ErrorCode.invalidRequest, `this is broker ${nodeId}`)
     }
 
-    return ({ includeDocumentation, includeSynonyms, resources }, call) => ({
-      results: resources.map((wanted): Result => {
-        const { configurationKeys, resourceName, resourceType } = wanted
-        const found = configsOf(wanted, call)
-        if (typeof found === "number") return { errorCode: found, resourceType, resourceName, configs: [] }
-        // An empty list asks for all, as in Kafka.
-        const shown =
-          configurationKeys === null || configurationKeys.length === 0
-            ? found
-            : found.filter(({ name }) => configurationKeys.includes(name))
-        return {
-          errorCode: ErrorCode.none,
-          resourceType,
-          resourceName,
-          configs: shown.map(({ documentation, ...config }) => ({
-            ...config,
-            isDefault: config.configSource === source.default,
-            synonyms: includeSynonyms ? [{ name: config.name, value: config.value, source: config.configSource }] : [],
-            documentation: includeDocumentation ? documentation : null
-          }))
+    return ({ includeDocumentation, includeSynonyms, resources }, call) =>
+      answerList(call, table, {
+        field: "results",
+        rest: {},
+        items: resources,
+        each: (wanted): Result => {
+          const { configurationKeys, resourceName, resourceType } = wanted
+          const found = configsOf(wanted, call)
+          if ("errorCode" in found) return { ...found, resourceType, resourceName, configs: [] }
+          // An empty list asks for all, as in Kafka.
+          const keys = new Set(configurationKeys)
+          const shown = keys.size === 0 ? found : found.filter(({ name }) => keys.has(name))
+          return {
+            errorCode: ErrorCode.none,
+            resourceType,
+            resourceName,
+            configs: shown.map(({ documentation, ...config }) => ({
+              ...config,
+              isDefault: config.configSource === source.default,
+              synonyms: includeSynonyms ? [{ name: config.name, value: config.value, source: config.configSource }] : [],
+              documentation: includeDocumentation ? documentation : null
+            }))
+          }
         }
       })
-    })
   })
 )

@@ -9,6 +9,7 @@ import { metadataOf } from "../groups/core/GroupMembers.js"
 import { noBytes } from "../groups/core/GroupMessages.js"
 import { groupOperations, groupProblem } from "../groups/groupRights.js"
 import { groupStateName } from "../groups/groupStateName.js"
+import { answerList } from "../internal/answerList.js"
 import { notAsked } from "../topics/authorizedOperations.js"
 
 const table = new ApiTable({
@@ -72,12 +73,13 @@ const describe = (groupId: string, { client, version }: Call): GroupAnswer => {
       clientId: member.clientId,
       clientHost: member.clientHost,
       memberMetadata: isStable ? metadataOf(member, group.protocolName) : noBytes,
-      memberAssignment: isStable ? member.assignment : noBytes
+      memberAssignment: member.assignment
     }))
   }
 }
 
 export const describeGroups = plainApi(table, ({ groups, includeAuthorizedOperations }, call) => {
   const authorizedOperations = includeAuthorizedOperations ? groupOperations : notAsked
-  return { groups: groups.map((groupId) => ({ ...describe(groupId, call), authorizedOperations })) }
+  const each = (groupId: string) => ({ ...describe(groupId, call), authorizedOperations })
+  return answerList(call, table, { field: "groups", rest: {}, items: groups, each })
 })

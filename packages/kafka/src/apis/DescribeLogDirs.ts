@@ -1,13 +1,13 @@
 /**
  * DescribeLogDirs: how much is stored of each partition. Every storage engine is told as a directory of its name.
  */
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker, type BrokerService } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
+import { charge } from "../internal/turns.js"
 import { maySee, quietly } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 
@@ -47,47 +47,46 @@ const table = new ApiTable({
   }
 })
 
-type Result = ResponseOf<typeof table>["results"][number]
+type TopicAnswer = ResponseOf<typeof table>["results"][number]["topics"][number]
 
 const unknownSize = -1
 
 const handlerOf =
   ({ options }: BrokerService): Handler<typeof table> =>
-  ({ topics }, { client }) =>
+  ({ topics }, call) =>
     Effect.gen(function* () {
-      const wanted = topics === null ? client.topics.list() : topics.flatMap(({ topic }) => client.topics.get(topic) ?? [])
-      const byEngine = new Map<string, Array<Topic>>()
+      const { client } = call
+      const indexesByName = new Map(topics?.map(({ partitions, topic }) => [topic, partitions]))
+      const wanted =
+        topics === null ? client.topics.list() : [...indexesByName.keys()].flatMap((name) => client.topics.get(name) ?? [])
       const looking = topics === null ? quietly(client) : client
+      const storedByName = yield* client.topics.stored(wanted)
+      const byEngine = new Map<string, Array<TopicAnswer>>()
       for (const topic of wanted) {
-        if (maySee(looking, topic)) byEngine.set(topic.engine, [...(byEngine.get(topic.engine) ?? []), topic])
+        yield* charge(call)
+        if (!maySee(looking, topic)) continue
+        const stored = storedByName.get(topic.name)
+        const indexes = [...new Set(indexesByName.get(topic.name) ?? stored)].filter((index) => stored?.has(index))
+        const partitions: Array<TopicAnswer["partitions"][number]> = []
+        for (const partitionIndex of indexes.sort((a, b) => a - b)) {
+          yield* charge(call)
+          const partitionSize = (yield* client.topics.openOrLog(topic, partitionIndex))?.shard.sizeBytes()
+          if (partitionSize !== undefined) partitions.push({ partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false })
+        }
+        const answers = byEngine.get(topic.engine) ?? []
+        byEngine.set(topic.engine, answers)
+        answers.push({ name: topic.name, partitions })
       }
       // The Java client takes an answer without a directory for a failed authorization.
       if (byEngine.size === 0) byEngine.set(options.current.engine, [])
-      const results: Array<Result> = []
-      for (const [engine, found] of byEngine) {
-        const answers = yield* Effect.forEach(found, (topic) => {
-          const only = topics?.find((one) => one.topic === topic.name)?.partitions
-          return Effect.map(client.topics.stored(topic), (partitions) => ({
-            name: topic.name,
-            partitions: partitions
-              .filter(({ index }) => only === undefined || only.includes(index))
-              .map(({ index, shard }) => ({
-                partitionIndex: index,
-                partitionSize: shard.sizeBytes(),
-                offsetLag: 0,
-                isFutureKey: false
-              }))
-          }))
-        })
-        results.push({
-          errorCode: ErrorCode.none,
-          logDir: `/${engine}`,
-          topics: answers,
-          totalBytes: unknownSize,
-          usableBytes: unknownSize,
-          isCordoned: false
-        })
-      }
+      const results = Array.from(byEngine, ([engine, answers]) => ({
+        errorCode: ErrorCode.none,
+        logDir: `/${engine}`,
+        topics: answers,
+        totalBytes: unknownSize,
+        usableBytes: unknownSize,
+        isCordoned: false
+      }))
       return { errorCode: ErrorCode.none, results }
     }).pipe(Effect.catchAll((error) => Effect.succeed({ errorCode: storageErrorCode(error), results: [] })))
 

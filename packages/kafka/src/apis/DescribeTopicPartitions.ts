@@ -8,6 +8,8 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string, struct, uuid, zeroUuid } from "../codec/Field.js"
+import { missingTopicCode } from "../internal/missingTopicCode.js"
+import { nextTurn, stepUnits } from "../internal/turns.js"
 import { authorizedOperations, notAsked } from "../topics/authorizedOperations.js"
 import { maySee, quietly } from "../topics/rights.js"
 
@@ -66,7 +68,7 @@ type TopicAnswer = ResponseOf<typeof table>["topics"][number]
 const partitionsMax = 2000
 
 const missing = (name: string): TopicAnswer => ({
-  errorCode: ErrorCode.unknownTopicOrPartition,
+  errorCode: missingTopicCode(name),
   name,
   topicId: zeroUuid,
   isInternal: false,
@@ -77,42 +79,47 @@ const missing = (name: string): TopicAnswer => ({
 export const describeTopicPartitions = api(
   table,
   Effect.map(Broker, ({ leaders }): Handler<typeof table> => {
-    return ({ cursor, responsePartitionLimit, topics }, { client, session }) => {
-      const all = topics.length === 0 ? client.topics.list().map(({ name }) => name) : topics.map(({ name }) => name)
-      const looking = topics.length === 0 ? quietly(client) : client
-      const names = [...new Set(all)].sort().filter((name) => cursor === null || name >= cursor.topicName)
-      let left = Math.min(Math.max(responsePartitionLimit, 1), partitionsMax)
-      const answers: Array<TopicAnswer> = []
-      for (const name of names) {
-        const topic = client.topics.get(name)
-        if (topic === undefined || !maySee(looking, topic)) {
-          if (topics.length > 0) answers.push(missing(name))
-          continue
+    return ({ cursor, responsePartitionLimit, topics }, call) =>
+      Effect.gen(function* () {
+        const { client, session } = call
+        const all = topics.length === 0 ? client.topics.list().map(({ name }) => name) : topics.map(({ name }) => name)
+        const looking = topics.length === 0 ? quietly(client) : client
+        const names = [...new Set(all)].sort().filter((name) => cursor === null || name >= cursor.topicName)
+        let left = Math.min(Math.max(responsePartitionLimit, 1), partitionsMax)
+        const answers: Array<TopicAnswer> = []
+        for (const name of names) {
+          if (session.budget.charge(stepUnits)) yield* nextTurn(call)
+          const topic = client.topics.get(name)
+          const isShown = topic !== undefined && maySee(looking, topic)
+          if (!isShown && topics.length === 0) continue
+          const first = cursor?.topicName === name ? Math.max(cursor.partitionIndex, 0) : 0
+          if (left === 0) return { topics: answers, nextCursor: { topicName: name, partitionIndex: first } }
+          if (!isShown) {
+            answers.push(missing(name))
+            continue
+          }
+          const end = Math.min(topic.partitions, first + left)
+          answers.push({
+            errorCode: ErrorCode.none,
+            name,
+            topicId: client.topics.uuidOf(topic),
+            isInternal: false,
+            partitions: leaders(topic, session.connection)
+              .slice(first, Math.max(end, first))
+              .map((leader, index) => ({
+                partitionIndex: first + index,
+                leaderEpoch: leaderEpochOf(topic, first + index),
+                ...leader,
+                // Java's admin client takes no null here.
+                eligibleLeaderReplicas: [],
+                lastKnownElr: []
+              })),
+            topicAuthorizedOperations: authorizedOperations(client, topic)
+          })
+          left -= Math.max(end - first, 0)
+          if (end < topic.partitions) return { topics: answers, nextCursor: { topicName: name, partitionIndex: end } }
         }
-        const first = cursor?.topicName === name ? Math.max(cursor.partitionIndex, 0) : 0
-        if (left === 0) return { topics: answers, nextCursor: { topicName: name, partitionIndex: first } }
-        const end = Math.min(topic.partitions, first + left)
-        answers.push({
-          errorCode: ErrorCode.none,
-          name,
-          topicId: client.topics.uuidOf(topic),
-          isInternal: false,
-          partitions: leaders(topic, session.connection)
-            .slice(first, Math.max(end, first))
-            .map((leader, index) => ({
-              partitionIndex: first + index,
-              leaderEpoch: leaderEpochOf(topic, first + index),
-              ...leader,
-              // Java's admin client takes no null here.
-              eligibleLeaderReplicas: [],
-              lastKnownElr: []
-            })),
-          topicAuthorizedOperations: authorizedOperations(client, topic)
-        })
-        left -= Math.max(end - first, 0)
-        if (end < topic.partitions) return { topics: answers, nextCursor: { topicName: name, partitionIndex: end } }
-      }
-      return { topics: answers, nextCursor: null }
-    }
+        return { topics: answers, nextCursor: null }
+      })
   })
 )

@@ -7,6 +7,7 @@ import { Broker, type BrokerService, type PartitionLeader } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
 
 const table = new ApiTable({
   key: 43,
@@ -47,9 +48,10 @@ const outcomeOf = (leader: PartitionLeader | undefined, electionType: number): n
 
 const handlerOf =
   (broker: BrokerService): Handler<typeof table> =>
-  ({ electionType, topicPartitions }, { client, session }) => {
+  ({ electionType, topicPartitions }, call) => {
+    const { client, session } = call
     if (!client.isManager()) return { errorCode: ErrorCode.clusterAuthorizationFailed, replicaElectionResults: [] }
-    const elect = (name: string, partitions?: ReadonlyArray<number>) => {
+    const elect = ({ partitions, topic: name }: { readonly topic: string; readonly partitions?: ReadonlyArray<number> }) => {
       const topic = client.topics.get(name)
       const leaders = topic === undefined ? [] : broker.leaders(topic, session.connection)
       // Who asks for all partitions is told only of those that need a leader.
@@ -60,10 +62,8 @@ const handlerOf =
       }))
       return { topic: name, partitionResult }
     }
-    const replicaElectionResults =
-      topicPartitions?.map(({ partitions, topic }) => elect(topic, partitions)) ??
-      client.topics.list().map(({ name }) => elect(name))
-    return { errorCode: ErrorCode.none, replicaElectionResults }
+    const items = topicPartitions ?? client.topics.list().map(({ name }) => ({ topic: name }))
+    return answerList(call, table, { field: "replicaElectionResults", rest: { errorCode: ErrorCode.none }, items, each: elect })
   }
 
 export const electLeaders = api(table, Effect.map(Broker, handlerOf))

@@ -32,7 +32,9 @@ import {
   uuid
 } from "../codec/Field.js"
 import { type FetchEntry, FetchSet } from "../fetch/FetchSet.js"
-import { type EntryRead, readEntry } from "../fetch/readEntry.js"
+import type { EntryRead } from "../fetch/readEntry.js"
+import { type Collected, collectReads } from "../internal/collectReads.js"
+import { charge, nextTurn } from "../internal/turns.js"
 
 const table = new ApiTable({
   key: 1,
@@ -104,8 +106,7 @@ const noSession = -1
 const newSession = 0
 
 const waitMsMax = 60_000
-/** A session that grows past this ends: its client names all partitions anew. */
-const sessionPartitionsMax = 100_000
+const entryUnits = 8
 
 const refused = (errorCode: number): Response => ({ errorCode, sessionId: 0, responses: [] })
 
@@ -119,43 +120,23 @@ const answerOf = ({ index }: FetchEntry, read: EntryRead): PartitionAnswer => ({
 })
 
 /** Takes the request's partitions in, and lets go of those that it forgets. */
-const follow = (set: FetchSet, { forgottenTopicsData, topics }: Request): void => {
+const follow = Effect.fnUntraced(function* (set: FetchSet, { forgottenTopicsData, topics }: Request, call: Call) {
+  const { budget } = call.session
   for (const { partitions, topic, topicId } of forgottenTopicsData) {
-    for (const index of partitions) set.forget(topic, topicId, index)
+    for (const index of partitions) {
+      if (budget.charge(entryUnits)) yield* nextTurn(call)
+      set.forget(topic, topicId, index)
+    }
   }
   for (const { partitions, topic, topicId } of topics) {
     for (const { currentLeaderEpoch, fetchOffset, partition, partitionMaxBytes } of partitions) {
+      if (budget.charge(entryUnits)) yield* nextTurn(call)
       const entry = set.want(topic, topicId, partition)
       entry.offset = fetchOffset
       entry.bytesMax = partitionMaxBytes
       entry.leaderEpoch = currentLeaderEpoch
     }
   }
-}
-
-interface Collected {
-  readonly readByEntry: Map<FetchEntry, EntryRead>
-  readonly sizeBytes: number
-  /** An error, or a consumer that is behind: there is no reason to wait for `minBytes`. */
-  readonly isDue: boolean
-}
-
-/** Reads what is ready, up to a size. */
-const collect = Effect.fnUntraced(function* (set: FetchSet, call: Call, bytesMax: number) {
-  const readByEntry = new Map<FetchEntry, EntryRead>()
-  let sizeBytes = 0
-  let isDue = false
-  for (const entry of [...set.ready]) {
-    if (sizeBytes >= bytesMax) break
-    const read = yield* readEntry(entry, call, Math.min(entry.bytesMax, bytesMax - sizeBytes))
-    readByEntry.set(entry, read)
-    sizeBytes += read.sizeBytes
-    if (read.errorCode !== ErrorCode.none || read.hasMore === true) isDue = true
-    // Who had something goes to the end of the line.
-    set.ready.delete(entry)
-    if (read.sizeBytes > 0 || read.errorCode !== ErrorCode.none) set.ready.add(entry)
-  }
-  return { readByEntry, sizeBytes, isDue }
 })
 
 /** Until something new is there, or the time is over. */
@@ -184,10 +165,10 @@ const answer = (set: FetchSet, { readByEntry }: Collected, isFull: boolean): Res
   const responses = new Map<string, { topic: string; topicId: string; partitions: Array<PartitionAnswer> }>()
   const tell = (entry: FetchEntry, read: EntryRead) => {
     const { topic, topicId } = entry
-    let one = responses.get(topic + topicId)
+    let one = responses.get(topic || topicId)
     if (one === undefined) {
       one = { topic, topicId, partitions: [] }
-      responses.set(topic + topicId, one)
+      responses.set(topic || topicId, one)
     }
     one.partitions.push(answerOf(entry, read))
     entry.toldEnd = read.endOffset
@@ -228,15 +209,22 @@ const poll = Effect.fnUntraced(function* (
   { bytesMax, isFull }: Bounds,
   sent: Counter
 ) {
+  yield* follow(set, request, call)
+  if (set.id !== 0 && !set.reserve()) {
+    call.session.fetches = undefined
+    set.id = 0
+    if (!isFull) return refused(ErrorCode.fetchSessionIdNotFound)
+  }
   const deadlineMs = performance.now() + Math.min(Math.max(request.maxWaitMs, 0), waitMsMax)
   for (;;) {
-    const collected = yield* collect(set, call, Math.min(Math.max(request.maxBytes, 0), bytesMax))
+    const collected = yield* collectReads(set, call, Math.min(Math.max(request.maxBytes, 0), bytesMax))
     const leftMs = deadlineMs - performance.now()
     if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
       sent.value += recordsIn(collected)
       return answer(set, collected, isFull)
     }
-    yield* wait(set, leftMs)
+    collected.readByEntry.clear()
+    yield* set.hasChanged ? charge(call) : wait(set, leftMs)
   }
 })
 
@@ -245,35 +233,27 @@ export const fetch = api(
   Effect.map(Effect.all([Broker, Meters]), ([{ options }, meters]): Handler<typeof table> => {
     const sent = meters.counter("effectmq_kafka_records_out_total", "Records to Kafka clients")
     let lastId = 0
+    const serve = (set: FetchSet, request: Request, call: Call, isFull: boolean) =>
+      Effect.ensuring(
+        poll(set, request, call, { bytesMax: options.current.fetchBytesMax, isFull }, sent),
+        Effect.sync(() => call.session.fetches === set || set.close())
+      )
     return (request, call) => {
       const { session } = call
       const { sessionEpoch, sessionId } = request
-      const bytesMax = options.current.fetchBytesMax
       if (sessionEpoch === noSession || sessionEpoch === newSession) {
         // A full request ends the session that it names.
         if (session.fetches?.id === sessionId) session.endFetches()
         const isLasting = sessionEpoch === newSession
-        const set = new FetchSet(isLasting ? (lastId = (lastId % 0x7fffffff) + 1) : 0)
-        follow(set, request)
+        const set = new FetchSet(isLasting ? (lastId = (lastId % 0x7fffffff) + 1) : 0, session.budget.memory)
         if (isLasting) session.beginFetches(set)
-        const polled = poll(set, request, call, { bytesMax, isFull: true }, sent)
-        return isLasting
-          ? polled
-          : Effect.ensuring(
-              polled,
-              Effect.sync(() => set.close())
-            )
+        return serve(set, request, call, true)
       }
       const set = session.fetches
       if (set === undefined || set.id !== sessionId) return refused(ErrorCode.fetchSessionIdNotFound)
       if (set.epoch !== sessionEpoch) return refused(ErrorCode.invalidFetchSessionEpoch)
       set.epoch = set.epoch === 0x7fffffff ? 1 : set.epoch + 1
-      follow(set, request)
-      if (set.size > sessionPartitionsMax) {
-        session.endFetches()
-        return refused(ErrorCode.fetchSessionIdNotFound)
-      }
-      return poll(set, request, call, { bytesMax, isFull: false }, sent)
+      return serve(set, request, call, false)
     }
   })
 )

@@ -8,6 +8,7 @@ import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
 import { mayUseGroup } from "../groups/groupRights.js"
+import { answerList } from "../internal/answerList.js"
 
 const table = new ApiTable({
   key: 10,
@@ -50,7 +51,8 @@ const transactionKey = 1
 export const findCoordinator = api(
   table,
   Effect.map(Broker, (broker): Handler<typeof table> => {
-    return ({ coordinatorKeys, key, keyType }, { client, session, version }) => {
+    return ({ coordinatorKeys, key, keyType }, call) => {
+      const { client, session, version } = call
       const refused = (key: string, errorCode: number, errorMessage: string | null): Coordinator => {
         return { key, nodeId: -1, host: "", port: -1, errorCode, errorMessage }
       }
@@ -71,7 +73,9 @@ export const findCoordinator = api(
         }
         return { key, nodeId: found.nodeId, host: found.host, port: found.port, errorCode: ErrorCode.none }
       }
-      return version >= 4 ? { coordinators: coordinatorKeys.map(find) } : find(key)
+      return version >= 4
+        ? answerList(call, table, { field: "coordinators", rest: {}, items: coordinatorKeys, each: find })
+        : find(key)
     }
   })
 )

@@ -31,7 +31,7 @@ const table = new ApiTable({
 const answer = {
   errorCode: ErrorCode.none,
   subscriptionId: 0,
-  acceptedCompressionTypes: [],
+  acceptedCompressionTypes: [4, 3, 1, 2],
   // Kafka's default. librdkafka counts it in 32-bit microseconds: above 35 minutes it asks again at once.
   pushIntervalMs: 5 * 60 * 1000,
   telemetryMaxBytes: 1024 * 1024,

@@ -7,9 +7,10 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
 import { alterTopic, changedText, operation } from "../topics/alterTopic.js"
 import { resource } from "../topics/describeConfigs.js"
-import { configProblem, defaultTexts } from "../topics/topicConfigs.js"
+import { withConfigs } from "../topics/topicConfigs.js"
 import { TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
@@ -50,28 +51,24 @@ export const incrementalAlterConfigs = api(
     const { options } = yield* Broker
     const alter = alterTopic(yield* TopicMaker, options)
 
-    const handler: Handler<typeof table> = ({ resources, validateOnly }, call) =>
-      Effect.map(
-        Effect.forEach(resources, (wanted) => {
-          const { configs, resourceName, resourceType } = wanted
-          if (clearsBroker(wanted) && call.client.isManager()) {
-            return Effect.succeed({ resourceName, resourceType, errorCode: ErrorCode.none, errorMessage: null })
-          }
-          return alter({ resourceName, resourceType }, validateOnly, call, (before) => {
-            const texts = new Map(before)
-            const defaults = defaultTexts(options.current)
-            for (const { configOperation, name, value } of configs) {
-              const text = changedText(texts, defaults, { configOperation, name, value })
-              const problem = text === undefined ? `${name} is no list` : configProblem(name, text)
-              if (problem !== undefined) return problem
-              const now = text ?? defaults.get(name)
-              if (now !== undefined) texts.set(name, now)
-            }
-            return texts
-          })
-        }),
-        (responses) => ({ responses })
-      )
+    const handler: Handler<typeof table> = (request, call) => {
+      const altered = alter(request, call, ({ configs }, before) => {
+        const changes: Array<{ name: string; value: string | null }> = []
+        for (const wish of configs) {
+          const value = changedText(before, options.current, wish)
+          if (value === undefined) return `${wish.name} is no list, or the operation is not known`
+          changes.push({ name: wish.name, value })
+        }
+        return withConfigs(before, changes)
+      })
+      return answerList(call, table, {
+        field: "responses",
+        rest: {},
+        items: request.resources,
+        each: (wanted) =>
+          clearsBroker(wanted) && call.client.isManager() ? { ...wanted, errorCode: ErrorCode.none } : altered(wanted)
+      })
+    }
     return handler
   })
 )

@@ -8,6 +8,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, bytes, int16, int32, nullable, nullableSince, optional, since, string } from "../codec/Field.js"
 import type { JoinResult } from "../groups/core/GroupMessages.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { limits } from "../internal/limits.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 
 const table = new ApiTable({
@@ -60,9 +61,11 @@ const answerOf = (result: JoinResult, version: number): Response => ({
   }))
 })
 
-const handler: Handler<typeof table> = (request, { client, clientId, session, version }) => {
+const handler: Handler<typeof table> = (request, call) => {
+  const { client, clientId, session, version } = call
   const { groupId, memberId, protocolType, sessionTimeoutMs } = request
-  const errorCode = groupProblem(client, groupId)
+  const errorCode =
+    request.protocols.length > limits.protocolsPerMemberMax ? ErrorCode.invalidRequest : groupProblem(client, groupId)
   if (errorCode !== undefined) {
     return { errorCode, protocolName: version >= 7 ? null : "", leader: "", memberId, members: [] }
   }
@@ -85,7 +88,10 @@ const handler: Handler<typeof table> = (request, { client, clientId, session, ve
       takesMemberId: version >= memberIdSince,
       canSkipAssignment: version >= skipSince
     },
-    (result) => answer.settle(answerOf(result, version))
+    (result) => {
+      if (result.error === "groupMaxSizeReached") call.log("warn", "a consumer group has no room for a member", { groupId })
+      answer.settle(answerOf(result, version))
+    }
   )
   return answer
 }

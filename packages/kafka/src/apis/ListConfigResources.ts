@@ -7,6 +7,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, optional, since, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
 import { resource } from "../topics/describeConfigs.js"
 import { maySee, quietly } from "../topics/rights.js"
 
@@ -33,19 +34,21 @@ export const listConfigResources = api(
   Effect.map(
     Broker,
     ({ nodeId }): Handler<typeof table> =>
-      ({ resourceTypes }, { client, version }) => {
+      ({ resourceTypes }, call) => {
+        const { client, version } = call
         // Version 0 asks for the metrics that clients are to send: none.
         if (version === 0) return { errorCode: ErrorCode.none, configResources: [] }
         const wants = (type: number) => resourceTypes.length === 0 || resourceTypes.includes(type)
         const looking = quietly(client)
-        const topics = client.topics.list().filter((topic) => maySee(looking, topic))
-        return {
-          errorCode: ErrorCode.none,
-          configResources: [
-            ...(wants(resource.topic) ? topics.map(({ name }) => ({ resourceName: name, resourceType: resource.topic })) : []),
-            ...(wants(resource.broker) ? [{ resourceName: String(nodeId), resourceType: resource.broker }] : [])
-          ]
-        }
+        return answerList(call, table, {
+          field: "configResources",
+          rest: { errorCode: ErrorCode.none },
+          items: [...(wants(resource.topic) ? client.topics.list() : []), ...(wants(resource.broker) ? [nodeId] : [])],
+          each: (one) => {
+            if (typeof one === "number") return { resourceName: String(one), resourceType: resource.broker }
+            return maySee(looking, one) ? { resourceName: one.name, resourceType: resource.topic } : undefined
+          }
+        })
       }
   )
 )

@@ -6,6 +6,7 @@ import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, since, string } from "../codec/Field.js"
 import { mayUseGroup } from "../groups/groupRights.js"
+import { answerList } from "../internal/answerList.js"
 import { quietly } from "../topics/rights.js"
 import { groupStateName } from "../groups/groupStateName.js"
 
@@ -30,20 +31,23 @@ const table = new ApiTable({
 const groupType = "classic"
 
 /** No filter lets everything pass. */
-const passes = (filter: ReadonlyArray<string>, value: string): boolean =>
-  filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase())
+const filterOf = (words: ReadonlyArray<string>): ((value: string) => boolean) => {
+  const wanted = new Set(words.map((word) => word.toLowerCase()))
+  return (value) => wanted.size === 0 || wanted.has(value.toLowerCase())
+}
 
-export const listGroups = plainApi(table, ({ statesFilter, typesFilter }, { client }) => {
-  const looking = quietly(client)
-  const groups = [...client.groups.groups()]
-    .map(({ classic: { groupId, protocolType = "", state } }) => ({
-      groupId,
-      protocolType,
-      groupState: groupStateName(state),
-      groupType
-    }))
-    .filter(({ groupId, groupState }) => {
-      return passes(statesFilter, groupState) && passes(typesFilter, groupType) && mayUseGroup(looking, groupId)
-    })
-  return { errorCode: ErrorCode.none, groups }
+export const listGroups = plainApi(table, ({ statesFilter, typesFilter }, call) => {
+  const looking = quietly(call.client)
+  const wantsState = filterOf(statesFilter)
+  return answerList(call, table, {
+    field: "groups",
+    rest: { errorCode: ErrorCode.none },
+    items: filterOf(typesFilter)(groupType) ? [...call.client.groups.groups()] : [],
+    each: ({ classic: { groupId, protocolType = "", state } }) => {
+      const groupState = groupStateName(state)
+      return wantsState(groupState) && mayUseGroup(looking, groupId)
+        ? { groupId, protocolType, groupState, groupType }
+        : undefined
+    }
+  })
 })

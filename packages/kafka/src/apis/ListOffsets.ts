@@ -3,16 +3,18 @@
  */
 import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Shard } from "@effectmq/storage/Shard"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, int8, optional, since, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
+import { charge, forEachInTurns } from "../internal/turns.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayRead } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
-import { lastTimestamp, timestampAt } from "../topics/timestamps.js"
+import { TimestampSearch } from "../topics/timestamps.js"
 
 const table = new ApiTable({
   key: 2,
@@ -57,6 +59,9 @@ const latestTiered = -5
 /** The first one that is not in the tier yet. */
 const earliestPendingUpload = -6
 
+/** Work units of one look at a shard. */
+const lookUnits = 1024
+
 interface Found {
   readonly offset: number
   readonly timestamp?: number
@@ -64,7 +69,12 @@ interface Found {
 
 const nothing: Found = { offset: -1 }
 
-const find = (shard: Shard, timestamp: number): Effect.Effect<Found, StorageError> =>
+const find = (
+  shard: Shard,
+  timestamp: number,
+  search: TimestampSearch,
+  call: Call
+): Effect.Effect<Found, StorageError | OffsetOutOfRange> =>
   Effect.gen(function* () {
     if (timestamp === latest) return { offset: shard.committedOffset() }
     if (timestamp === earliest) return { offset: shard.startOffset() }
@@ -74,15 +84,21 @@ const find = (shard: Shard, timestamp: number): Effect.Effect<Found, StorageErro
       const tieredEnd = shard.tieredEndOffset?.() ?? 0
       return tieredEnd === 0 ? nothing : { offset: Math.max(tieredEnd, shard.startOffset()) }
     }
-    const wanted = timestamp === greatestTimestamp ? yield* lastTimestamp(shard) : timestamp
-    if (wanted === undefined || wanted < 0) return nothing
-    const offset = yield* shard.offsetForTimestamp(wanted)
-    return offset >= shard.committedOffset() ? nothing : yield* timestampAt(shard, offset, wanted)
+    const pause = charge(call, lookUnits)
+    const found = timestamp === greatestTimestamp ? search.newest(shard, pause) : search.firstSince(shard, timestamp, pause)
+    return (yield* found) ?? nothing
   })
 
-const answerOf = (name: string, wanted: Partition, { client }: Call): Effect.Effect<PartitionAnswer> | PartitionAnswer => {
-  const { partitionIndex } = wanted
+const answerOf = (
+  name: string,
+  wanted: Partition,
+  search: TimestampSearch,
+  call: Call
+): Effect.Effect<PartitionAnswer> | PartitionAnswer => {
+  const { client } = call
+  const { partitionIndex, timestamp } = wanted
   const refused = (errorCode: number): PartitionAnswer => ({ partitionIndex, errorCode })
+  if (timestamp < earliestPendingUpload) return refused(ErrorCode.unsupportedVersion)
   const topic = client.topics.get(name)
   if (topic === undefined || partitionIndex < 0 || partitionIndex >= topic.partitions) {
     return refused(ErrorCode.unknownTopicOrPartition)
@@ -93,9 +109,14 @@ const answerOf = (name: string, wanted: Partition, { client }: Call): Effect.Eff
   if (epochError !== ErrorCode.none) return refused(epochError)
   const leaderEpoch = leaderEpochOf(topic, partitionIndex)
   return client.topics.open(topic, partitionIndex).pipe(
-    Effect.flatMap(({ shard }) => find(shard, wanted.timestamp)),
+    Effect.flatMap(({ shard }) => find(shard, timestamp, search, call)),
     Effect.match({
-      onSuccess: (found): PartitionAnswer => ({ partitionIndex, errorCode: ErrorCode.none, leaderEpoch, ...found }),
+      onSuccess: (found): PartitionAnswer => ({
+        partitionIndex,
+        errorCode: ErrorCode.none,
+        leaderEpoch: found.offset < 0 ? -1 : leaderEpoch,
+        ...found
+      }),
       onFailure: (error) => refused(error._tag === "StorageError" ? storageErrorCode(error) : ErrorCode.offsetNotAvailable)
     })
   )
@@ -103,18 +124,18 @@ const answerOf = (name: string, wanted: Partition, { client }: Call): Effect.Eff
 
 export const listOffsets = api(
   table,
-  Effect.succeed<Handler<typeof table>>((request, call) =>
-    Effect.map(
-      Effect.forEach(request.topics, ({ name, partitions }) =>
-        Effect.map(
-          Effect.forEach(partitions, (wanted) => {
-            const answer = answerOf(name, wanted, call)
+  Effect.sync((): Handler<typeof table> => {
+    const search = new TimestampSearch()
+    return ({ topics }, call) =>
+      answerList(call, table, {
+        field: "topics",
+        rest: {},
+        items: topics,
+        each: ({ name, partitions }) =>
+          forEachInTurns(call, partitions, (wanted) => {
+            const answer = answerOf(name, wanted, search, call)
             return Effect.isEffect(answer) ? answer : Effect.succeed(answer)
-          }),
-          (answers) => ({ name, partitions: answers })
-        )
-      ),
-      (topics) => ({ topics })
-    )
-  )
+          }).pipe(Effect.map((answers) => ({ name, partitions: answers })))
+      })
+  })
 )

@@ -22,6 +22,9 @@ import {
   uuid,
   zeroUuid
 } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
+import { missingTopicCode } from "../internal/missingTopicCode.js"
+import { distinct } from "../internal/repeats.js"
 import { authorizedOperations, clusterOperations, notAsked } from "../topics/authorizedOperations.js"
 import { mayCreate, mayLocate, maySee, quietly } from "../topics/rights.js"
 import { errorCodeOf, TopicMaker, topicNameProblem } from "../topics/TopicMaker.js"
@@ -105,7 +108,7 @@ export const metadata = api(
       const topic = call.client.topics.byUuid(topicId)
       return topic !== undefined && maySee(call.client, topic)
         ? describe(topic, call, request)
-        : missing(null, ErrorCode.unknownTopicId, topicId)
+        : missing(call.version >= 12 ? null : "", ErrorCode.unknownTopicId, topicId)
     }
 
     const byName = (name: string, call: Call, request: Request): TopicAnswer | Effect.Effect<TopicAnswer> => {
@@ -115,7 +118,7 @@ export const metadata = api(
         return mayLocate(client, topic) ? describe(topic, call, request) : missing(name, ErrorCode.topicAuthorizationFailed)
       }
       if (!request.allowAutoTopicCreation || !broker.options.current.autoCreateTopics) {
-        return missing(name, ErrorCode.unknownTopicOrPartition)
+        return missing(name, missingTopicCode(name))
       }
       if (topicNameProblem(name) !== undefined) return missing(name, ErrorCode.invalidTopic)
       if (!mayCreate(client, name)) return missing(name, ErrorCode.topicAuthorizationFailed)
@@ -134,32 +137,32 @@ export const metadata = api(
 
     const handler: Handler<typeof table> = (request, call) => {
       const { client, session, version } = call
-      const answer = (topics: ReadonlyArray<TopicAnswer>) => ({
+      const rest = {
         brokers: broker.brokers(session.connection).filter(({ isFenced }) => !isFenced),
         clusterId: broker.clusterId(),
         // Every node takes what a controller is asked for.
         controllerId: broker.nodeId,
-        clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? clusterOperations(client) : notAsked,
-        // With a topic that is missing nothing may be done; kafka-python fails on "not asked" where it has asked.
-        topics: request.includeTopicAuthorizedOperations
-          ? topics.map((one) => ({ topicAuthorizedOperations: 0, ...one }))
-          : topics
-      })
+        clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? clusterOperations(client) : notAsked
+      }
       const { topics } = request
       if (topics === null || (version === 0 && topics.length === 0)) {
         const looking = quietly(client)
-        const visible = client.topics.list().filter((topic) => maySee(looking, topic))
-        return answer(visible.map((topic) => listed(describe(topic, call, request))))
+        const each = (topic: Topic) => (maySee(looking, topic) ? listed(describe(topic, call, request)) : undefined)
+        return answerList(call, table, { field: "topics", rest, items: client.topics.list(), each })
       }
-      const found = topics.map(({ name, topicId }) =>
-        name === null || name === "" ? byId(topicId, call, request) : byName(name, call, request)
-      )
-      const isThere = (one: TopicAnswer | Effect.Effect<TopicAnswer>): one is TopicAnswer => !Effect.isEffect(one)
-      if (found.every(isThere)) return answer(found)
-      return Effect.map(
-        Effect.forEach(found, (one) => (isThere(one) ? Effect.succeed(one) : one)),
-        answer
-      )
+      // With a topic that is missing nothing may be done; kafka-python fails on "not asked" where it has asked.
+      const complete = (one: TopicAnswer): TopicAnswer =>
+        request.includeTopicAuthorizedOperations ? { topicAuthorizedOperations: 0, ...one } : one
+      return answerList(call, table, {
+        field: "topics",
+        rest,
+        items: distinct(topics, ({ name, topicId }) => name || topicId),
+        each: ({ name, topicId }) => {
+          const isById = name === null || (name === "" && topicId !== zeroUuid)
+          const found = isById ? byId(topicId, call, request) : byName(name, call, request)
+          return Effect.isEffect(found) ? Effect.map(found, complete) : complete(found)
+        }
+      })
     }
     return handler
   })

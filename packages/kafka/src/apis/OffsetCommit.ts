@@ -52,6 +52,11 @@ type Wanted = Request["topics"][number]["partitions"][number]
 /** Of what a client writes beside an offset. */
 const metadataCharactersMax = 4096
 const byIdSince = 10
+const groupNotFoundSince = 9
+
+/** An error of the group goes before that of long metadata. */
+const reachesGroup = ({ errorCode }: { readonly errorCode: number }): boolean =>
+  errorCode === ErrorCode.none || errorCode === ErrorCode.offsetMetadataTooLarge
 
 const problemOf = (topic: Topic | undefined, wanted: Wanted, { client, version }: Call): number => {
   if (topic === undefined) return version >= byIdSince ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition
@@ -89,10 +94,13 @@ const handler: Handler<typeof table> = (request, call) => {
   const answerWith = (errorCode: number): ResponseOf<typeof table> => ({
     topics: checked.map((topic) => ({
       ...topic,
-      partitions: topic.partitions.map((one) => (one.errorCode === ErrorCode.none ? { ...one, errorCode } : one))
+      partitions: topic.partitions.map((one) => (errorCode !== ErrorCode.none && reachesGroup(one) ? { ...one, errorCode } : one))
     }))
   })
-  if (commits.length === 0) return answerWith(ErrorCode.none)
+  if (!checked.some(({ partitions }) => partitions.some(reachesGroup))) return answerWith(ErrorCode.none)
+  if (version >= groupNotFoundSince && generationIdOrMemberEpoch >= 0 && client.groups.group(groupId) === undefined) {
+    return answerWith(ErrorCode.groupIdNotFound)
+  }
   const answer = new PendingAnswer<ResponseOf<typeof table>>()
   const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationIdOrMemberEpoch }
   const problem = client.groups.commit(groupId, identity, commits, (error) => {
@@ -100,6 +108,7 @@ const handler: Handler<typeof table> = (request, call) => {
     else if (error.reason === "too-large") answer.settle(answerWith(ErrorCode.invalidCommitOffsetSize))
     else answer.settle(answerWith(ErrorCode.coordinatorNotAvailable))
   })
+  if (problem === "invalidCommitOffsetSize") call.log("warn", "a consumer group has no room for offsets", { groupId })
   return problem === undefined ? answer : answerWith(ErrorCode[problem])
 }
 

@@ -7,6 +7,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
 import type { OffsetPlace } from "../groups/core/GroupOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { distinct } from "../internal/repeats.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import { mayRead } from "../topics/rights.js"
 
@@ -31,7 +32,7 @@ const handler: Handler<typeof table> = ({ groupId, topics }, { client }) => {
   const group = client.groups.group(groupId)
   if (group === undefined) return refused(ErrorCode.groupIdNotFound)
   // What members of another kind read cannot be told.
-  const read = group.classic.isDeserted ? new Set<string>() : group.classic.topics()
+  const read = group.classic.state === "empty" ? new Set<string>() : group.classic.topics()
   if (read === undefined) return refused(ErrorCode.nonEmptyGroup)
   const places: Array<OffsetPlace> = []
   const told = topics.map(({ name, partitions }) => {
@@ -51,7 +52,9 @@ const handler: Handler<typeof table> = ({ groupId, topics }, { client }) => {
     return { name, partitions: answers }
   })
   const answer = new PendingAnswer<ResponseOf<typeof table>>()
-  client.groups.removeOffsets(group, places, (error) => {
+  const committedAt = ({ partition, topic }: OffsetPlace) => group.offsets.get(topic, partition)
+  const stored = distinct(places.filter(committedAt), ({ partition, topic }) => `${topic}/${partition}`)
+  client.groups.removeOffsets(group, stored, (error) => {
     answer.settle(error === undefined ? { errorCode: ErrorCode.none, topics: told } : refused(ErrorCode.coordinatorNotAvailable))
   })
   return answer

@@ -18,7 +18,9 @@ import {
   string,
   uuid
 } from "../codec/Field.js"
+import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { answerList } from "../internal/answerList.js"
 import { mayRead, quietly } from "../topics/rights.js"
 
 const table = new ApiTable({
@@ -93,10 +95,9 @@ interface Wanted {
 
 const byIdSince = 10
 
-const fetchTopic = (groupId: string, wanted: Wanted, { client, version }: Call): TopicAnswer => {
+const fetchTopic = (offsets: GroupOffsets | undefined, wanted: Wanted, { client, version }: Call): TopicAnswer => {
   const { name, partitionIndexes, topicId } = wanted
   const topic = version >= byIdSince ? client.topics.byUuid(topicId) : client.topics.get(name)
-  const offsets = client.groups.group(groupId)?.offsets
   const isDenied = topic !== undefined && !mayRead(client, topic)
   const missing = version >= byIdSince ? ErrorCode.unknownTopicId : ErrorCode.none
   const errorCode = topic === undefined ? missing : isDenied ? ErrorCode.topicAuthorizationFailed : ErrorCode.none
@@ -124,15 +125,38 @@ const everything = (groupId: string, { client }: Call): ReadonlyArray<Wanted> =>
     return [{ name, topicId: client.topics.uuidOf(topic), partitionIndexes: [...partitions.keys()] }]
   })
 
+/** Each topic and partition once: an offset may have 4,096 characters of metadata. */
+const merged = (topics: ReadonlyArray<Wanted>): ReadonlyArray<Wanted> => {
+  const byTopic = new Map<string, { readonly topic: Wanted; readonly indexes: Set<number> }>()
+  for (const topic of topics) {
+    const key = topic.name || topic.topicId
+    const one = byTopic.get(key) ?? { topic, indexes: new Set() }
+    byTopic.set(key, one)
+    for (const index of topic.partitionIndexes) one.indexes.add(index)
+  }
+  return Array.from(byTopic.values(), ({ indexes, topic }) => ({ ...topic, partitionIndexes: [...indexes] }))
+}
+
 const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call: Call): GroupAnswer => {
   const errorCode = groupProblem(call.client, groupId)
+  const offsets = call.client.groups.group(groupId)?.offsets
   return errorCode === undefined
-    ? { groupId, topics: (topics ?? everything(groupId, call)).map((wanted) => fetchTopic(groupId, wanted, call)) }
+    ? {
+        groupId,
+        topics: (topics === null ? everything(groupId, call) : merged(topics)).map((wanted) => fetchTopic(offsets, wanted, call))
+      }
     : { groupId, topics: [], errorCode }
 }
 
 const handler: Handler<typeof table> = ({ groupId, groups, topics }, call) => {
-  if (call.version >= 8) return { groups: groups.map((group) => fetchGroup(group.groupId, group.topics, call)) }
+  if (call.version >= 8) {
+    return answerList(call, table, {
+      field: "groups",
+      rest: {},
+      items: groups,
+      each: (one) => fetchGroup(one.groupId, one.topics, call)
+    })
+  }
   const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
   const answer = fetchGroup(groupId, wanted, call)
   const { errorCode } = answer

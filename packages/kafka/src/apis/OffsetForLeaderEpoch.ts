@@ -7,6 +7,7 @@ import { type Call, type Handler, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, since, string } from "../codec/Field.js"
+import { forEachInTurns } from "../internal/turns.js"
 import { epochEndOffset, epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayRead } from "../topics/rights.js"
 
@@ -68,9 +69,9 @@ const endOf = (name: string, wanted: Wanted, { client }: Call): Effect.Effect<Pa
 
 const handler: Handler<typeof table> = ({ topics }, call) =>
   Effect.map(
-    Effect.forEach(topics, ({ partitions, topic }) =>
+    forEachInTurns(call, topics, ({ partitions, topic }) =>
       Effect.map(
-        Effect.forEach(partitions, (wanted) => endOf(topic, wanted, call)),
+        forEachInTurns(call, partitions, (wanted) => endOf(topic, wanted, call)),
         (answers) => ({ topic, partitions: answers })
       )
     ),

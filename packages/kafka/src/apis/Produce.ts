@@ -5,7 +5,12 @@ import { systemTime } from "@effectmq/messaging/Time"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
-import { batchRecordCount, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
+import {
+  batchHasAppendTime,
+  batchMaxTimestampMs,
+  batchRecordCount,
+  setPartitionLeaderEpoch
+} from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -27,15 +32,14 @@ import {
   uuid
 } from "../codec/Field.js"
 import { leaveFrame, lendRecords } from "../codec/FrameMemory.js"
+import { BatchAdmission, type Verdict } from "../internal/BatchAdmission.js"
+import { limits } from "../internal/limits.js"
+import { forEachInTurns } from "../internal/turns.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import type { SequenceRefused } from "../producers/ProducerTable.js"
-import { checkBatch } from "../topics/checkBatch.js"
-import { checkRecords } from "../topics/checkRecords.js"
 import type { Partition } from "../topics/Partition.js"
-import { mayWrite } from "../topics/rights.js"
-import { stampBatch } from "../topics/stampBatch.js"
+import { mayWrite, quietly } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
-import { topicLimits } from "../topics/topicConfigs.js"
 
 const table = new ApiTable({
   key: 0,
@@ -86,19 +90,11 @@ const acksNone = 0
 const acksLeader = 1
 const acksAll = -1
 
-const refused = (
-  index: number,
-  errorCode: number,
-  errorMessage: string | null = null,
-  recordIndexes: ReadonlyArray<number> = []
-): PartitionAnswer => ({
-  index,
-  errorCode,
-  baseOffset: -1,
-  logStartOffset: -1,
-  errorMessage,
-  recordErrors: recordIndexes.map((batchIndex) => ({ batchIndex }))
-})
+/** Work units of a batch, beside those of its bytes and records. */
+const batchUnits = 32
+
+/** Of one batch; filled in when that is stored or refused. */
+type Outcome = { -readonly [K in keyof PartitionAnswer]: PartitionAnswer[K] }
 
 const codeBySequenceProblem: Readonly<Record<SequenceRefused["reason"], number>> = {
   "out-of-order": ErrorCode.outOfOrderSequenceNumber,
@@ -109,10 +105,15 @@ const codeBySequenceProblem: Readonly<Record<SequenceRefused["reason"], number>>
 const appendErrorCode = (error: StorageError | SequenceRefused): number =>
   error instanceof StorageError ? storageErrorCode(error) : codeBySequenceProblem[error.reason]
 
-/** A request whose batches are on their way to the disk. */
+/** A request whose batches are on their way to the disk. They are appended in order; where that takes several turns, later requests wait. */
 class Production {
-  readonly answer = new PendingAnswer<Response>()
-  readonly responses: Array<{ name: string; topicId: string; partitionResponses: Array<PartitionAnswer> }> = []
+  private isCancelled = false
+  readonly answer = new PendingAnswer<Response>(this.cancel.bind(this))
+  readonly responses: Array<{ name: string; topicId: string; partitionResponses: Array<Outcome> }> = []
+  private topicIndex = 0
+  /** Any part of the request's frame. */
+  private framePart: Buffer | null = null
+  private recordErrorsLeft: number = limits.recordErrorsMax
   private left = 1
   private hasFailed = false
   private recordCount = 0
@@ -122,26 +123,43 @@ class Production {
   constructor(
     private readonly request: Request,
     private readonly call: Call,
-    private readonly bytesMax: number,
+    private readonly admission: BatchAdmission,
     private readonly received: Counter
   ) {}
 
   begin(): PendingAnswer<Response> {
-    let seen: Buffer | null = null
-    for (const data of this.request.topicData) {
-      const partitionResponses: Array<PartitionAnswer> = []
-      this.responses.push({ name: data.name, topicId: data.topicId, partitionResponses })
+    this.answer.isBlocking = true
+    this.proceed()
+    return this.answer
+  }
+
+  private cancel(): void {
+    this.isCancelled = true
+  }
+
+  private proceed(): void {
+    if (this.isCancelled) return
+    const { topicData } = this.request
+    const { budget } = this.call.session
+    for (; this.topicIndex < topicData.length; this.topicIndex++) {
+      const data = topicData[this.topicIndex]
+      this.responses[this.topicIndex] ??= { name: data.name, topicId: data.topicId, partitionResponses: [] }
+      const outcomes = this.responses[this.topicIndex].partitionResponses
       const topic = topicOf(data, this.call)
-      for (const { index, records } of data.partitionData) {
-        this.append(topic, index, records, partitionResponses)
-        seen ??= records
+      while (outcomes.length < data.partitionData.length) {
+        if (budget.charge(batchUnits)) return budget.yield(() => this.proceed())
+        const { index, records } = data.partitionData[outcomes.length]
+        const outcome: Outcome = { index, errorCode: ErrorCode.none, baseOffset: -1, logAppendTimeMs: -1, logStartOffset: -1 }
+        outcomes.push(outcome)
+        this.framePart ??= records
+        if (!this.admit(topic, records, outcome)) return
       }
     }
     // All that is of use now is with storage.
-    if (seen !== null) leaveFrame(seen)
+    if (this.framePart !== null) leaveFrame(this.framePart)
     this.throttle()
     this.finishOne()
-    return this.answer
+    this.answer.unblock()
   }
 
   /** Clients of a tenant that publish more than it may have to wait; they are told, and not read from meanwhile. */
@@ -153,45 +171,76 @@ class Production {
     if (this.throttleTimeMs > 0) session.restFor(this.throttleTimeMs)
   }
 
-  private append(topic: Topic | undefined, index: number, records: Buffer | null, answers: Array<PartitionAnswer>): void {
+  /** The open partition, or the code of the refusal. */
+  private partitionOf(topic: Topic | undefined, index: number): Partition | number {
     const { client, version } = this.call
-    const at = answers.length
-    const refuse = (errorCode: number, message?: string, recordIndexes?: ReadonlyArray<number>) => {
-      answers[at] = refused(index, errorCode, message, recordIndexes)
-      this.hasFailed = true
-      this.call.log("info", "records of a Kafka client are refused", { topic: topic?.name, index, errorCode, problem: message })
-    }
+    if (topic === undefined) return version >= 13 ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition
+    if (!mayWrite(client, topic)) return ErrorCode.topicAuthorizationFailed
+    if (index < 0 || index >= topic.partitions) return ErrorCode.unknownTopicOrPartition
     const { acks } = this.request
-    if (acks !== acksAll && acks !== acksLeader && acks !== acksNone) return refuse(ErrorCode.invalidRequiredAcks)
-    if (topic === undefined) return refuse(version >= 13 ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition)
-    if (!mayWrite(client, topic)) return refuse(ErrorCode.topicAuthorizationFailed)
-    if (index >= 0 && index < topic.partitions && !client.topics.leads(topic, index)) return refuse(ErrorCode.notLeaderOrFollower)
-    const partition = client.topics.opened(topic.name, index)
-    if (partition === undefined) return refuse(ErrorCode.unknownTopicOrPartition)
-    if (records === null) return refuse(ErrorCode.invalidRecord)
-    const nowMs = systemTime.nowMs()
-    const limits = topicLimits(topic)
-    const { batchBytesMax = this.bytesMax, hasAppendTime } = limits
-    const problem = checkBatch(records, version, batchBytesMax, nowMs, limits)
-    if (problem !== undefined) return refuse(problem.errorCode, problem.message)
-    const recordsProblem = checkRecords(client, topic, records)
-    if (recordsProblem !== undefined) {
-      return refuse(recordsProblem.errorCode, recordsProblem.message, recordsProblem.recordIndexes)
+    if (acks !== acksAll && acks !== acksLeader && acks !== acksNone) return ErrorCode.invalidRequiredAcks
+    if (!client.topics.leads(topic, index)) return ErrorCode.notLeaderOrFollower
+    return client.topics.opened(topic.name, index) ?? ErrorCode.kafkaStorageError
+  }
+
+  /** False where the verdict takes a while: the request proceeds then. */
+  private admit(topic: Topic | undefined, records: Buffer | null, outcome: Outcome): boolean {
+    const partition = this.partitionOf(topic, outcome.index)
+    if (typeof partition === "number" || topic === undefined || records === null) {
+      this.refuse(topic, outcome, typeof partition === "number" ? partition : ErrorCode.invalidRecord)
+      return true
     }
-    if (hasAppendTime && !stampBatch(records, nowMs)) return refuse(ErrorCode.corruptMessage)
-    const logAppendTimeMs = hasAppendTime ? nowMs : -1
+    const verdict = this.admission.check(records, topic, this.call)
+    if (!(verdict instanceof Promise)) {
+      this.append(partition, records, verdict, outcome)
+      return true
+    }
+    verdict
+      .then((late) => {
+        if (!this.isCancelled) this.append(partition, records, late, outcome)
+        this.proceed()
+      })
+      .catch((error) => {
+        this.call.log("warn", "a request of a Kafka client failed", { error: String(error) })
+        this.call.session.connection.close("handler-fault")
+        this.answer.settle(undefined)
+      })
+    return false
+  }
+
+  private refuse(topic: Topic | undefined, outcome: Outcome, errorCode: number, problem?: string): void {
+    outcome.errorCode = errorCode
+    outcome.errorMessage = problem ?? null
+    this.hasFailed = true
+    this.call.log("info", "records of a Kafka client are refused", {
+      topic: topic?.name,
+      index: outcome.index,
+      errorCode,
+      problem
+    })
+  }
+
+  private append(partition: Partition, records: Buffer, verdict: Verdict, outcome: Outcome): void {
+    const { topic } = partition
+    this.call.session.budget.charge(records.length >> 10)
+    if (partition.isClosed) return this.refuse(topic, outcome, ErrorCode.notLeaderOrFollower)
+    if (verdict !== undefined) {
+      outcome.recordErrors = (verdict.recordIndexes ?? []).slice(0, this.recordErrorsLeft).map((batchIndex) => ({ batchIndex }))
+      this.recordErrorsLeft -= outcome.recordErrors.length
+      return this.refuse(topic, outcome, verdict.errorCode, verdict.message)
+    }
+    const logAppendTimeMs = batchHasAppendTime(records) ? batchMaxTimestampMs(records) : -1
     this.recordCount += batchRecordCount(records)
     this.bytes += records.length
-    // Holds the place of the answer.
-    answers.push(refused(index, ErrorCode.unknownServerError))
     this.left++
     setPartitionLeaderEpoch(records, partition.batchEpoch)
     lendRecords(records)
     partition.producers.append(records, (error, baseOffset) => {
-      if (error !== undefined) refuse(appendErrorCode(error))
+      outcome.logStartOffset = partition.shard.startOffset()
+      if (error !== undefined) this.refuse(topic, outcome, appendErrorCode(error), error.reason)
       else {
-        const logStartOffset = partition.shard.startOffset()
-        answers[at] = { index, errorCode: ErrorCode.none, baseOffset, logAppendTimeMs, logStartOffset }
+        outcome.baseOffset = baseOffset
+        outcome.logAppendTimeMs = logAppendTimeMs
       }
       this.finishOne()
     })
@@ -215,14 +264,14 @@ const topicOf = ({ name, topicId }: TopicData, { client, version }: Call): Topic
   version >= 13 ? client.topics.byUuid(topicId) : client.topics.get(name)
 
 /** Partitions that are there and that nobody has used since the start. */
-const closedPartitions = (request: Request, call: Call): ReadonlyArray<Effect.Effect<Partition | undefined>> => {
-  const closed: Array<Effect.Effect<Partition | undefined>> = []
+const closedPartitions = (request: Request, call: Call): ReadonlyArray<readonly [Topic, number]> => {
+  const closed: Array<readonly [Topic, number]> = []
   for (const data of request.topicData) {
     const topic = topicOf(data, call)
     if (topic === undefined) continue
     for (const { index } of data.partitionData) {
       if (index < 0 || index >= topic.partitions || call.client.topics.opened(topic.name, index) !== undefined) continue
-      if (call.client.topics.leads(topic, index)) closed.push(call.client.topics.openOrLog(topic, index))
+      if (call.client.topics.leads(topic, index)) closed.push([topic, index])
     }
   }
   return closed
@@ -232,11 +281,15 @@ export const produce = api(
   table,
   Effect.map(Effect.all([Broker, Meters]), ([{ options }, meters]): Handler<typeof table> => {
     const received = meters.counter("effectmq_kafka_records_in_total", "Records of Kafka clients")
-    const begin = (request: Request, call: Call) => new Production(request, call, options.current.batchBytesMax, received).begin()
+    const admission = new BatchAdmission(() => options.current.batchBytesMax)
+    const begin = (request: Request, call: Call) => new Production(request, call, admission, received).begin()
     return (request, call) => {
       const closed = closedPartitions(request, call)
       if (closed.length === 0) return begin(request, call)
-      return Effect.flatMap(Effect.all(closed), () => begin(request, call).effect)
+      const opening = forEachInTurns(call, closed, ([topic, index]) =>
+        mayWrite(quietly(call.client), topic) ? Effect.asVoid(call.client.topics.openOrLog(topic, index)) : Effect.void
+      )
+      return Effect.flatMap(opening, () => begin(request, call).effect)
     }
   }),
   { overlaps: true }

@@ -87,6 +87,7 @@ export const ErrorCode = {
   fetchSessionTopicIdError: 106,
   telemetryTooLarge: 118,
   unknownSubscriptionId: 117,
+  mismatchedEndpointType: 114,
   unsupportedEndpointType: 115,
   transactionAbortable: 120
 } as const

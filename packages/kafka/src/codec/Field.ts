@@ -10,7 +10,7 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { Struct } from "./Struct.js"
 import type { WireReader } from "./WireReader.js"
-import type { WireWriter } from "./WireWriter.js"
+import { EncodedArray, type WireWriter } from "./WireWriter.js"
 
 /** How a value looks on the wire; `A` is what is read, `W` what may be written. */
 export interface Wire<A, W = A> {
@@ -132,7 +132,7 @@ export const string: Type<string> = type({
   zero: "",
   read: (reader) => {
     const length = reader.stringLength()
-    return length < 0 ? nullNotAllowed("a string") : reader.utf8(length)
+    return length < 0 ? nullNotAllowed("a string") : reader.text(length)
   },
   write: (writer, value) => writer.text(value)
 })
@@ -185,6 +185,11 @@ export const array: ArrayOf = (element: Fields | Field<unknown, unknown>) => {
       return values as Array<never>
     },
     write: (writer, values) => {
+      if (values instanceof EncodedArray) {
+        writer.length32(values.count)
+        writer.pieces(values.pieces)
+        return
+      }
       writer.length32(values.length)
       for (const value of values) wire.write(writer, value)
     }

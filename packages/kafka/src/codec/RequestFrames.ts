@@ -1,15 +1,18 @@
 /**
  * Finds requests in chunks: int32 length, then so many bytes.
  *
- * A request that one chunk holds whole is a range of it. Of a longer one each byte is copied once, into a buffer that is the request's
- * alone for as long as its records are looked at (`FrameMemory`), so that they can be kept as they are.
+ * A request that one chunk holds whole is a range of it. A longer one is copied into a buffer that is the request's
+ * alone for as long as its records are looked at (`FrameMemory`), so that they can be kept as they are. That buffer grows with
+ * what has arrived: an announced length takes no memory.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { leaveFrame, takeFrame } from "./FrameMemory.js"
 
 const lengthBytes = 4
+/** A buffer is at most so many times what has arrived. One full chunk is enough for the usual request of 1 MiB, which is copied once. */
+const growth = 32
 
-/** Memory for requests that are not whole yet, shared by all connections of a server. */
+/** Memory for requests that are not whole yet. */
 export interface RequestMemory {
   /** False where there is none left. */
   take(bytes: number): boolean
@@ -19,6 +22,8 @@ export interface RequestMemory {
 export class RequestFrames {
   private readonly lengthField = Buffer.alloc(lengthBytes)
   private lengthFilled = 0
+  /** Of the request that is not whole yet; 0 between requests. */
+  private length = 0
   private frame: Buffer | undefined = undefined
   private filled = 0
 
@@ -28,7 +33,7 @@ export class RequestFrames {
     private readonly allows: (length: number) => boolean
   ) {}
 
-  /** Bytes of the request that is not whole yet. */
+  /** Bytes held for the request that is not whole yet. */
   get unfinishedBytes(): number {
     return this.frame?.length ?? 0
   }
@@ -37,12 +42,13 @@ export class RequestFrames {
   read(chunk: Buffer, onFrame: (frame: Buffer) => void): void {
     let at = 0
     while (at < chunk.length) {
-      if (this.frame !== undefined) {
-        const count = Math.min(this.frame.length - this.filled, chunk.length - at)
-        chunk.copy(this.frame, this.filled, at, at + count)
+      if (this.length > 0) {
+        const count = Math.min(this.length - this.filled, chunk.length - at)
+        const frame = this.frameFor(this.filled + count)
+        chunk.copy(frame, this.filled, at, at + count)
         this.filled += count
         at += count
-        if (this.filled === this.frame.length) onFrame(this.whole(this.frame))
+        if (this.filled === this.length) onFrame(this.whole(frame))
         continue
       }
       let length: number
@@ -60,14 +66,27 @@ export class RequestFrames {
         at += length
         onFrame(chunk.subarray(at - length, at))
       } else {
-        if (!this.memory.take(length)) throw new BytesError("too many requests are on their way at once")
-        this.frame = takeFrame(length)
+        this.length = length
         this.filled = 0
       }
     }
   }
 
+  private frameFor(arrivedBytes: number): Buffer {
+    const { frame } = this
+    if (frame !== undefined && frame.length >= arrivedBytes) return frame
+    const size = Math.min(this.length, arrivedBytes * growth)
+    if (!this.memory.take(size - this.unfinishedBytes)) throw new BytesError("too many requests are on their way at once")
+    this.frame = takeFrame(size)
+    if (frame !== undefined) {
+      frame.copy(this.frame, 0, 0, this.filled)
+      leaveFrame(frame)
+    }
+    return this.frame
+  }
+
   private whole(frame: Buffer): Buffer {
+    this.length = 0
     this.frame = undefined
     this.memory.give(frame.length)
     return frame

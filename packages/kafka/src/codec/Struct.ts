@@ -34,7 +34,7 @@ export class Struct {
     const values: Record<string, unknown> = { ...this.zero }
     for (const { name, wire } of plain) values[name] = wire.read(reader)
     if (!reader.flexible) return values
-    for (let left = reader.unsignedVarint(); left > 0; left--) {
+    for (let left = reader.tagCount(); left > 0; left--) {
       const tag = reader.unsignedVarint()
       const size = reader.unsignedVarint()
       const start = reader.skip(size)

@@ -7,21 +7,25 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
+import { stringBytesMax } from "./WireWriter.js"
 
-/** Elements of all arrays of one message: objects take far more memory than the bytes they come from. */
-const elementsMax = 1_000_000
+/** V8 hashes a longer string by its length alone, so many of them make a Map quadratic: each counts as many elements. */
+const hashedLengthMax = 16_000
+const unhashedElements = 1000
 
 const safeMax = Number.MAX_SAFE_INTEGER
 
 export class WireReader extends ByteReader {
   version = 0
   flexible = false
-  #elementsLeft = 0
+  /** Array elements and tagged fields since `begin`: objects take far more memory and time than the bytes they come from. */
+  elements = 0
+  elementsMax = 1_000_000
 
   begin(version: number, flexible: boolean): this {
     this.version = version
     this.flexible = flexible
-    this.#elementsLeft = elementsMax
+    this.elements = 0
     return this
   }
 
@@ -37,6 +41,12 @@ export class WireReader extends ByteReader {
     return this.flexible ? this.unsignedVarint() - 1 : this.int16()
   }
 
+  text(length: number): string {
+    if (length > stringBytesMax) throw new BytesError(`a string of ${length} bytes`)
+    if (length > hashedLengthMax) this.#counted(unhashedElements)
+    return this.utf8(length)
+  }
+
   /** Length of bytes or records; -1 is null. */
   bytesLength(): number {
     return this.flexible ? this.unsignedVarint() - 1 : this.int32()
@@ -44,15 +54,25 @@ export class WireReader extends ByteReader {
 
   /** Count of an array; -1 is null. */
   arrayLength(): number {
-    const count = this.flexible ? this.unsignedVarint() - 1 : this.int32()
+    return this.#counted(this.flexible ? this.unsignedVarint() - 1 : this.int32())
+  }
+
+  /** Count of the tagged fields that follow. */
+  tagCount(): number {
+    return this.#counted(this.unsignedVarint())
+  }
+
+  #counted(count: number): number {
     // An element has at least one byte.
-    if (count > this.remaining || (this.#elementsLeft -= count) < 0) throw new BytesError(`an array of ${count} elements`)
+    if (count > this.remaining) throw new BytesError(`an array of ${count} elements`)
+    this.elements += Math.max(count, 0)
+    if (this.elements > this.elementsMax) throw new BytesError(`a message with more than ${this.elementsMax} elements`)
     return count
   }
 
   /** Passes over tagged fields that nobody here knows. */
   skipTags(): void {
-    for (let left = this.unsignedVarint(); left > 0; left--) {
+    for (let left = this.tagCount(); left > 0; left--) {
       this.unsignedVarint()
       this.skip(this.unsignedVarint())
     }

@@ -13,6 +13,17 @@ export interface SharedBytes {
   readonly bytes: Uint8Array
 }
 
+/** Stands for an array whose elements were written beforehand, in the version of the message. */
+export class EncodedArray {
+  constructor(
+    readonly count: number,
+    readonly pieces: ReadonlyArray<Uint8Array>
+  ) {}
+}
+
+/** Also in flexible versions. */
+export const stringBytesMax = 0x7fff
+
 export class WireWriter extends ByteWriter {
   version = 0
   flexible = false
@@ -43,13 +54,18 @@ export class WireWriter extends ByteWriter {
     let length = 0
     for (const batch of batches) length += batch.length
     this.length32(length)
-    for (const batch of batches) {
-      if (batch.length < sharedBytesMin) {
-        this.bytes(batch)
+    this.pieces(batches)
+  }
+
+  /** Large ones are not copied. */
+  pieces(pieces: ReadonlyArray<Uint8Array>): void {
+    for (const bytes of pieces) {
+      if (bytes.length < sharedBytesMin) {
+        this.bytes(bytes)
         continue
       }
-      this.shared.push({ at: this.position, bytes: batch })
-      this.sharedBytes += batch.length
+      this.shared.push({ at: this.position, bytes })
+      this.sharedBytes += bytes.length
     }
   }
 
@@ -65,8 +81,11 @@ export class WireWriter extends ByteWriter {
       this.stringLength(-1)
       return
     }
-    this.stringLength(Buffer.byteLength(value))
-    this.utf8(value)
+    const sizeBytes = Buffer.byteLength(value)
+    this.stringLength(Math.min(sizeBytes, stringBytesMax))
+    // An error message that quotes a request may be longer than any string can be.
+    if (sizeBytes > stringBytesMax) this.bytes(Buffer.from(value), 0, stringBytesMax)
+    else this.utf8(value)
   }
 
   /** Puts the size of what was written since `start` before it. */

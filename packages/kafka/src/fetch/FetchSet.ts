@@ -4,7 +4,13 @@
  *
  * Invariant: a partition that holds records from its `offset` on is in `ready`.
  */
+import type { MemoryAccount } from "@effectmq/network/MemoryBudget"
+import { elementBytes, limits } from "../internal/limits.js"
 import type { Partition, PartitionWatcher } from "../topics/Partition.js"
+
+/** No topic has a name of more than 249 characters, and a longer one must not be copied for each partition. */
+const keyOf = (topic: string, topicId: string, index: number): string =>
+  `${index}/${topic === "" ? topicId : topic.slice(0, 250)}`
 
 export class FetchEntry implements PartitionWatcher {
   offset = 0
@@ -51,7 +57,27 @@ export class FetchSet {
   /** Called when there may be something new. */
   onReady: (() => void) | undefined = undefined
 
-  constructor(readonly id: number) {}
+  /** There may be something new since this was last cleared. */
+  hasChanged = false
+  /** What the entries take, about. */
+  sizeBytes = 0
+  private heldBytes = 0
+
+  constructor(
+    /** 0 where it lasts for one request. */
+    public id: number,
+    private readonly memory: MemoryAccount
+  ) {}
+
+  /** Counts the entries in the memory budget until `close`. A session is only a cache: false where memory is getting short. */
+  reserve(): boolean {
+    const more = this.sizeBytes - this.heldBytes
+    if (this.size > limits.sessionPartitionsMax) return false
+    if (more <= 0) this.memory.give(-more)
+    else if (this.sizeBytes > this.memory.freeBytes / 4 || !this.memory.take(more)) return false
+    this.heldBytes = this.sizeBytes
+    return true
+  }
 
   get size(): number {
     return this.entriesByKey.size
@@ -64,27 +90,30 @@ export class FetchSet {
 
   /** The entry of a partition, made where it is new; it will be looked at. */
   want(topic: string, topicId: string, index: number): FetchEntry {
-    const key = `${topic}${topicId}/${index}`
+    const key = keyOf(topic, topicId, index)
     let entry = this.entriesByKey.get(key)
     if (entry === undefined) {
       entry = new FetchEntry(this, topic, topicId, index)
       this.entriesByKey.set(key, entry)
+      this.sizeBytes += elementBytes + key.length + topic.length
     }
     this.ready.add(entry)
     return entry
   }
 
   forget(topic: string, topicId: string, index: number): void {
-    const key = `${topic}${topicId}/${index}`
+    const key = keyOf(topic, topicId, index)
     const entry = this.entriesByKey.get(key)
     if (entry === undefined) return
     entry.drop()
     this.entriesByKey.delete(key)
+    this.sizeBytes -= elementBytes + key.length + entry.topic.length
     this.ready.delete(entry)
   }
 
   noteReady(entry: FetchEntry): void {
     this.ready.add(entry)
+    this.hasChanged = true
     this.onReady?.()
   }
 
@@ -92,5 +121,7 @@ export class FetchSet {
     for (const entry of this.entriesByKey.values()) entry.drop()
     this.entriesByKey.clear()
     this.ready.clear()
+    this.memory.give(this.heldBytes)
+    this.heldBytes = 0
   }
 }

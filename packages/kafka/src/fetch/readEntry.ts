@@ -1,9 +1,12 @@
 /**
  * Reads one partition for a fetch: whole batches as they are stored, or the error that the client is to hear.
  */
+import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
+import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
+import { charge } from "../internal/turns.js"
 import type { Client } from "../Session.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayRead } from "../topics/rights.js"
@@ -32,11 +35,13 @@ const failed = (errorCode: number, startOffset = -1, endOffset = -1): EntryRead 
   sizeBytes: 0
 })
 
-const open = (entry: FetchEntry, { topics }: Client): Effect.Effect<number> => {
+const open = (entry: FetchEntry, client: Client): Effect.Effect<number> => {
+  const { topics } = client
   const { index, topic: name, topicId } = entry
   const topic = name === "" ? topics.byUuid(topicId) : topics.get(name)
   if (topic === undefined) return Effect.succeed(name === "" ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition)
   if (index < 0 || index >= topic.partitions) return Effect.succeed(ErrorCode.unknownTopicOrPartition)
+  if (!mayRead(client, topic)) return Effect.succeed(ErrorCode.topicAuthorizationFailed)
   if (!topics.leads(topic, index)) return Effect.succeed(ErrorCode.notLeaderOrFollower)
   return Effect.map(topics.openOrLog(topic, index), (partition) => {
     if (partition === undefined) return ErrorCode.kafkaStorageError
@@ -44,6 +49,16 @@ const open = (entry: FetchEntry, { topics }: Client): Effect.Effect<number> => {
     return ErrorCode.none
   })
 }
+
+const isEmpty = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0
+
+/** Passes over batches that compaction has emptied: kafkajs does not move on from an answer that holds only those. */
+const readRecords = (shard: Shard, offset: number, bytesMax: number, call: Call): ReturnType<Shard["read"]> =>
+  Effect.flatMap(shard.read(offset, { bytesMax }), (result: ReadResult) =>
+    result.batches.every(isEmpty) && result.nextOffset > offset && result.nextOffset < shard.committedOffset()
+      ? Effect.flatMap(charge(call), () => readRecords(shard, result.nextOffset, bytesMax, call))
+      : Effect.succeed(result)
+  )
 
 const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<EntryRead> => {
   const { offset, partition } = entry
@@ -54,14 +69,20 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
   const endOffset = shard.committedOffset()
   const epochError = epochErrorCode(partition.topic, partition.index, entry.leaderEpoch)
   if (epochError !== ErrorCode.none) return Effect.succeed(failed(epochError, startOffset, endOffset))
-  if (offset === endOffset)
-    return Effect.succeed({ errorCode: ErrorCode.none, startOffset, endOffset, batches: none, sizeBytes: 0 })
-  return Effect.match(shard.read(offset, { bytesMax }), {
+  if (offset < startOffset || offset > endOffset)
+    return Effect.succeed(failed(ErrorCode.offsetOutOfRange, startOffset, endOffset))
+  if (offset === endOffset || bytesMax <= 0) {
+    const hasMore = offset < endOffset
+    return Effect.succeed({ errorCode: ErrorCode.none, startOffset, endOffset, batches: none, sizeBytes: 0, hasMore })
+  }
+  return Effect.match(readRecords(shard, offset, bytesMax, call), {
     onSuccess: ({ batches: found, nextOffset }): EntryRead => {
       const batches = found.length === 0 && nextOffset > offset ? [emptyBatch(nextOffset - 1)] : found
       let sizeBytes = 0
       for (const batch of batches) sizeBytes += batch.length
-      return { errorCode: ErrorCode.none, startOffset, endOffset, batches, sizeBytes, hasMore: nextOffset < endOffset }
+      const hasMore = nextOffset < endOffset
+      // Records that were committed during the read must not lie beyond the high watermark.
+      return { errorCode: ErrorCode.none, startOffset, endOffset: Math.max(endOffset, nextOffset), batches, sizeBytes, hasMore }
     },
     onFailure: (error) => {
       if (error._tag === "OffsetOutOfRange") return failed(ErrorCode.offsetOutOfRange, startOffset, endOffset)
@@ -75,6 +96,7 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
   })
 }
 
+/** At least one batch where there is one, unless `bytesMax` is 0. */
 export const readEntry = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<EntryRead> =>
   entry.partition !== undefined && !entry.partition.isClosed
     ? read(entry, call, bytesMax)

@@ -15,6 +15,7 @@ import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import { type CountedGroup, GroupMemory } from "../internal/GroupMemory.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,
@@ -48,6 +49,8 @@ export interface GroupCoordinatorLimits extends GroupLimits {
   readonly sessionTimeoutMsMin: number
   readonly sessionTimeoutMsMax: number
   readonly groupsMax: number
+  /** Memory for the members and offsets of all groups; 256 MiB. */
+  readonly bytesMax?: number | undefined
   /** How long offsets are kept that no member stands for. */
   readonly offsetRetentionMs: number
 }
@@ -71,7 +74,7 @@ export interface Group {
   readonly offsets: GroupOffsets
 }
 
-interface Kept extends Group {
+interface Kept extends CountedGroup {
   /** Wall clock: when it was last stored as it is. */
   sinceMs: number
   /** Its record is in the log. */
@@ -92,11 +95,13 @@ interface Write {
 }
 
 const sweepIntervalMs = 60_000
+const removalsPerWrite = 256
 
 export class GroupCoordinator {
   private readonly groupsById = new Map<string, Kept>()
   private readonly writer: ShardWriter<Write>
   private readonly limits: GroupCoordinatorLimits
+  private readonly memory: GroupMemory
   private sweptMs = 0
   private isClosed = false
 
@@ -106,6 +111,7 @@ export class GroupCoordinator {
     limits: GroupCoordinatorLimits
   ) {
     this.limits = { ...limits }
+    this.memory = new GroupMemory(this.limits)
     this.writer = new ShardWriter<Write>(
       shard,
       time,
@@ -182,13 +188,15 @@ export class GroupCoordinator {
     if (group === undefined) {
       return answer(joinRefused(request.memberId === "" ? "coordinatorNotAvailable" : "unknownMemberId", request.memberId))
     }
-    group.classic.join(request, answer, this.uptimeMs())
+    if (this.memory.allowsJoin(group, request)) group.classic.join(request, answer, this.uptimeMs())
+    else answer(joinRefused("groupMaxSizeReached", memberId))
     this.settle(group)
   }
 
   sync(groupId: string, request: SyncRequest, answer: Answer<SyncResult>): void {
     const group = this.groupsById.get(groupId)
     if (group === undefined) return answer(syncRefused("unknownMemberId"))
+    if (!this.memory.allowsSync(group, request)) return answer(syncRefused("groupMaxSizeReached"))
     group.classic.sync(request, answer, this.uptimeMs())
     this.settle(group)
   }
@@ -236,12 +244,17 @@ export class GroupCoordinator {
     if (group === undefined) return "coordinatorNotAvailable"
     const problem = group.classic.commitProblem(request, this.uptimeMs())
     if (problem !== undefined) return problem
+    if (!this.memory.allowsCommit(group, commits)) {
+      if (known === undefined) this.endIfUnused(group)
+      return "invalidCommitOffsetSize"
+    }
     const records = commits.map(
       ({ committed, partition, topic }) => [offsetKey(groupId, topic, partition), encodeOffset(committed)] as const
     )
     this.write(group, records, (error) => {
       if (error === undefined)
         for (const { committed, partition, topic } of commits) group.offsets.set(topic, partition, committed)
+      this.memory.countOffsets(group)
       done(error)
     })
     return undefined
@@ -251,7 +264,8 @@ export class GroupCoordinator {
   remove(groupId: string, done: Done): "groupIdNotFound" | "nonEmptyGroup" | undefined {
     const group = this.groupsById.get(groupId)
     if (group === undefined) return "groupIdNotFound"
-    if (!group.classic.isDeserted || group.classic.state !== "empty") return "nonEmptyGroup"
+    if (group.classic.state !== "empty") return "nonEmptyGroup"
+    group.classic.revokePromisedIds()
     this.removeOffsets(group, group.offsets.places(), (error) => {
       if (error === undefined) this.endIfUnused(group)
       done(error)
@@ -266,10 +280,17 @@ export class GroupCoordinator {
     if (kept.isStored && kept.classic.isDeserted && places.length === kept.offsets.places().length) {
       records.push([groupKey(kept.classic.groupId), undefined])
     }
-    this.write(kept, records, (error) => {
-      if (error === undefined) for (const { partition, topic } of places) kept.offsets.delete(topic, partition)
-      done(error)
-    })
+    // In pieces: all of them may be more than a batch holds.
+    let failure: StorageError | undefined
+    for (let from = 0; from === 0 || from < records.length; from += removalsPerWrite) {
+      const to = from + removalsPerWrite
+      this.write(kept, records.slice(from, to), (error) => {
+        failure ??= error
+        if (error === undefined) for (const { partition, topic } of places.slice(from, to)) kept.offsets.delete(topic, partition)
+        this.memory.countOffsets(kept)
+        if (to >= records.length) done(failure)
+      })
+    }
   }
 
   /** The topic is gone: one that is made later under its name is another. */
@@ -315,6 +336,7 @@ export class GroupCoordinator {
     const { classic, offsets, writes } = group
     if (writes > 0 || !offsets.isEmpty || !classic.isDeserted || classic.state !== "empty") return
     group.disarm?.()
+    this.memory.countMembers(group, 0)
     if (this.groupsById.get(classic.groupId) === group) this.groupsById.delete(classic.groupId)
   }
 
@@ -324,13 +346,15 @@ export class GroupCoordinator {
 
   /** A new group; undefined where there are too many. */
   private beginWithin(groupId: string): Kept | undefined {
-    return this.groupsById.size >= this.limits.groupsMax ? undefined : this.begin(groupId)
+    return this.groupsById.size >= this.limits.groupsMax || this.memory.isFull ? undefined : this.begin(groupId)
   }
 
   private begin(groupId: string, classic = new ClassicGroup(groupId, this.limits)): Kept {
     const group: Kept = {
       classic,
-      offsets: new GroupOffsets(),
+      offsets: new GroupOffsets(Buffer.byteLength(groupId)),
+      memberBytes: 0,
+      offsetBytes: 0,
       sinceMs: this.time.nowMs(),
       isStored: false,
       writes: 0,
@@ -339,6 +363,7 @@ export class GroupCoordinator {
       disarm: undefined
     }
     this.groupsById.set(groupId, group)
+    this.memory.countMembers(group)
     return group
   }
 
@@ -346,7 +371,7 @@ export class GroupCoordinator {
   private settle(group: Kept): void {
     for (const output of group.classic.takeOutputs()) this.carryOut(group, output)
     this.arm(group)
-    if (group.classic.generation === 0) this.endIfUnused(group)
+    this.memory.countMembers(group)
   }
 
   private carryOut(group: Kept, output: GroupOutput): void {
@@ -413,7 +438,9 @@ export class GroupCoordinator {
   private restore(storedById: ReadonlyMap<string, StoredGroup & { readonly sinceMs: number }>): void {
     for (const [groupId, stored] of storedById) {
       const classic = ClassicGroup.restore(groupId, this.limits, stored, this.uptimeMs())
-      const offsets = this.groupsById.get(groupId)?.offsets
+      const replayed = this.groupsById.get(groupId)
+      if (replayed !== undefined) this.memory.countMembers(replayed, 0)
+      const offsets = replayed?.offsets
       this.groupsById.delete(groupId)
       const group = this.begin(groupId, classic)
       for (const { partition, topic } of offsets?.places() ?? []) {
@@ -423,6 +450,9 @@ export class GroupCoordinator {
       group.sinceMs = stored.sinceMs
       this.arm(group)
     }
-    for (const group of [...this.groupsById.values()]) this.endIfUnused(group)
+    for (const group of [...this.groupsById.values()]) {
+      this.memory.countOffsets(group)
+      this.endIfUnused(group)
+    }
   }
 }

@@ -6,7 +6,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import { timestampAt } from "../topics/timestamps.js"
+import { TimestampSearch } from "../topics/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import { commitTimeMs } from "./core/GroupOffsets.js"
 import type { Group, GroupCoordinator, OffsetCommit } from "./GroupCoordinator.js"
@@ -135,7 +135,9 @@ export class GroupOperations {
         const problem = this.coordinator.commit(groupId, nobody, commits, (error) => {
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
         })
-        if (problem !== undefined) resume(Effect.fail(inUse(groupId)))
+        if (problem === "invalidCommitOffsetSize")
+          resume(Effect.fail(new GroupRefused({ reason: "unavailable", message: "the group has no room for these offsets" })))
+        else if (problem !== undefined) resume(Effect.fail(inUse(groupId)))
       })
     })
   }
@@ -173,8 +175,8 @@ export class GroupOperations {
         case "offset":
           return Math.min(Math.max(target.offset, shard.startOffset()), shard.committedOffset())
         case "time": {
-          const offset = yield* shard.offsetForTimestamp(target.timeMs)
-          return offset >= shard.committedOffset() ? offset : (yield* timestampAt(shard, offset, target.timeMs)).offset
+          const found = yield* new TimestampSearch().firstSince(shard, target.timeMs, Effect.yieldNow())
+          return found?.offset ?? shard.committedOffset()
         }
       }
     }).pipe(Effect.mapError(unavailable))

@@ -32,6 +32,28 @@ export const longMax = "9223372036854775807"
 export const isWhole = (text: string, min: number, max = Number.POSITIVE_INFINITY): boolean =>
   /^-?\d{1,19}$/.test(text) && BigInt(text) <= BigInt(longMax) && Number(text) >= min && Number(text) <= max
 
+/** The elements of a list, each once. */
+export const wordsOf = (text: string): ReadonlyArray<string> =>
+  text.trim() === "" ? [] : [...new Set(text.split(",").map((word) => word.trim()))]
+
+/** A value as Kafka shows it, however it was spelled. */
+export const canonicalText = (type: number, given: string): string => {
+  const text = given.trim()
+  switch (type) {
+    case configType.boolean:
+      return text.toLowerCase()
+    case configType.int:
+    case configType.long:
+      return /^[+-]?\d{1,30}$/.test(text) ? String(BigInt(text)) : text
+    case configType.double:
+      return /^[\d.eE+-]+$/.test(text) ? String(Number(text)).replace(/^\d$/, "$&.0") : text
+    case configType.list:
+      return wordsOf(text).join(",")
+    default:
+      return text
+  }
+}
+
 export const settingOf = ({ settings }: ConfigFields, name: string): string | undefined =>
   settings?.find(({ key }) => key === name)?.value
 

@@ -103,18 +103,21 @@ export class TenantTopics {
   /** The metadata have changed: other options hold at once, and what was deleted, or is another node's, is closed. */
   readonly changed: Effect.Effect<void, StorageError> = this.opening.withPermits(1)(this.whenChanged())
 
-  /** The partitions in which something may be stored; asking makes none. */
-  stored(topic: Topic): Effect.Effect<ReadonlyArray<Partition>, StorageError> {
+  /** By topic, the partitions of this node in which something may be stored; asking makes none. */
+  stored(topics: ReadonlyArray<Topic>): Effect.Effect<ReadonlyMap<string, ReadonlySet<number>>, StorageError> {
+    const enginesOf = ({ engine, formerEngines = [] }: Topic) => [engine, ...formerEngines]
+    const used = new Set(topics.flatMap(enginesOf))
     return Effect.gen(this, function* () {
-      const ids = yield* TopicShards.list(this.engines, topic)
-      const indexes = ids
-        .map(({ partition }) => partition)
-        .filter((index) => index < topic.partitions && this.leads(topic, index))
-      const found = yield* Effect.forEach(
-        indexes.sort((a, b) => a - b),
-        (index) => this.openOrLog(topic, index)
-      )
-      return found.filter((partition) => partition !== undefined)
+      const indexesByTopic = new Map<string, Set<number>>()
+      for (const engine of this.engines.all.filter(({ name }) => used.has(name))) {
+        for (const { partition, tenant, topic: name } of yield* engine.list) {
+          const topic = tenant === this.tenant ? this.get(name) : undefined
+          if (topic === undefined || partition >= topic.partitions || !this.leads(topic, partition)) continue
+          if (enginesOf(topic).includes(engine.name))
+            indexesByTopic.set(name, (indexesByTopic.get(name) ?? new Set<number>()).add(partition))
+        }
+      }
+      return indexesByTopic
     })
   }
 

@@ -13,7 +13,7 @@ import { Broker } from "../Broker.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { isOwn } from "./TenantTopics.js"
 import type { ConfigFields } from "./ConfigDefinition.js"
-import { defaultTexts, fieldsOf } from "./topicConfigs.js"
+import { fieldsOf } from "./topicConfigs.js"
 
 export interface TopicWish {
   /** undefined: as many as the server's default. */
@@ -65,7 +65,7 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Broker | ShardEn
       create: (tenant, name, { configs = new Map(), owners, partitions } = {}) =>
         Effect.flatMap(stamp, (stamped) => {
           const { current } = options
-          const fields = fieldsOf(new Map([...defaultTexts(current), ...configs]), current)
+          const fields = fieldsOf(configs, current)
           const { engine = current.engine } = fields
           const made = defined({ ...fields, engine, owners, partitions: partitions ?? current.partitions })
           return Effect.zipRight(

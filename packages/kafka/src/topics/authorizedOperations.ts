@@ -3,7 +3,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Client } from "../Session.js"
-import { mayRead, mayWrite, quietly } from "./rights.js"
+import { mayCreate, mayRead, mayWrite, quietly } from "./rights.js"
 
 /** Told where nobody asked. */
 export const notAsked = -0x80000000
@@ -11,13 +11,19 @@ export const notAsked = -0x80000000
 const bit = { read: 1 << 3, write: 1 << 4, create: 1 << 5, delete: 1 << 6, alter: 1 << 7, describe: 1 << 8 } as const
 const describeConfigs = 1 << 10
 const alterConfigs = 1 << 11
+const clusterAction = 1 << 9
+const idempotentWrite = 1 << 12
 
 export const authorizedOperations = (client: Client, topic: Topic): number =>
   bit.describe |
   describeConfigs |
   (mayRead(quietly(client), topic) ? bit.read : 0) |
   (mayWrite(quietly(client), topic) ? bit.write : 0) |
+  (mayCreate(quietly(client), topic.name) ? bit.create : 0) |
   (client.isManager() ? bit.delete | bit.alter | alterConfigs : 0)
 
 export const clusterOperations = (client: Client): number =>
-  bit.describe | bit.create | (client.isManager() ? bit.alter | describeConfigs : 0)
+  bit.describe |
+  bit.create |
+  idempotentWrite |
+  (client.isManager() ? bit.alter | clusterAction | describeConfigs | alterConfigs : 0)

@@ -1,25 +1,24 @@
 /**
- * Whether the records of a produce request are one batch that may be stored. Its checksum is looked at by the shard. It is decoded,
- * and changed, only if its greatest timestamp is missing.
+ * Whether the records of a produce request are one batch that may be stored. This looks at its header, `RecordCheck` at its
+ * records, and the shard at its checksum.
  */
 import {
-  batchBaseTimestampMs,
   batchCompression,
   batchHeaderSizeBytes,
   batchLayout,
   batchMagic,
-  batchMaxTimestampMs,
   batchRecordCount,
   batchLastOffsetDelta,
   batchSizeBytes
 } from "@effectmq/schemas/record/RecordBatch"
 import { ErrorCode } from "../codec/ErrorCode.js"
-import { repairTimestamp } from "./repairTimestamp.js"
-import type { TopicLimits } from "./topicConfigs.js"
+import { limits } from "../internal/limits.js"
 
 export interface BatchProblem {
   readonly errorCode: number
   readonly message: string
+  /** The records at fault, by their place in the batch. */
+  readonly recordIndexes?: ReadonlyArray<number>
 }
 
 const problem = (errorCode: number, message: string): BatchProblem => ({ errorCode, message })
@@ -34,44 +33,38 @@ const transactional = problem(ErrorCode.invalidTxnState, "this broker has no tra
 const unknownCodec = problem(ErrorCode.unsupportedCompressionType, "the compression is not known")
 const zstdTooEarly = problem(ErrorCode.unsupportedCompressionType, "zstd needs version 7 of Produce")
 const reserved = problem(ErrorCode.invalidRecord, "the batch has attributes that nobody has given a meaning")
-const future = problem(ErrorCode.invalidTimestamp, "a record is further ahead of the broker's clock than the topic allows")
-const past = problem(ErrorCode.invalidTimestamp, "a record is further behind the broker's clock than the topic allows")
+const tooMany = problem(ErrorCode.messageTooLarge, `a batch has at most ${limits.recordsPerBatchMax} records`)
+const linkedBlocks = problem(ErrorCode.invalidRecord, "Java consumers cannot read lz4 whose blocks depend on each other")
 const strangeProducer = problem(ErrorCode.invalidRecord, "the producer id is none that this broker gives")
 const tooLarge = problem(ErrorCode.messageTooLarge, "the batch is larger than the topic takes")
 
 const transactionalBit = 0x10
 const controlBit = 0x20
+const lz4FlagsAt = batchHeaderSizeBytes + 4
+const lz4IndependentBit = 0x20
 /** The first version of Produce whose batches may be compressed with zstd. */
 const zstdSince = 7
 
-export const checkBatch = (
-  records: Buffer,
-  version: number,
-  bytesMax: number,
-  nowMs: number,
-  { aheadMsMax, behindMsMax }: Pick<TopicLimits, "aheadMsMax" | "behindMsMax">
-): BatchProblem | undefined => {
+export const checkBatch = (records: Buffer, version: number, bytesMax: number): BatchProblem | undefined => {
   if (records.length === 0) return empty
   if (records.length < batchHeaderSizeBytes) return short
   if (records[batchLayout.magic] !== batchMagic) return oldFormat
   const size = batchSizeBytes(records)
   if (size > records.length || size < batchHeaderSizeBytes) return short
   if (size < records.length) return notOne
+  const compression = batchCompression(records)
+  if (compression === "zstd" && version < zstdSince) return zstdTooEarly
   if (size > bytesMax) return tooLarge
   const count = batchRecordCount(records)
   if (count < 1 || batchLastOffsetDelta(records) !== count - 1) return miscounted
   if (records[batchLayout.attributes] !== 0) return reserved
   // Snapshots and indexes hold no number above 2^53.
   if (records.readInt32BE(batchLayout.producerId) >= 2 ** (53 - 32)) return strangeProducer
-  repairTimestamp(records, nowMs)
-  // Without a bound the timestamp is written over.
-  const latestMs = Number.isFinite(aheadMsMax) ? Math.min(nowMs + aheadMsMax, Number.MAX_SAFE_INTEGER) : aheadMsMax
-  if (batchMaxTimestampMs(records) > latestMs) return future
-  if (behindMsMax !== Number.POSITIVE_INFINITY && batchBaseTimestampMs(records) < nowMs - behindMsMax) return past
+  if (count > limits.recordsPerBatchMax) return tooMany
   const attributes = records[batchLayout.attributes + 1] as number
   if ((attributes & controlBit) !== 0) return control
   if ((attributes & transactionalBit) !== 0) return transactional
-  const compression = batchCompression(records)
   if (compression === "unknown") return unknownCodec
-  return compression === "zstd" && version < zstdSince ? zstdTooEarly : undefined
+  if (compression === "lz4" && (records[lz4FlagsAt] & lz4IndependentBit) === 0) return linkedBlocks
+  return undefined
 }

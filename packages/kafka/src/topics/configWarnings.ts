@@ -5,6 +5,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic, TopicSetting } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
+import { defaultKafkaOptions } from "../KafkaOptions.js"
 import { settingOf } from "./ConfigDefinition.js"
 import { durabilityFor } from "./flushConfigs.js"
 import { passiveConfigs } from "./passiveConfigs.js"
@@ -12,12 +13,14 @@ import { passiveConfigs } from "./passiveConfigs.js"
 /** Of one line. */
 const topicsNamedMax = 20
 
-const docByName = new Map(passiveConfigs.map(({ doc, name }) => [name, doc]))
+/** Nothing is missed by who sets the default. */
+const passiveDoc = ({ key, value }: TopicSetting): string | undefined =>
+  passiveConfigs.find(({ fallback, name }) => name === key && fallback(defaultKafkaOptions) !== value)?.doc
 
 /** Why a setting has no effect; undefined where it has. */
 const reasonOf = ({ durability }: Topic, setting: TopicSetting): string | undefined =>
   durabilityFor(durability, setting) === durability
-    ? docByName.get(setting.key)
+    ? passiveDoc(setting)
     : "Without effect: the topic's durability syncs less often."
 
 /** One line for each config, however many topics have it. */

@@ -1,10 +1,9 @@
 /**
  * Configs as Kafka's tools show them: of a topic, and what of this broker's settings has a name in Kafka.
  */
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { KafkaOptions } from "../KafkaOptions.js"
-import { configType } from "./ConfigDefinition.js"
-import { configDefinitions } from "./topicConfigs.js"
+import { type ConfigFields, configType } from "./ConfigDefinition.js"
+import { configDefinitions, textsOf } from "./topicConfigs.js"
 
 /** The protocol's numbers for what has configs. */
 export const resource = { topic: 2, broker: 4 } as const
@@ -22,20 +21,18 @@ export interface ShownConfig {
   readonly documentation: string
 }
 
-export const showTopicConfigs = (topic: Topic, options: KafkaOptions): ReadonlyArray<ShownConfig> =>
-  configDefinitions.map(({ doc, fallback, name, read, type }) => {
-    const usual = fallback(options)
-    const value = read(topic) ?? usual
-    return {
-      name,
-      value,
-      readOnly: false,
-      configSource: value === usual ? source.default : source.topic,
-      isSensitive: false,
-      configType: type,
-      documentation: doc
-    }
-  })
+export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): ReadonlyArray<ShownConfig> => {
+  const texts = textsOf(topic, options)
+  return configDefinitions.map(({ doc, fallback, name, type }) => ({
+    name,
+    value: texts.get(name) ?? fallback(options),
+    readOnly: false,
+    configSource: texts.has(name) ? source.topic : source.default,
+    isSensitive: false,
+    configType: type,
+    documentation: doc
+  }))
+}
 
 /** They are changed by `effectmq config set`, or where the broker is composed. */
 export const showBrokerConfigs = (options: KafkaOptions): ReadonlyArray<ShownConfig> => {

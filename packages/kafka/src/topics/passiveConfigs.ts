@@ -2,12 +2,19 @@
  * Configs that Kafka's own programs set as they make topics, and that change nothing here: they tune what works in another way, or promise
  * less than what is done. They are kept and shown, so that such programs find what they asked for, and the log warns of them.
  */
-import { type ConfigDefinition, configType, isWhole, longMax, setting } from "./ConfigDefinition.js"
+import { type ConfigDefinition, configType, isWhole, setting } from "./ConfigDefinition.js"
 
-const { boolean, double, int, list, long, string } = configType
+const { boolean, int, list, long, string } = configType
 
 const whole = (name: string, type: number, fallback: string, min: number, doc: string): ConfigDefinition =>
-  setting(name, type, fallback, `a whole number from ${min} on`, (text) => isWhole(text, min), doc)
+  setting(
+    name,
+    type,
+    fallback,
+    `a whole number from ${min} on`,
+    (text) => isWhole(text, min, type === int ? 2 ** 31 - 1 : undefined),
+    doc
+  )
 
 const truth = (name: string, doc: string): ConfigDefinition =>
   setting(name, boolean, "false", "true or false", (text) => text === "true" || text === "false", doc)
@@ -27,9 +34,9 @@ export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
     (text) => codecs.includes(text),
     "Without effect: records stay as their producer has compressed them."
   ),
-  whole("compression.gzip.level", int, "-1", -1, "Without effect: the broker compresses nothing."),
-  whole("compression.lz4.level", int, "9", 1, "Without effect: the broker compresses nothing."),
-  whole("compression.zstd.level", int, "3", -131_072, "Without effect: the broker compresses nothing."),
+  whole("compression.gzip.level", int, "-1", -1, "Without effect: compaction uses the usual level."),
+  whole("compression.lz4.level", int, "9", 1, "Without effect: compaction uses the usual level."),
+  whole("compression.zstd.level", int, "3", -131_072, "Without effect: compaction uses the usual level."),
   whole("file.delete.delay.ms", long, "60000", 0, "Without effect: files go once nobody reads them."),
   setting(
     "follower.replication.throttled.replicas",
@@ -48,17 +55,10 @@ export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
     "Without effect: there are no followers."
   ),
   whole("index.interval.bytes", int, "4096", 0, "Without effect: the index has its own steps."),
-  constant("max.compaction.lag.ms", long, longMax, "How long a record may wait for compaction at most."),
-  setting(
-    "min.cleanable.dirty.ratio",
-    double,
-    "0.5",
-    "a number from 0 to 1",
-    (text) => /^\d?(\.\d{1,17})?$/.test(text) && text !== "" && Number(text) <= 1,
-    "Without effect: a topic is compacted when half as much has come as was left the last time."
-  ),
   constant("min.insync.replicas", int, "1", "Replicas that must have a record: each partition has one."),
   truth("preallocate", "Without effect: the log's files are always made ahead."),
+  constant("remote.log.copy.disable", boolean, "false", "Set remote.storage.enable to false to stop copying to the tier."),
+  constant("remote.log.delete.on.disable", boolean, "false", "What is in the tier stays there until its retention is over."),
   whole("segment.index.bytes", int, "10485760", 4, "Without effect: an index is as large as its segment needs."),
   whole("segment.jitter.ms", long, "0", 0, "Without effect: segments are ended one after the other."),
   truth("unclean.leader.election.enable", "Without effect: each partition has one replica.")

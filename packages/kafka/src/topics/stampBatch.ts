@@ -1,15 +1,26 @@
 /**
- * Gives all records of a batch the time of their coming: the batch's greatest timestamp counts for each then, and its checksum is another.
+ * Sets what the broker decides of a batch's header: the kind of its timestamps, the greatest of them, and that it has no delete horizon.
+ * Retention and searches go by the greatest timestamp, which Sarama leaves at -1 and any client may get wrong.
  */
-import { batchLayout, batchRecordCount, sealBatch, setMaxTimestamp, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import {
+  batchLayout,
+  batchMaxTimestampMs,
+  batchRecordCount,
+  deleteHorizonAttribute,
+  sealBatch,
+  setMaxTimestamp,
+  validateBatch
+} from "@effectmq/schemas/record/RecordBatch"
 
 const appendTimeBit = 0x08
+const attributesAt = batchLayout.attributes + 1
 
-/** False where the checksum was wrong before; the batch is as it was then. */
-export const stampBatch = (batch: Buffer, nowMs: number): boolean => {
-  if (validateBatch(batch) !== undefined) return false
-  batch[batchLayout.attributes + 1] = (batch[batchLayout.attributes + 1] as number) | appendTimeBit
-  setMaxTimestamp(batch, nowMs)
+/** A damaged batch stays as it is, for the shard to refuse. */
+export const stampBatch = (batch: Buffer, maxTimestampMs: number, hasAppendTime: boolean): void => {
+  const attributes = (batch[attributesAt] & ~(appendTimeBit | deleteHorizonAttribute)) | (hasAppendTime ? appendTimeBit : 0)
+  if (attributes === batch[attributesAt] && maxTimestampMs === batchMaxTimestampMs(batch)) return
+  if (validateBatch(batch) !== undefined) return
+  batch[attributesAt] = attributes
+  setMaxTimestamp(batch, maxTimestampMs)
   sealBatch(batch, 0, batch.length, batchRecordCount(batch))
-  return true
 }

@@ -1,59 +1,92 @@
 /**
- * Questions about the timestamps of a shard's records that its port does not answer by itself.
+ * Finds records by their timestamps. The shard's index only says where to begin: it does not look into compressed batches, and counts
+ * records that were deleted.
  */
-import { BytesError } from "@effectmq/bytes/BytesError"
-import { batchBaseOffset, batchBaseTimestampMs, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { decompressBatch } from "@effectmq/storage/DecompressBatch"
+import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 
-/** More than any timestamp: the year 10889. */
-const timestampMax = 2 ** 48
-
-/** The greatest timestamp of all records, found by halves; undefined where there are none. */
-export const lastTimestamp = (shard: Shard): Effect.Effect<number | undefined, StorageError> =>
-  Effect.gen(function* () {
-    const isThere = (timestamp: number) =>
-      Effect.map(shard.offsetForTimestamp(timestamp), (offset) => offset < shard.committedOffset())
-    if (!(yield* isThere(0))) return undefined
-    let low = 0
-    let high = timestampMax
-    while (high - low > 1) {
-      const middle = Math.floor((low + high) / 2)
-      if (yield* isThere(middle)) low = middle
-      else high = middle
-    }
-    return low
-  })
-
-interface Stamped {
+export interface Stamped {
   readonly offset: number
   readonly timestamp: number
 }
 
-/** The first record from an offset on that is not older than a time. */
-export const timestampAt = (shard: Shard, offset: number, timestampMs: number): Effect.Effect<Stamped, StorageError> =>
-  shard.read(offset, { bytesMax: 1 }).pipe(
-    Effect.map(({ batches }) => firstSince(batches[0], offset, timestampMs) ?? { offset, timestamp: timestampMs }),
-    // Retention was quicker.
-    Effect.catchTag("OffsetOutOfRange", ({ startOffset }) => Effect.succeed({ offset: startOffset, timestamp: timestampMs }))
-  )
+type Found = Effect.Effect<Stamped | undefined, StorageError | OffsetOutOfRange>
 
-const firstSince = (batch: Uint8Array | undefined, offset: number, timestampMs: number): Stamped | undefined => {
-  if (batch === undefined) return undefined
-  try {
-    const cursor = new RecordCursor(decompressBatch(batch))
-    while (cursor.next()) {
-      if (cursor.offset >= offset && cursor.timestampMs >= timestampMs)
-        return { offset: cursor.offset, timestamp: cursor.timestampMs }
-    }
-  } catch (error) {
-    if (!(error instanceof BytesError)) throw error
-    // Its records cannot be read: the client gets all of them.
-    if (batchEndOffset(batch) > offset)
-      return { offset: Math.max(offset, batchBaseOffset(batch)), timestamp: batchBaseTimestampMs(batch) }
+/** More than any timestamp: the year 10889. */
+const timestampMax = 2 ** 48
+const readBytesMax = 64 * 1024
+
+/** Run after each look at the shard, to give others their turn. */
+type Pause = Effect.Effect<void>
+
+type Wanted = "first" | "newest"
+
+const inBatch = (plain: Uint8Array, from: number, sinceMs: number, wanted: Wanted): Stamped | undefined => {
+  let found: Stamped | undefined
+  for (const cursor = new RecordCursor(plain); cursor.next(); ) {
+    if (cursor.offset < from || cursor.timestampMs < (found === undefined ? sinceMs : found.timestamp + 1)) continue
+    found = { offset: cursor.offset, timestamp: cursor.timestampMs }
+    if (wanted === "first") break
   }
-  return undefined
+  return found
+}
+
+export class TimestampSearch {
+  /** One batch is unpacked at a time, for all connections. */
+  private readonly unpacking = Effect.unsafeMakeSemaphore(1)
+
+  /** The first record that is not older than a time. */
+  firstSince(shard: Shard, sinceMs: number, pause: Pause): Found {
+    return Effect.flatMap(shard.offsetForTimestamp(sinceMs), (from) => this.scan(shard, from, sinceMs, "first", pause))
+  }
+
+  /** The first record with the greatest timestamp, which is found by halves. */
+  newest(shard: Shard, pause: Pause): Found {
+    return Effect.gen(this, function* () {
+      const end = shard.committedOffset()
+      if (end === shard.startOffset()) return undefined
+      let low = 0
+      for (let high = timestampMax; high - low > 1; ) {
+        const middle = Math.floor((low + high) / 2)
+        yield* pause
+        if ((yield* shard.offsetForTimestamp(middle)) < end) low = middle
+        else high = middle
+      }
+      return (yield* this.firstSince(shard, low, pause)) ?? (yield* this.scan(shard, 0, 0, "newest", pause))
+    })
+  }
+
+  private scan(shard: Shard, fromOffset: number, sinceMs: number, wanted: Wanted, pause: Pause): Found {
+    return Effect.gen(this, function* () {
+      const end = shard.committedOffset()
+      let found: Stamped | undefined
+      for (let next = fromOffset; ; ) {
+        yield* pause
+        const from = Math.max(next, shard.startOffset())
+        if (from >= end) return found
+        const { batches, nextOffset } = yield* shard.read(from, { bytesMax: readBytesMax })
+        for (const batch of batches) {
+          const leastMs = found === undefined ? sinceMs : found.timestamp + 1
+          if (batchMaxTimestampMs(batch) < leastMs) continue
+          found = (yield* this.look(batch, from, leastMs, wanted)) ?? found
+          if (found !== undefined && wanted === "first") return found
+          yield* pause
+        }
+        next = nextOffset
+      }
+    })
+  }
+
+  private look(batch: Uint8Array, from: number, sinceMs: number, wanted: Wanted): Effect.Effect<Stamped | undefined> {
+    return Effect.tryPromise(async () => inBatch(await decompressBatchAsync(batch), from, sinceMs, wanted)).pipe(
+      // Its records cannot be read: the client gets all of them.
+      Effect.orElseSucceed(() => ({ offset: Math.max(from, batchBaseOffset(batch)), timestamp: batchMaxTimestampMs(batch) })),
+      Effect.uninterruptible,
+      this.unpacking.withPermits(1)
+    )
+  }
 }

@@ -9,7 +9,16 @@ import { type Topic, type TopicConfig, topicSettingName } from "@effectmq/schema
 import { topicShardDefaults } from "@effectmq/storage/TopicShard"
 import * as Schema from "effect/Schema"
 import type { KafkaOptions } from "../KafkaOptions.js"
-import { type ConfigDefinition, type ConfigFields, configType, isWhole, longMax, setting, settingOf } from "./ConfigDefinition.js"
+import {
+  canonicalText,
+  type ConfigDefinition,
+  type ConfigFields,
+  configType,
+  isWhole,
+  longMax,
+  setting,
+  settingOf
+} from "./ConfigDefinition.js"
 import { durabilityFor, flushMessagesName, flushMsName } from "./flushConfigs.js"
 import { passiveConfigs } from "./passiveConfigs.js"
 
@@ -70,7 +79,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     fallback: () => "-1",
     read: ({ retentionBytes }) => limitText(retentionBytes),
     expected: "-1 or a number of bytes",
-    accepts: (text) => isWhole(text, -1),
+    accepts: (text) => isWhole(text, -(2 ** 63)),
     isSetting: false
   },
   setting(
@@ -113,7 +122,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     topicShardDefaults.tombstoneRetentionMs,
     0,
     undefined,
-    "How long compaction keeps a record without a value, which removes its key."
+    "How long a record without a value, which removes its key, stays after its first compaction."
   ),
   whole(
     topicSettingName.compactionLagMs,
@@ -122,6 +131,22 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     0,
     undefined,
     "How long compaction leaves each record alone."
+  ),
+  whole(
+    topicSettingName.compactionLagMaxMs,
+    configType.long,
+    longMax,
+    1,
+    undefined,
+    "How long a record waits for compaction at most."
+  ),
+  setting(
+    topicSettingName.dirtyRatioMin,
+    configType.double,
+    String(topicShardDefaults.dirtyRatioMin),
+    "a number from 0 to 1",
+    (text) => /^\d[\d.e-]*$/.test(text) && Number(text) <= 1,
+    "A partition is compacted when more than this share of its bytes has come since the last time."
   ),
   setting(
     topicSettingName.tier,
@@ -202,19 +227,28 @@ const definitionByName = new Map(configDefinitions.map((definition) => [definiti
 /** Ours: a client that replaces all configs it knows of leaves them as they are. */
 export const isForeign = (name: string): boolean => name.startsWith("effectmq.")
 
-/** Why a config cannot be set so; undefined: it can. */
-export const configProblem = (name: string, text: string | null): string | undefined => {
-  const definition = definitionByName.get(name)
-  if (definition === undefined) return `${name} is not a config of this broker`
-  return text === null || definition.accepts(text) ? undefined : `${name} must be ${definition.expected}, not ${text}`
+export const definitionOf = (name: string): ConfigDefinition | undefined => definitionByName.get(name)
+
+/** The configs that are set after some changes, in which null unsets; or why they cannot be made. */
+export const withConfigs = (
+  before: Texts,
+  changes: ReadonlyArray<{ readonly name: string; readonly value: string | null }>
+): Texts | string => {
+  const texts = new Map(before)
+  for (const [name, value] of new Map(changes.map((change) => [change.name, change.value]))) {
+    const definition = definitionByName.get(name)
+    if (value === null) texts.delete(name)
+    else if (definition === undefined) return `${name} is not a config of this broker`
+    else {
+      const text = name === mqttFilterName ? value : canonicalText(definition.type, value)
+      if (!definition.accepts(text)) return `${name} must be ${definition.expected}, not ${value}`
+      texts.set(name, text)
+    }
+  }
+  const { compactionLagMaxMs, compactionLagMs } = topicSettingName
+  const isCrossed = Number(texts.get(compactionLagMs)) > Number(texts.get(compactionLagMaxMs))
+  return isCrossed ? `${compactionLagMs} must not be above ${compactionLagMaxMs}` : texts
 }
-
-/** Every config of a topic with what holds for it. */
-export const textsOf = (topic: ConfigFields, options: KafkaOptions): Map<string, string> =>
-  new Map(configDefinitions.map((one) => [one.name, one.read(topic) ?? one.fallback(options)]))
-
-export const defaultTexts = (options: KafkaOptions): Map<string, string> =>
-  new Map(configDefinitions.map((one) => [one.name, one.fallback(options)]))
 
 const limitOf = (text: string | undefined): number | undefined => {
   const limit = Number(text ?? -1)
@@ -222,23 +256,51 @@ const limitOf = (text: string | undefined): number | undefined => {
   return limit < 0 || limit > Number.MAX_SAFE_INTEGER ? undefined : Math.max(limit, 1)
 }
 
-/** The fields that say what the texts say, which must have no problem. `others`: settings that are none of Kafka's. */
-export const fieldsOf = (texts: Texts, options: KafkaOptions, others: Topic["settings"] = []): ConfigFields => {
-  const settings = others.filter(({ key }) => !definitionByName.has(key))
-  for (const { fallback, isSetting, name } of configDefinitions) {
-    const value = texts.get(name)
-    if (isSetting && value !== undefined && value !== fallback(options)) settings.push({ key: name, value })
-  }
-  const filter = texts.get(mqttFilterName) ?? ""
+/** What the metadata have fields for. */
+const plainFieldsOf = (texts: Texts, options: KafkaOptions): ConfigFields => {
+  const textOf = (name: string) => texts.get(name) ?? definitionByName.get(name)?.fallback(options)
   return {
-    engine: texts.get(engineConfigName),
-    cleanup: cleanupOf(texts.get("cleanup.policy") ?? "") ?? "delete",
-    durability: settings.reduce(durabilityFor, (texts.get(durabilityName) ?? "fsync") as TopicConfig["durability"]),
-    retentionMs: limitOf(texts.get("retention.ms")),
-    retentionBytes: limitOf(texts.get("retention.bytes")),
-    mqttFilter: filter === "" ? undefined : filter,
-    settings
+    engine: textOf(engineConfigName),
+    cleanup: cleanupOf(textOf("cleanup.policy") ?? "") ?? "delete",
+    durability: textOf(durabilityName) as TopicConfig["durability"],
+    retentionMs: limitOf(textOf("retention.ms")),
+    retentionBytes: limitOf(textOf("retention.bytes")),
+    mqttFilter: textOf(mqttFilterName) || undefined
   }
+}
+
+/**
+ * A field does not tell that it was set to its default, nor how it was spelled (`delete,compact`). A setting with this prefix does. It counts
+ * only while the field agrees with it: other tools change the field alone.
+ */
+const givenPrefix = "kafka.given."
+
+/** The configs that are set on a topic. */
+export const textsOf = (topic: ConfigFields, options: KafkaOptions): Texts => {
+  const texts = new Map<string, string>()
+  for (const { fallback, isSetting, name, read } of configDefinitions) {
+    const text = read(topic)
+    const given = isSetting ? undefined : settingOf(topic, givenPrefix + name)
+    if (given !== undefined && read(plainFieldsOf(new Map([[name, given]]), options)) === text) texts.set(name, given)
+    else if (text !== undefined && (isSetting || text !== fallback(options))) texts.set(name, text)
+  }
+  return texts
+}
+
+/** The fields of a topic on which these configs are set, which `withConfigs` has checked. `others`: settings that are none of Kafka's. */
+export const fieldsOf = (texts: Texts, options: KafkaOptions, others: Topic["settings"] = []): ConfigFields => {
+  const fields = plainFieldsOf(texts, options)
+  const settings = others.filter(({ key }) => !definitionByName.has(key) && !key.startsWith(givenPrefix))
+  const canTier = fields.engine === "file" && fields.cleanup === "delete"
+  for (const { fallback, isSetting, name, read } of configDefinitions) {
+    const value = texts.get(name)
+    if (value === undefined) continue
+    // Tools write back all that they were shown, and this default is also shown for topics that cannot follow it.
+    if (name === topicSettingName.tier && value === "true" && options.isTierUsual === true && !canTier) continue
+    if (isSetting) settings.push({ key: name, value })
+    else if (value === fallback(options) || value !== read(fields)) settings.push({ key: givenPrefix + name, value })
+  }
+  return { ...fields, durability: settings.reduce(durabilityFor, fields.durability), settings }
 }
 
 /** What a produce request must know of a topic. */

@@ -31,6 +31,7 @@ export interface WorldOptions {
   readonly permissions?: (user: string | undefined) => Permissions
   /** Password by user; without it everybody may come in and do everything. */
   readonly users?: Readonly<Record<string, string>>
+  readonly limits?: Partial<ConnectionLimits.ConnectionLimitsOptions>
   readonly quotas?: TenantQuotasService
   /** Beside `memory`. */
   readonly engines?: ReadonlyArray<Layer.Layer<ShardEngine>>
@@ -59,7 +60,7 @@ const metadata = ({ version }: WorldOptions) =>
 const layerOf = (options: WorldOptions) =>
   KafkaServer.layer({
     listeners: [{ kind: "tcp", host: "127.0.0.1", port: 9092 }],
-    kafka: { engine: "memory", ...options.kafka }
+    kafka: { ...(options.engines === undefined ? {} : { engine: "memory" }), ...options.kafka }
   }).pipe(
     Layer.provideMerge(
       Layer.mergeAll(
@@ -70,7 +71,7 @@ const layerOf = (options: WorldOptions) =>
       )
     ),
     Layer.provideMerge(Layer.mergeAll(ShardEngines.layer({ others: options.engines }), metadata(options), MemoryNetwork.layer())),
-    Layer.provideMerge(ConnectionLimits.layer()),
+    Layer.provideMerge(ConnectionLimits.layer({ ...ConnectionLimits.defaultConnectionLimits, ...options.limits })),
     Layer.provideMerge(Meters.layerMemory),
     Layer.provide(Logger.add(Logger.make(({ message }) => options.onLog?.(String(message)))))
   )
@@ -80,7 +81,7 @@ export type Fields = any
 
 /** Gives the event loop back until it holds. */
 export const until = async <A>(look: () => A | undefined | false): Promise<A> => {
-  for (let turns = 0; turns < 100_000; turns++) {
+  for (const endMs = performance.now() + 20_000; performance.now() < endMs; ) {
     const found = look()
     if (found !== undefined && found !== false) return found
     await new Promise<void>((resolve) => setImmediate(resolve))

@@ -26,13 +26,16 @@ import {
   type SyncResult,
   syncRefused
 } from "./GroupMessages.js"
+import { entryBytes, memberBytes } from "./groupBytes.js"
 import { GroupMembers, type Member, metadataOf, offersTheSame } from "./GroupMembers.js"
 import type { StoredGroup } from "./GroupRecords.js"
 import { joinResultFor, storedGroupOf } from "./GroupViews.js"
-import { subscribedTopics } from "./Subscription.js"
+import { subscribedTopics, subscriptionCount } from "./Subscription.js"
 
 /** Who joins for the first time cannot send heartbeats: it is taken for gone after this. */
 const newMemberTimeoutMs = 300_000
+/** Topic names that are decoded at once, of all members together. */
+const subscriptionsMax = 250_000
 
 export class ClassicGroup {
   state: GroupState = "empty"
@@ -93,12 +96,30 @@ export class ClassicGroup {
     return this.members.size === 0 && this.promisedIds.size === 0
   }
 
+  /** The group is deleted: who was given an id and has not joined with it must ask again. */
+  revokePromisedIds(): void {
+    this.promisedIds.clear()
+  }
+
+  /** Walks all members. */
+  measureBytes(): number {
+    let bytes = entryBytes + this.groupId.length + (this.protocolType?.length ?? 0)
+    for (const memberId of this.promisedIds.keys()) bytes += entryBytes + memberId.length
+    for (const { assignment, clientId, memberId, protocols } of this.members.all()) {
+      bytes += memberBytes(memberId, clientId, protocols) + assignment.length
+    }
+    return bytes
+  }
+
   /** Topics its members read, where that can be told. */
   topics(): ReadonlySet<string> | undefined {
     if (this.protocolType !== "consumer" || this.protocolName === undefined) return undefined
     const topics = new Set<string>()
+    let left = subscriptionsMax
     for (const member of this.members.all()) {
-      for (const topic of subscribedTopics(metadataOf(member, this.protocolName)) ?? []) topics.add(topic)
+      const metadata = metadataOf(member, this.protocolName)
+      if ((left -= subscriptionCount(metadata)) < 0) return undefined
+      for (const topic of subscribedTopics(metadata) ?? []) topics.add(topic)
     }
     return topics
   }

@@ -9,6 +9,7 @@ export type GroupError =
   | "groupMaxSizeReached"
   | "illegalGeneration"
   | "inconsistentGroupProtocol"
+  | "invalidCommitOffsetSize"
   | "invalidGroupId"
   | "invalidRequest"
   | "invalidSessionTimeout"

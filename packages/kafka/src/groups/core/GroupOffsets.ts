@@ -1,6 +1,7 @@
 /**
  * How far a group has read: its committed offsets by topic and partition.
  */
+import { entryBytes } from "./groupBytes.js"
 import type { CommittedOffset } from "./GroupRecords.js"
 
 export interface OffsetPlace {
@@ -13,6 +14,16 @@ export const commitTimeMs = (topic: { readonly createdAtMs: number }, nowMs: num
 
 export class GroupOffsets {
   private readonly byTopic = new Map<string, Map<number, CommittedOffset>>()
+
+  sizeBytes = 0
+
+  /** The record of each offset repeats the group's id. */
+  constructor(private readonly groupIdBytes = 0) {}
+
+  /** What an offset adds to `sizeBytes`. */
+  bytesOf(topic: string, committed: CommittedOffset | undefined): number {
+    return committed === undefined ? 0 : entryBytes + this.groupIdBytes + topic.length + committed.metadata.length
+  }
 
   get isEmpty(): boolean {
     return this.byTopic.size === 0
@@ -28,12 +39,14 @@ export class GroupOffsets {
 
   set(topic: string, partition: number, committed: CommittedOffset): void {
     const partitions = this.byTopic.get(topic)
+    this.sizeBytes += this.bytesOf(topic, committed) - this.bytesOf(topic, partitions?.get(partition))
     if (partitions === undefined) this.byTopic.set(topic, new Map([[partition, committed]]))
     else partitions.set(partition, committed)
   }
 
   delete(topic: string, partition: number): void {
     const partitions = this.byTopic.get(topic)
+    this.sizeBytes -= this.bytesOf(topic, partitions?.get(partition))
     if (partitions?.delete(partition) === true && partitions.size === 0) this.byTopic.delete(topic)
   }
 

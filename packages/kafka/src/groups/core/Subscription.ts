@@ -15,3 +15,7 @@ export const subscribedTopics = (metadata: Uint8Array): ReadonlyArray<string> | 
     return undefined
   }
 }
+
+/** How many topics `subscribedTopics` would decode, at most. */
+export const subscriptionCount = (metadata: Buffer): number =>
+  metadata.length < 6 ? 0 : Math.min(metadata.readUInt32BE(2), metadata.length / 2)

@@ -165,15 +165,18 @@ export class SegmentReader {
     const table = await this.tables.get(segment)
     for (const chunk of table.chunks) {
       if (chunk.maxTimestampMs < timestampMs) continue
-      const mark = chunk.maxTimestampsMs.findIndex((maxMs) => maxMs >= timestampMs)
-      let found: number | undefined
-      await this.tables.scan(segment, chunk.positions[mark], chunk.positions[mark + 1] ?? chunk.end, (bytes, at, sizeBytes) => {
-        if (found !== undefined || batchMaxTimestampMs(bytes, at) < timestampMs) return
-        const batch = bytes.subarray(at, at + sizeBytes)
-        const offset = offsetInBatch(batch, timestampMs)
-        if (offset < batchEndOffset(batch)) found = offset
-      })
-      if (found !== undefined) return found
+      // The first mark need not have it: a batch that compaction has emptied keeps its timestamp.
+      for (let mark = 0; mark < chunk.positions.length; mark++) {
+        if (chunk.maxTimestampsMs[mark] < timestampMs) continue
+        let found: number | undefined
+        await this.tables.scan(segment, chunk.positions[mark], chunk.positions[mark + 1] ?? chunk.end, (bytes, at, sizeBytes) => {
+          if (found !== undefined || batchMaxTimestampMs(bytes, at) < timestampMs) return
+          const batch = bytes.subarray(at, at + sizeBytes)
+          const offset = offsetInBatch(batch, timestampMs)
+          if (offset < batchEndOffset(batch)) found = offset
+        })
+        if (found !== undefined) return found
+      }
     }
     return undefined
   }

@@ -1,0 +1,104 @@
+/**
+ * Decides whether a produced batch is stored, within the connection's budgets.
+ *
+ * An ordinary batch is checked at once. One that unpacks to more than a few MiB is unpacked on the thread pool, one at a time for the whole
+ * server, so that memory stays bounded however many arrive. Long walks over records yield.
+ */
+import { BytesError } from "@effectmq/bytes/BytesError"
+import { systemTime } from "@effectmq/messaging/Time"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { batchCompression, batchRecordCount, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import { unpackedBytesMax, unpackedInlineBytesMax, unpackRecords, unpackRecordsAsync } from "@effectmq/storage/DecompressBatch"
+import type { Call } from "../Api.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { type BatchProblem, checkBatch } from "../topics/checkBatch.js"
+import { stampBatch } from "../topics/stampBatch.js"
+import { topicLimits } from "../topics/topicConfigs.js"
+import { RecordCheck } from "./RecordCheck.js"
+
+/** undefined: the batch is ready to be appended. */
+export type Verdict = BatchProblem | undefined
+
+const damaged = { errorCode: ErrorCode.corruptMessage, message: "the checksum of the batch is wrong" }
+const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: `the batch unpacks to more than ${unpackedBytesMax} bytes` }
+/** Producers retry. */
+const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory budget has no room to unpack the batch" }
+
+/** Records are walked in steps of this size. A check of rights costs a hundred times what reading a record does. */
+const stepBytesOf = ({ mqttFilter }: Topic): number => (mqttFilter === undefined ? 1024 * 1024 : 16 * 1024)
+const stepUnits = 2048
+
+/** A batch that was damaged on its way is sent again, whatever else seems wrong with it. */
+const refusal = (batch: Buffer, problem: BatchProblem): BatchProblem => (validateBatch(batch) === "crc" ? damaged : problem)
+
+const unreadable = (batch: Buffer, error: unknown): BatchProblem => {
+  if (!(error instanceof BytesError)) throw error
+  return refusal(batch, { errorCode: ErrorCode.invalidRecord, message: `the batch cannot be read: ${error.message}` })
+}
+
+const conclude = (batch: Buffer, topic: Topic, { maxTimestampMs, problem }: RecordCheck): Verdict => {
+  if (problem !== undefined) return refusal(batch, problem)
+  const { hasAppendTime } = topicLimits(topic)
+  // Records without a time are kept from now on.
+  stampBatch(batch, hasAppendTime || maxTimestampMs < 0 ? systemTime.nowMs() : maxTimestampMs, hasAppendTime)
+  return undefined
+}
+
+/** Goes on where the turn has ended. */
+const walkOn = async (
+  batch: Buffer,
+  heldBytes: number,
+  topic: Topic,
+  check: RecordCheck,
+  { session }: Call
+): Promise<Verdict> => {
+  const { budget } = session
+  if (!session.takeMemory(heldBytes)) return noMemory
+  try {
+    do {
+      if (budget.charge(stepUnits)) await new Promise<void>((resolve) => budget.yield(resolve))
+    } while (!check.advance(stepBytesOf(topic)))
+    return conclude(batch, topic, check)
+  } catch (error) {
+    return unreadable(batch, error)
+  } finally {
+    budget.memory.give(heldBytes)
+  }
+}
+
+const walk = (batch: Buffer, records: Buffer, topic: Topic, call: Call): Verdict | Promise<Verdict> => {
+  const { budget } = call.session
+  const unpackedBytes = batchCompression(batch) === "none" ? 0 : records.length
+  budget.charge((unpackedBytes >> 7) + (batchRecordCount(batch) >> (topic.mqttFilter === undefined ? 3 : 0)))
+  const check = new RecordCheck(batch, records, topic, call.client, systemTime.nowMs())
+  while (!check.advance(stepBytesOf(topic))) if (budget.charge(stepUnits)) return walkOn(batch, unpackedBytes, topic, check, call)
+  return conclude(batch, topic, check)
+}
+
+export class BatchAdmission {
+  private unpacking: Promise<unknown> = Promise.resolve()
+
+  constructor(private readonly usualBytesMax: () => number) {}
+
+  check(batch: Buffer, topic: Topic, call: Call): Verdict | Promise<Verdict> {
+    const problem = checkBatch(batch, call.version, topicLimits(topic).batchBytesMax ?? this.usualBytesMax())
+    if (problem !== undefined) return problem
+    try {
+      const records = unpackRecords(batch, unpackedInlineBytesMax)
+      return records === undefined ? this.checkLarge(batch, topic, call) : walk(batch, records, topic, call)
+    } catch (error) {
+      // It may have failed at the end of much work.
+      call.session.budget.charge(stepUnits)
+      return unreadable(batch, error)
+    }
+  }
+
+  private checkLarge(batch: Buffer, topic: Topic, call: Call): Promise<Verdict> {
+    const verdict = this.unpacking
+      .then(() => unpackRecordsAsync(batch))
+      .then((records) => (records === undefined ? refusal(batch, tooLarge) : walk(batch, records, topic, call)))
+      .catch((error) => unreadable(batch, error))
+    this.unpacking = verdict.catch(() => undefined)
+    return verdict
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Bounds what consumer groups hold. It outlives connections, so it is not part of their memory budget.
+ *
+ * Only growth is refused: at the limit, members still rejoin and commit the partitions that they have committed before.
+ */
+import type { ClassicGroup } from "../groups/core/ClassicGroup.js"
+import { memberBytes } from "../groups/core/groupBytes.js"
+import type { JoinRequest, SyncRequest } from "../groups/core/GroupMessages.js"
+import type { GroupOffsets, OffsetPlace } from "../groups/core/GroupOffsets.js"
+import type { CommittedOffset } from "../groups/core/GroupRecords.js"
+import { limits } from "./limits.js"
+
+export interface CountedGroup {
+  readonly classic: ClassicGroup
+  readonly offsets: GroupOffsets
+  /** As last counted. */
+  memberBytes: number
+  offsetBytes: number
+}
+
+const usualBytesMax = 256 * 1024 * 1024
+
+export class GroupMemory {
+  private bytes = 0
+
+  constructor(private readonly options: { readonly bytesMax?: number | undefined }) {}
+
+  get isFull(): boolean {
+    return !this.allows(0, 1)
+  }
+
+  countMembers(group: CountedGroup, bytes = group.classic.measureBytes()): void {
+    this.bytes += bytes - group.memberBytes
+    group.memberBytes = bytes
+  }
+
+  countOffsets(group: CountedGroup): void {
+    this.bytes += group.offsets.sizeBytes - group.offsetBytes
+    group.offsetBytes = group.offsets.sizeBytes
+  }
+
+  allowsJoin(group: CountedGroup, { clientId, instanceId, memberId, newMemberId, protocols }: JoinRequest): boolean {
+    const { members } = group.classic
+    const known = instanceId === undefined ? members.get(memberId) : members.ofInstance(instanceId)
+    const before = known === undefined ? 0 : memberBytes(known.memberId, known.clientId, known.protocols)
+    return this.allows(group.memberBytes, memberBytes(memberId || newMemberId, clientId, protocols) - before)
+  }
+
+  allowsSync(group: CountedGroup, { assignments }: SyncRequest): boolean {
+    if (assignments.size === 0) return true
+    let more = 0
+    for (const { assignment, memberId } of group.classic.members.all())
+      more += (assignments.get(memberId)?.length ?? 0) - assignment.length
+    return this.allows(group.memberBytes, more)
+  }
+
+  allowsCommit(
+    { offsets }: CountedGroup,
+    commits: ReadonlyArray<OffsetPlace & { readonly committed: CommittedOffset }>
+  ): boolean {
+    let written = 0
+    let more = 0
+    for (const { committed, partition, topic } of commits) {
+      const bytes = offsets.bytesOf(topic, committed)
+      written += bytes
+      // What shrinks earns nothing: a request may name it many times.
+      more += Math.max(bytes - offsets.bytesOf(topic, offsets.get(topic, partition)), 0)
+    }
+    return written <= limits.commitBytesMax && this.allows(offsets.sizeBytes, more)
+  }
+
+  private allows(ownBytes: number, more: number): boolean {
+    return more <= 0 || (ownBytes + more <= limits.groupBytesMax && this.bytes + more <= (this.options.bytesMax ?? usualBytesMax))
+  }
+}

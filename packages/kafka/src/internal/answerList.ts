@@ -1,0 +1,71 @@
+/**
+ * Builds an answer whose list may be far larger than its request. Each element is encoded as soon as it is made, within the connection's
+ * budgets for work and memory. An answer that outgrows them ends the connection: most APIs have no error code for a whole request.
+ */
+import * as Effect from "effect/Effect"
+import type { Call } from "../Api.js"
+import type { ApiTable } from "../codec/ApiTable.js"
+import type { Fields, Sent } from "../codec/Field.js"
+import type { Struct } from "../codec/Struct.js"
+import { EncodedArray, WireWriter } from "../codec/WireWriter.js"
+import { limits } from "./limits.js"
+import { nextTurn, stepUnits } from "./turns.js"
+
+const pieceBytes = 64 * 1024
+
+type ElementOf<List> = List extends ReadonlyArray<infer Element> ? Element : never
+
+/** undefined where the list does not fit. */
+const encode = Effect.fnUntraced(function* <A>(
+  call: Call,
+  writer: WireWriter,
+  struct: Struct,
+  items: Iterable<A>,
+  each: (item: A) => unknown
+) {
+  const { budget } = call.session
+  const pieces: Array<Buffer> = []
+  let count = 0
+  let heldBytes = 0
+  for (const item of items) {
+    const made = each(item)
+    const element = Effect.isEffect(made) ? yield* made as Effect.Effect<unknown> : made
+    const before = writer.position
+    if (element !== undefined) {
+      struct.write(writer, element as Record<string, unknown>)
+      count++
+    }
+    const isTurnOver = budget.charge(stepUnits + ((writer.position - before) >> 3))
+    if (writer.position >= pieceBytes) {
+      heldBytes += writer.position
+      if (heldBytes > limits.answerBytesMax || !budget.memory.take(writer.position)) return undefined
+      pieces.push(writer.copy())
+      writer.reset(2 * pieceBytes)
+    }
+    if (isTurnOver) yield* nextTurn(call)
+  }
+  // The connection takes it again, until it is sent. On the other ways out the connection closes, and its account with it.
+  budget.memory.give(heldBytes)
+  return new EncodedArray(count, [...pieces, writer.view()])
+})
+
+/** The answer with `rest`, and in `field` what `each` makes of the items; undefined leaves an item out. */
+export const answerList = <Req extends Fields, Res extends Fields, Name extends keyof Res & keyof Sent<Res>, A>(
+  call: Call,
+  table: ApiTable<Req, Res>,
+  list: {
+    readonly field: Name
+    readonly rest: NoInfer<Omit<Sent<Res>, Name>>
+    readonly items: Iterable<A>
+    readonly each: (item: A) => NoInfer<ElementOf<Sent<Res>[Name]> | Effect.Effect<ElementOf<Sent<Res>[Name]>> | undefined>
+  }
+): Effect.Effect<Sent<Res> | undefined> => {
+  const { each, field, items, rest } = list
+  const writer = new WireWriter().begin(call.version, call.version >= table.flexibleSince)
+  return Effect.map(encode(call, writer, table.fields.response[field].wire.struct as Struct, items, each), (encoded) => {
+    if (encoded !== undefined) return { ...rest, [field]: encoded } as unknown as Sent<Res>
+    call.log("warn", "an answer to a Kafka client is too large", { api: table.name })
+    call.session.connection.close("closed-by-broker")
+    return undefined
+  })
+}

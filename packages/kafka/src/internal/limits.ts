@@ -1,0 +1,29 @@
+/**
+ * Fixed limits on what one request may hold or cause. docs/protocols/kafka.md lists them.
+ */
+const mebibyte = 1024 * 1024
+
+export const limits = {
+  /** Array elements and tagged fields of one request: topics, partitions, groups, configs. */
+  requestElementsMax: 100_000,
+  /** Of every request but Produce. */
+  controlRequestBytesMax: 16 * mebibyte,
+  /** Of an answer other than to Fetch. */
+  answerBytesMax: 100 * mebibyte,
+  /** Produce requests of one connection that wait for storage. */
+  overlappingMax: 4096,
+  recordsPerBatchMax: 1_000_000,
+  headersPerRecordMax: 100_000,
+  /** Refused records that one answer names. */
+  recordErrorsMax: 10_000,
+  /** A fetch session that grows past this ends: its client names all partitions anew. */
+  sessionPartitionsMax: 100_000,
+  /** Of the offsets of one commit. Kafka takes 1 MiB of records. */
+  commitBytesMax: 4 * mebibyte,
+  protocolsPerMemberMax: 100,
+  /** Of one group's members, and again of its offsets. */
+  groupBytesMax: 32 * mebibyte
+} as const
+
+/** What a decoded element of a request, with its part of the answer, counts in the memory budget. */
+export const elementBytes = 256

@@ -1,0 +1,23 @@
+/**
+ * The connection's work budget, for handlers that are Effects. A fiber by itself does not give the event loop back often enough.
+ */
+import * as Effect from "effect/Effect"
+import type { Call } from "../Api.js"
+
+/** Work units of one step that runs a few Effects. */
+export const stepUnits = 64
+
+export const nextTurn = ({ session }: Call): Effect.Effect<void> =>
+  Effect.async((resume) => session.budget.yield(() => resume(Effect.void)))
+
+/** Counts work, and waits for the next turn where this one is over. */
+export const charge = (call: Call, units = stepUnits): Effect.Effect<void> =>
+  Effect.suspend(() => (call.session.budget.charge(units) ? nextTurn(call) : Effect.void))
+
+/** `Effect.forEach` within the budget. */
+export const forEachInTurns = <A, B, E>(
+  call: Call,
+  items: Iterable<A>,
+  each: (item: A) => Effect.Effect<B, E>,
+  concurrency = 1
+): Effect.Effect<Array<B>, E> => Effect.forEach(items, (item) => Effect.flatMap(charge(call), () => each(item)), { concurrency })

@@ -1,0 +1,58 @@
+/**
+ * Apache Kafka as one KRaft node on loopback, and EffectMQ with the same settings.
+ */
+import { execFile } from "node:child_process"
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { promisify } from "node:util"
+import { BrokerProcess, freePort, type Settings } from "../../support/BrokerProcess.js"
+import { installed } from "../installs.mjs"
+import { isListening, startPeer } from "../PeerProcess.js"
+
+const javaArguments = () => [
+  "-Xmx768m",
+  "-XX:TieredStopAtLevel=1",
+  "-XX:+UseSerialGC",
+  "-cp",
+  join(installed("kafka"), "jars", "*")
+]
+
+/** Runs one of Kafka's tools; its output. */
+export const runTool = async (mainClass: string, args: ReadonlyArray<string>, input = ""): Promise<string> => {
+  const running = promisify(execFile)("java", [...javaArguments(), mainClass, ...args], { timeout: 120_000, maxBuffer: 2 ** 26 })
+  running.child.stdin?.end(input)
+  return (await running).stdout
+}
+
+export const startKafka = async () => {
+  const [port, controllerPort] = [await freePort(), await freePort()]
+  const { stop } = await startPeer("kafka", async (folder) => {
+    const file = join(folder, "server.properties")
+    const properties = [
+      "process.roles=broker,controller",
+      "node.id=1",
+      `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}`,
+      "controller.listener.names=CONTROLLER",
+      `controller.quorum.voters=1@127.0.0.1:${controllerPort}`,
+      "controller.quorum.append.linger.ms=0",
+      `log.dirs=${join(folder, "data")}`,
+      "log.cleaner.backoff.ms=100",
+      "log.cleaner.dedupe.buffer.size=4194304",
+      "offsets.topic.replication.factor=1",
+      "offsets.topic.num.partitions=1",
+      "group.initial.rebalance.delay.ms=0"
+    ]
+    writeFileSync(file, properties.join("\n"))
+    await runTool("kafka.tools.StorageTool", ["format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", file])
+    return { command: "java", args: [...javaArguments(), "kafka.Kafka", file], isReady: () => isListening(port) }
+  })
+  return { port, stop }
+}
+
+export const startEffectMq = async (settings: Settings = {}) => {
+  const port = await freePort()
+  const broker = await BrokerProcess.start({
+    settings: { "kafka.tcp.port": port, "kafka.groups.initialDelayMs": 0, ...settings }
+  })
+  return { port, broker, stop: () => broker.remove() }
+}

@@ -1,0 +1,68 @@
+/**
+ * The differences that stay. `documented` is a phrase of docs/protocols/kafka.md, which gives the reason.
+ */
+import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
+import type { Difference } from "./observed.js"
+import type { Operation } from "./operations.js"
+
+interface Known {
+  readonly documented: string
+  readonly path: RegExp
+  readonly when?: (difference: Difference, operation: Operation) => boolean
+}
+
+const codes =
+  (kafkas: keyof typeof ErrorCode, our: keyof typeof ErrorCode) =>
+  ({ kafka, ours }: Difference) =>
+    kafka === ErrorCode[kafkas] && ours === ErrorCode[our]
+
+export const knownDifferences: ReadonlyArray<Known> = [
+  { documented: "`effectmq.durability`", path: /configs\/\[effectmq\.[\w.]+\]$/ },
+  { documented: "default of `segment.bytes`", path: /\[segment\.bytes\]\/value$/ },
+  {
+    documented: "source of `min.insync.replicas`",
+    path: /\[min\.insync\.replicas\]\/configSource$/,
+    when: ({ kafka, ours }) => kafka === 3 && ours === 5
+  },
+  { documented: "cannot be decompressed", path: /^Produce.*errorCode$/, when: codes("unknownServerError", "invalidRecord") },
+  {
+    documented: "append time of a repeated batch",
+    path: /logAppendTimeMs$/,
+    when: ({ kafka, ours }, { request }) =>
+      (ours === -1 || (ours === "now" && kafka !== -1)) && JSON.stringify(request).includes("producerId")
+  },
+  {
+    documented: "special timestamps",
+    path: /^ListOffsets.*errorCode$/,
+    when: ({ kafka }, { version }) => kafka === ErrorCode.unsupportedVersion && version < 11
+  },
+  {
+    documented: "several faults",
+    path: /AlterConfigs.*errorCode$/,
+    when: codes("invalidConfig", "unknownTopicOrPartition")
+  },
+  {
+    documented: "several faults",
+    path: /^Produce.*errorCode$/,
+    when: codes("unsupportedCompressionType", "invalidRequiredAcks")
+  },
+  { documented: "only validated", path: /^CreateTopics.*topicId$/, when: (_, { request }) => request.validateOnly },
+  {
+    documented: "empty topic name",
+    path: /^DescribeTopicPartitions/,
+    when: (_, { request }) => JSON.stringify(request).includes('""')
+  },
+  {
+    documented: "configs of groups",
+    path: /^DescribeGroups.*authorizedOperations$/,
+    when: ({ kafka, ours }) => kafka - ours === 3 << 10
+  },
+  {
+    documented: "spelling of configs",
+    path: /^CreateTopics.*value$/,
+    when: ({ kafka, ours }) => Number(kafka) === Number(ours) || kafka.toLowerCase().replaceAll(" ", "") === ours
+  }
+]
+
+export const isKnown = (difference: Difference, operation: Operation): boolean =>
+  knownDifferences.some(({ path, when }) => path.test(difference.path) && (when?.(difference, operation) ?? true))
