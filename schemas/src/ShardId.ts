@@ -1,5 +1,6 @@
 /**
  * The name of a shard: `<tenant>/<topic>/<partition>`. `ReservedTopics` names the internal topics.
+ * In an engine, `<tenant>~<group>` is the tenant in a shard group other than the one with the node's number.
  */
 export interface ShardId {
   readonly tenant: string
@@ -12,6 +13,6 @@ export const shardIdToString = (id: ShardId): string => `${id.tenant}/${id.topic
 
 /** The reverse of `shardIdToString`; undefined where the text is no shard's name. */
 export const shardIdFromString = (text: string): ShardId | undefined => {
-  const parts = /^([A-Za-z0-9._-]{1,128})\/([A-Za-z0-9._-]{1,249})\/(\d{1,5})$/.exec(text)
+  const parts = /^([A-Za-z0-9._-]{1,128}(?:~\d{1,10})?)\/([A-Za-z0-9._-]{1,249})\/(\d{1,5})$/.exec(text)
   return parts === null ? undefined : { tenant: parts[1] as string, topic: parts[2] as string, partition: Number(parts[3]) }
 }

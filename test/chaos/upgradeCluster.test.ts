@@ -2,12 +2,7 @@
  * A cluster of an earlier release, built from the history of this repository, is upgraded one node after the other. Its nodes shared no
  * messages: each has sessions, retained messages and records of its own. At full size only.
  */
-import { execFile, spawnSync } from "node:child_process"
-import { mkdtempSync, rmSync } from "node:fs"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
-import { fileURLToPath } from "node:url"
-import { promisify } from "node:util"
+import { buildRelease, hasRelease } from "../support/Releases.js"
 import type { TopicRecords } from "@effectmq/schemas/admin/Topics"
 import { connect, type IClientOptions } from "mqtt"
 import { expect, it, onTestFailed, onTestFinished } from "vitest"
@@ -15,29 +10,13 @@ import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { isFull } from "../support/Full.js"
 import { until } from "../support/Until.js"
 
-const root = fileURLToPath(new URL("../..", import.meta.url))
 const releases = ["0cdc67d", "fef38f9"]
 
-const hasHistory = (): boolean => {
-  const isThere = releases.every((commit) => spawnSync("git", ["cat-file", "-e", commit], { cwd: root }).status === 0)
-  if (!isThere) console.warn("did not run: the upgrade of a cluster, which needs the history of the repository")
-  return isThere
-}
-
-/** Answers its `effectmq`. The oldest release compiles SQLite, which takes minutes. */
-const build = async (commit: string): Promise<string> => {
-  const folder = mkdtempSync(join(tmpdir(), "effectmq-release-"))
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-  const script = 'git archive "$1" | tar -x -C "$2" && cd "$2" && npm run setup'
-  await promisify(execFile)("sh", ["-c", script, "build", commit, folder], { cwd: root })
-  return join(folder, "services/cli/bin/effectmq.js")
-}
-
-it.runIf(isFull && hasHistory()).each(releases)(
+it.runIf(isFull && releases.every(hasRelease)).each(releases)(
   "a cluster of %s is upgraded, and what each node held is found again",
   { timeout: 900_000 },
   async (commit) => {
-    const cluster = await ClusterProcesses.start({ nodes: 3, bin: await build(commit) })
+    const cluster = await ClusterProcesses.start({ nodes: 3, bin: await buildRelease(commit) })
     onTestFinished(() => cluster.remove())
     onTestFailed(() => console.log(cluster.nodeIds.map((nodeId) => cluster.node(nodeId).output).join("\n")))
     const come = (nodeId: number, options: IClientOptions = {}) => {

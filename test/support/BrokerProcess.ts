@@ -28,6 +28,8 @@ export interface Place {
 }
 
 export interface BrokerOptions {
+  /** Kafka and AMQP get free ports too. */
+  readonly hasAllProtocols?: boolean | undefined
   /** Configuration keys beside those of ports. */
   readonly settings?: Settings
   /** Where to keep data; a temporary directory that `remove` deletes where it is not given. */
@@ -102,6 +104,8 @@ export class BrokerProcess {
   output = ""
   /** What the next start runs: that of another release, for an upgrade. */
   bin: string | undefined
+  kafkaPort = 0
+  amqpPort = 0
   private child: ChildProcess | undefined
   private exited: Promise<number | string> = Promise.resolve(0)
   private hasExited = true
@@ -128,7 +132,9 @@ export class BrokerProcess {
     if (!isMosquitto && !existsSync(built)) throw new Error("the broker is not built: run `npm run build` first")
     const dataDir = options.dataDir ?? mkdtempSync(join(tmpdir(), "effectmq-test-"))
     const ports = [await freePort(), await freePort(), await freePort(), await freePort(), await freePort()] as const
-    return new BrokerProcess(dataDir, ...ports, options)
+    const broker = new BrokerProcess(dataDir, ...ports, options)
+    if (options.hasAllProtocols === true) [broker.kafkaPort, broker.amqpPort] = [await freePort(), await freePort()]
+    return broker
   }
 
   private get host(): string {
@@ -264,6 +270,7 @@ export class BrokerProcess {
       "mqtt.tcp.port": this.port,
       "mqtt.ws.port": this.wsPort,
       "admin.http.port": this.adminPort,
+      ...(this.kafkaPort === 0 ? {} : { "kafka.tcp.port": this.kafkaPort, "amqp.tcp.port": this.amqpPort }),
       ...(tls === undefined
         ? {}
         : {

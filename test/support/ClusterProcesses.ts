@@ -17,6 +17,7 @@ export interface ClusterProcessesOptions {
   readonly settings?: Settings
   /** As of `BrokerProcess`. */
   readonly bin?: string
+  readonly hasAllProtocols?: boolean
   /** Instead of a folder in the temporary one. */
   readonly directoryOf?: (nodeId: number) => string | undefined
   /** Variables of its process beside those it inherits. */
@@ -73,16 +74,16 @@ export class ClusterProcesses {
   }
 
   /** One more node that knows the others and is none of the voters, not started; answers where it is reached. */
-  async prepareGuest(nodeId: number, settings: Settings): Promise<string> {
+  async prepareGuest(nodeId: number, settings: Settings, hasAllProtocols = false): Promise<string> {
     const rpc = await freePort()
-    await this.prepare(nodeId, rpc, { settings })
+    await this.prepare(nodeId, rpc, { settings, hasAllProtocols })
     return `127.0.0.1:${rpc}`
   }
 
   private async prepare(
     nodeId: number,
     rpc: number,
-    options: Pick<ClusterProcessesOptions, "settings" | "directoryOf" | "environmentOf" | "networks">
+    options: Pick<ClusterProcessesOptions, "settings" | "directoryOf" | "environmentOf" | "networks" | "hasAllProtocols">
   ): Promise<BrokerProcess> {
     const place = options.networks?.placeOf(nodeId)
     const settings: Settings = {
@@ -96,7 +97,13 @@ export class ClusterProcesses {
     }
     const dataDir = options.directoryOf?.(nodeId) ?? join(this.folder, `node-${nodeId}`)
     const environment = options.environmentOf?.(nodeId) ?? {}
-    const node = await BrokerProcess.prepare({ dataDir, settings, environment, ...(place === undefined ? {} : { place }) })
+    const node = await BrokerProcess.prepare({
+      dataDir,
+      settings,
+      environment,
+      hasAllProtocols: options.hasAllProtocols,
+      ...(place === undefined ? {} : { place })
+    })
     this.nodesById.set(nodeId, node)
     this.rpcPorts.set(nodeId, rpc)
     return node

@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest"
 import { isProduct, packageOf, read, rootDevDependencies, sources, workspaceOf, workspaces } from "./Tree.js"
 
-const waist = ["bytes", "schemas", "messaging", "storage", "network", "security", "metrics"]
+const waist = ["cluster", "bytes", "schemas", "messaging", "storage", "network", "security", "metrics"]
 
 /** Short names of the workspaces that each may import in what it ships. */
 const mayImport: Record<string, ReadonlyArray<string>> = {
@@ -19,7 +19,9 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   raft: ["bytes", "schemas", "storage", "network", "metrics"],
   metadata: ["bytes", "schemas", "eventsource", "raft", "storage", "network", "metrics"],
   security: ["schemas", "metadata", "metrics"],
-  messaging: ["bytes", "schemas", "eventsource", "metadata", "storage", "network", "security", "metrics"],
+  journal: ["schemas", "storage", "network"],
+  cluster: ["schemas", "storage", "network", "metadata", "metrics", "journal"],
+  messaging: ["cluster", "bytes", "schemas", "eventsource", "metadata", "storage", "network", "security", "metrics"],
   mqtt: waist,
   kafka: [...waist, "metadata"],
   amqp: [...waist, "metadata"],

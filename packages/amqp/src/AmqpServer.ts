@@ -4,9 +4,9 @@
  * `AmqpServer.layer(options)` opens the virtual hosts that have durable queues, then listens. When its scope ends every client is told
  * (connection.close, 320) and exclusive queues are gone.
  */
+import { NodeHosts } from "./internal/NodeHosts.js"
 import { randomBytes } from "node:crypto"
-import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
-import { Messaging } from "@effectmq/messaging/Messaging"
+import type { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/messaging/Time"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -32,7 +32,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
-import * as HostHomes from "./cluster/HostHomes.js"
+import type * as HostHomes from "./cluster/HostHomes.js"
 import { registerMeters } from "./AmqpMeters.js"
 import { AmqpConnection } from "./connection/AmqpConnection.js"
 import { type AmqpOptions, defaultAmqpOptions } from "./connection/AmqpOptions.js"
@@ -41,9 +41,8 @@ import { Definitions } from "./Definitions.js"
 import { makeLogin } from "./LoginService.js"
 import { ProtocolChoice } from "./ProtocolChoice.js"
 import { Queues } from "./Queues.js"
-import { openTopics } from "./SharedTopics.js"
 import { tenantOfHost } from "./VirtualHostName.js"
-import { VirtualHosts } from "./VirtualHosts.js"
+import type { VirtualHosts } from "./VirtualHosts.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
 export type AmqpListener = (TcpListenOptions | TlsListenOptions) & { readonly ifUnavailable?: IfUnavailable }
@@ -87,7 +86,7 @@ const make = (given: AmqpServerOptions) =>
   Effect.gen(function* () {
     const options = liveOf(given.amqp ?? {}).map((now): AmqpOptions => ({ ...defaultAmqpOptions, ...now }))
     const { defaultTenant } = options.current
-    const messaging = yield* Messaging
+
     const network = yield* Network
     const definitions = yield* Definitions
     const alarms = Option.getOrUndefined(yield* Effect.serviceOption(Alarms))
@@ -98,37 +97,13 @@ const make = (given: AmqpServerOptions) =>
     const connections = new Set<AmqpConnection>()
 
     const queues = yield* Queues
-    const hosts = new VirtualHosts({
-      definitions,
-      queues,
-      defaultTenant,
-      run: (effect) => void runFork(effect),
-      random: Math.random,
-      authorizer: yield* Authorizer,
-      topics: (tenant) => openTopics(messaging, tenant)
+    const common = { defaultTenant, run: runFork, random: Math.random, authorizer: yield* Authorizer }
+    const hosts = yield* NodeHosts.make(common, (left) => {
+      for (const connection of connections)
+        if (connection.opened !== undefined && left.has(connection.opened.host)) connection.onShutdown()
     })
-    const stopFollowing = definitions.onChange((tenant, changes) => hosts.changed(tenant, changes))
-    yield* Effect.addFinalizer(() => Effect.sync(stopFollowing))
-    const nodes = yield* brokerNodes
+    const homes = { of: hosts.home }
     const relay = Option.getOrUndefined(yield* Effect.serviceOption(Relay))
-    const homes = nodes === undefined ? HostHomes.alone : yield* HostHomes.make(nodes.transport.nodeId)
-    const opened = new Set<string>()
-    /** Those that are here: elsewhere nobody may gather messages in their queues. */
-    const openOwn = Effect.suspend(() => {
-      const own = definitions.tenants().filter((tenant) => !opened.has(tenant) && homes.of(tenant).is === "here")
-      const used = own.filter((tenant) => (definitions.of(tenant) ?? []).length > 0)
-      for (const tenant of used) opened.add(tenant)
-      return Effect.forEach(used, (tenant) => hosts.open(tenant), { discard: true })
-    })
-    yield* openOwn
-    const stopMoving = homes.onChange(() => void runFork(openOwn))
-    yield* Effect.addFinalizer(() => Effect.sync(stopMoving))
-    // An import on another node can give a virtual host its first queues.
-    const stopOpening = definitions.onChange((tenant, changes) => {
-      if (hosts.get(tenant) !== undefined || homes.of(tenant).is !== "here") return
-      if (changes.some(({ change }) => change === "put")) runFork(Effect.zipRight(Effect.yieldNow(), hosts.open(tenant)))
-    })
-    yield* Effect.addFinalizer(() => Effect.sync(stopOpening))
 
     const { login, onChange, relayed } = makeLogin(
       {
@@ -142,7 +117,7 @@ const make = (given: AmqpServerOptions) =>
         defaultTenant: () => defaultTenant,
         nowMs,
         homes,
-        host: (tenant) => hosts.open(tenant)
+        host: (tenant) => hosts.openLive(tenant)
       },
       runtime
     )

@@ -1,6 +1,8 @@
 /**
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
+import { perGroup } from "@effectmq/cluster/ShardGroups"
+import type { DefinitionsService } from "./Definitions.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -101,51 +103,60 @@ const equalBindings = (image: Image, tenant: string, changes: ReadonlyArray<Defi
   return keys
 }
 
-export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Layer.effect(
-  Definitions,
-  Effect.gen(function* () {
-    const metadata = yield* Metadata
-    const controller = yield* Controller
-    return {
-      of: (tenant) => ofTenant(metadata.image(), tenant),
-      tenants: () => [...metadata.image().tenantsById.keys()],
-      tenantsOfUser: (name) => {
-        const { tenantsById, usersByName } = metadata.image()
-        return [...tenantsById.keys()].filter((tenant) => usersByName.has(`${tenant}/${name}`))
-      },
-      connectionsMax: (tenant) => metadata.image().tenantsById.get(tenant)?.quota.connectionsMax,
-      defaultQueueType: (tenant) => metadata.image().tenantsById.get(tenant)?.defaultQueueType,
-      submit: (tenant, changes) =>
-        Effect.gen(function* () {
-          const stored = changes.map(({ change, definition }) => ({ change, definition: toStored(definition) }))
-          const put = stored.filter(({ change }) => change === "put").map(({ definition }) => definition)
-          const deleted = stored
-            .filter(({ change }) => change === "deleted")
-            .map(({ definition }) => amqpDefinitionKey(definition))
-            .concat(equalBindings(metadata.image(), tenant, changes))
-          yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put, deleted })
-        }).pipe(Effect.mapError((error) => new DefinitionsError({ message: error.message }))),
-      onChange: (listener) =>
-        metadata.onChange(({ amqp, tenants }) => {
-          const changesByTenant = new Map<string, Array<DefinitionChange>>()
-          const add = (change: DefinitionChange["change"], entries: Iterable<readonly [string, AmqpDefinition]>) => {
-            const sorted = [...entries].sort(([, left], [, right]) => order.indexOf(left.kind) - order.indexOf(right.kind))
-            for (const [key, definition] of sorted) {
-              const tenant = tenantOfKey(key)
-              const changes = changesByTenant.get(tenant) ?? []
-              changesByTenant.set(tenant, changes)
-              changes.push({ change, definition: fromStored(definition) })
-            }
+const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Effect.gen(function* () {
+  const metadata = yield* Metadata
+  const controller = yield* Controller
+  return {
+    of: (tenant) => ofTenant(metadata.image(), tenant),
+    tenants: () => [...metadata.image().tenantsById.keys()],
+    tenantsOfUser: (name) => {
+      const { tenantsById, usersByName } = metadata.image()
+      return [...tenantsById.keys()].filter((tenant) => usersByName.has(`${tenant}/${name}`))
+    },
+    connectionsMax: (tenant) => metadata.image().tenantsById.get(tenant)?.quota.connectionsMax,
+    defaultQueueType: (tenant) => metadata.image().tenantsById.get(tenant)?.defaultQueueType,
+    submit: (tenant, changes) =>
+      Effect.gen(function* () {
+        const stored = changes.map(({ change, definition }) => ({ change, definition: toStored(definition) }))
+        const put = stored.filter(({ change }) => change === "put").map(({ definition }) => definition)
+        const deleted = stored
+          .filter(({ change }) => change === "deleted")
+          .map(({ definition }) => amqpDefinitionKey(definition))
+          .concat(equalBindings(metadata.image(), tenant, changes))
+        yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put, deleted })
+      }).pipe(Effect.mapError((error) => new DefinitionsError({ message: error.message }))),
+    onChange: (listener) =>
+      metadata.onChange(({ amqp, tenants }) => {
+        const changesByTenant = new Map<string, Array<DefinitionChange>>()
+        const add = (change: DefinitionChange["change"], entries: Iterable<readonly [string, AmqpDefinition]>) => {
+          const sorted = [...entries].sort(([, left], [, right]) => order.indexOf(left.kind) - order.indexOf(right.kind))
+          for (const [key, definition] of sorted) {
+            const tenant = tenantOfKey(key)
+            const changes = changesByTenant.get(tenant) ?? []
+            changesByTenant.set(tenant, changes)
+            changes.push({ change, definition: fromStored(definition) })
           }
-          for (const tenant of tenants.removed.keys()) changesByTenant.set(tenant, [])
-          add("deleted", amqp.removed)
-          add("put", amqp.added)
-          add(
-            "put",
-            [...amqp.changed].map(([key, { after }]) => [key, after] as const)
-          )
-          for (const [tenant, changes] of changesByTenant) listener(tenant, changes)
-        })
-    }
-  })
+        }
+        for (const tenant of tenants.removed.keys()) changesByTenant.set(tenant, [])
+        add("deleted", amqp.removed)
+        add("put", amqp.added)
+        add(
+          "put",
+          [...amqp.changed].map(([key, { after }]) => [key, after] as const)
+        )
+        for (const [tenant, changes] of changesByTenant) listener(tenant, changes)
+      })
+  }
+})
+
+/** Each shard group changes them through its own `Controller`, which refuses once the group has moved away. */
+export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Layer.scoped(
+  Definitions,
+  Effect.flatMap(make, (ofNode) =>
+    perGroup(
+      Definitions,
+      () => make,
+      () => ofNode
+    )
+  )
 )

@@ -2,6 +2,9 @@
  * The port that makes and opens queues, and says how arguments and policies make them behave. Adapters: `layer` keeps them on the disk,
  * `layerMemory` for as long as the process runs.
  */
+import { firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
+import { groupTime } from "@effectmq/messaging/groupTime"
+import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { Options } from "@effectmq/schemas/config/Live"
 import type { EngineName } from "@effectmq/schemas/Ids"
@@ -70,26 +73,54 @@ export interface QueuesOptions {
   readonly engine?: EngineName | undefined
 }
 
+const ofGroup = (
+  options: QueuesOptions,
+  pressure: WritePressure
+): Effect.Effect<QueuesService, StorageError, ShardEngines | Scope> =>
+  Effect.gen(function* () {
+    const engines = yield* ShardEngines
+    const engine = yield* engines.engine(options.engine ?? "file")
+    const runFork = Runtime.runFork(yield* Effect.runtime())
+    const run = (effect: Effect.Effect<void>) => void runFork(effect)
+    const streams = yield* StreamTopics.make(engines, run)
+    const time = yield* groupTime(systemTime)
+    const queues = yield* NodeQueues.open({
+      engine,
+      engines: engines.all,
+      durability: options.durability,
+      run,
+      streams,
+      time,
+      pressure
+    })
+    yield* Effect.addFinalizer(() => queues.close)
+    return {
+      pressure: queues.pressure,
+      prepare: (tenant, queue) => queues.prepare(tenant, queue),
+      declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
+      check: (tenant, { kind, name, settings }) => {
+        if (kind === "stream") streams?.check(tenant, name, settings)
+      },
+      foreignTopic: (tenant, queue) => streams?.foreignTopic(tenant, queue),
+      open: (tenant, declared, host) => queues.open(tenant, declared, host)
+    }
+  })
+
 export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageError, ShardEngines> =>
   Layer.scoped(
     Queues,
-    Effect.gen(function* () {
-      const engines = yield* ShardEngines
-      const engine = yield* engines.engine(options.engine ?? "file")
-      const runFork = Runtime.runFork(yield* Effect.runtime())
-      const run = (effect: Effect.Effect<void>) => void runFork(effect)
-      const streams = yield* StreamTopics.make(engines, run)
-      const queues = yield* NodeQueues.open({ engine, engines: engines.all, durability: options.durability, run, streams })
-      yield* Effect.addFinalizer(() => queues.close)
-      return {
-        pressure: queues.pressure,
-        prepare: (tenant, queue) => queues.prepare(tenant, queue),
-        declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
-        check: (tenant, { kind, name, settings }) => {
-          if (kind === "stream") streams?.check(tenant, name, settings)
-        },
-        foreignTopic: (tenant, queue) => streams?.foreignTopic(tenant, queue),
-        open: (tenant, declared, host) => queues.open(tenant, declared, host)
-      }
+    Effect.flatMap(ShardEngines, (engines) => {
+      // The shard groups of a node share its disk.
+      const pressure = new WritePressure()
+      return perGroup(
+        Queues,
+        () => ofGroup(options, pressure),
+        (groups) => ({
+          pressure,
+          declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
+          check: (tenant, declared) => groups.all()[0]?.check?.(tenant, declared),
+          open: (tenant, declared, host) => Effect.flatMap(firstOf(groups), (first) => first.open(tenant, declared, host))
+        })
+      )
     })
   )

@@ -2,6 +2,9 @@
  * The brokers as Kafka clients see them: this node and, where nodes share partitions, the others, at the addresses that they have told the
  * cluster.
  */
+import { groupOf, groupsOf, implicitGroup, isOffline, replicationOf } from "@effectmq/metadata/core/Groups"
+import type { Image } from "@effectmq/metadata/core/Image"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { kafkaListener, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Connection } from "@effectmq/network/Connection"
@@ -32,11 +35,15 @@ export interface BrokerService {
   brokers(connection: Connection): ReadonlyArray<BrokerAddress>
   /** By partition, as a client that came this way is told. */
   leaders(topic: Topic, connection: Connection): ReadonlyArray<PartitionLeader>
+  /** The replicas that every new partition gets. */
+  replicationFactor(): number
+  /** A shard group that the first of the brokers is to lead, and that all of them store. `turn` chooses among several. */
+  groupOn(brokerIds: ReadonlyArray<number>, turn: number): number | undefined
   /** The node that looks after a group, alive or not; undefined while there is none. */
   coordinatorOf(tenant: string, groupId: string): number | undefined
 }
 
-/** What a client is told of a partition: its leader, which is the one replica that there is. */
+/** What a client is told of a partition: the owner and the replicas of its shard group, the preferred leader first. */
 export interface PartitionLeader {
   readonly errorCode: number
   readonly leaderId: number
@@ -53,11 +60,20 @@ const leaderOf = (nodeId: number): PartitionLeader => {
   return { errorCode: ErrorCode.none, leaderId: nodeId, replicaNodes, isrNodes: replicaNodes, offlineReplicas: none }
 }
 
-/** `owner`: where what is stored lies. Clients ask again until that node is back. */
-const lost = (owner: number | undefined): PartitionLeader => {
-  const replicaNodes = owner === undefined ? none : [owner]
-  const errorCode = ErrorCode.leaderNotAvailable
-  return { errorCode, leaderId: nobody, replicaNodes, isrNodes: none, offlineReplicas: replicaNodes }
+/** Without a leader clients ask again. `reached`: the brokers that are alive. */
+const leaderOfGroup = (image: Image, group: ShardGroup | undefined, reached: ReadonlyArray<number>): PartitionLeader => {
+  const { inSync = none, replicas = none, target = none } = group ?? {}
+  const replicaNodes = [...new Set([...target, ...replicas])]
+  const offlineReplicas = replicaNodes.filter((nodeId) => !reached.includes(nodeId))
+  const isrNodes = inSync.filter((nodeId) => reached.includes(nodeId))
+  const isLed = group !== undefined && reached.includes(group.owner) && !isOffline(image, group)
+  return {
+    errorCode: isLed ? ErrorCode.none : ErrorCode.leaderNotAvailable,
+    leaderId: isLed ? group.owner : nobody,
+    replicaNodes,
+    isrNodes,
+    offlineReplicas
+  }
 }
 
 export class Broker extends Context.Tag("@effectmq/kafka/Broker")<Broker, BrokerService>() {}
@@ -95,12 +111,21 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
         leaders: (topic, connection) => {
           const image = metadata.image()
           if (!sharesPartitions(image)) return Array.from({ length: topic.partitions }, () => own)
-          const leaderByNode = new Map<number, PartitionLeader>()
-          for (const { isFenced, nodeId } of brokers(connection)) if (!isFenced) leaderByNode.set(nodeId, leaderOf(nodeId))
+          const reached = brokers(connection).flatMap(({ isFenced, nodeId }) => (isFenced ? [] : [nodeId]))
+          const leaderByGroup = new Map<number | undefined, PartitionLeader>()
           return Array.from({ length: topic.partitions }, (_, partition) => {
-            const owner = ownerOf(image, topic, partition)
-            return leaderByNode.get(owner ?? nobody) ?? lost(owner)
+            const groupId = ownerOf(image, topic, partition)
+            const leader = leaderByGroup.get(groupId) ?? leaderOfGroup(image, groupOf(image, groupId), reached)
+            leaderByGroup.set(groupId, leader)
+            return leader
           })
+        },
+        replicationFactor: () => replicationOf(metadata.image()),
+        groupOn: (brokerIds, turn) => {
+          if (new Set(brokerIds).size < brokerIds.length) return undefined
+          const all = sharesPartitions(metadata.image()) ? groupsOf(metadata.image()) : [implicitGroup(nodeId)]
+          const fitting = all.filter(({ target }) => target[0] === brokerIds[0] && brokerIds.every((id) => target.includes(id)))
+          return fitting[turn % fitting.length]?.groupId
         },
         coordinatorOf: (tenant, groupId) => coordinatorOf(metadata.image(), nodeId, tenant, groupId)
       }

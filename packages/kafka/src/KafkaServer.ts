@@ -4,6 +4,8 @@
  * `KafkaServer.layer(options)` listens; the topics that clients see are those of the metadata, and a partition is a shard. When its scope
  * ends, connections are closed: clients take that as a broker that goes away, and look for it again.
  */
+import { advertise } from "./internal/advertise.js"
+import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -29,7 +31,6 @@ import * as Runtime from "effect/Runtime"
 import { KnownApis } from "./Api.js"
 import { apis } from "./Apis.js"
 import * as Broker from "./Broker.js"
-import { takePart } from "./cluster/ClusterPart.js"
 import { WireWriter } from "./codec/WireWriter.js"
 import type { GroupOperations } from "./groups/GroupOperations.js"
 import * as Groups from "./groups/Groups.js"
@@ -136,6 +137,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
       const bound = yield* listenWhereFree(network, listener, (connection) => new KafkaConnection(connection, context), "Kafka")
       if (bound !== undefined) listeners.push(bound)
     }
-    yield* Effect.forkScoped(takePart(listeners))
+    yield* advertise(listeners)
+    yield* FixedPlacement.start
     return { listeners, groups: (tenant: string) => groups.operations(tenant), clients: login.clients }
   })

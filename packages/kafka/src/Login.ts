@@ -137,7 +137,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
             recordRules: messaging?.recordRules?.bind(messaging),
             topics: tenantTopics,
             groups: tenantGroups,
-            coordinates: (groupId) => broker.coordinatorOf(principal.tenant, groupId) === broker.nodeId,
+            coordinates: (groupId) => tenantGroups.has(groupId),
             isManager: () => isSuperuser(principal) || authenticator.open()
           }
           // It may have changed while the password was checked.

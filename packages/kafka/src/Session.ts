@@ -1,6 +1,7 @@
 /**
  * What a connection is to its requests: where it comes from and, once it has shown that, whose it is.
  */
+import type { Coordinators } from "./internal/Coordinators.js"
 import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
@@ -9,7 +10,6 @@ import type { Permissions } from "@effectmq/security/Authorizer"
 import type { Connection } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import type { FetchSet } from "./fetch/FetchSet.js"
-import type { GroupCoordinator } from "./groups/GroupCoordinator.js"
 import type { TenantTopics } from "./topics/TenantTopics.js"
 
 /** Whose connection it is, and what may be done there. */
@@ -23,7 +23,7 @@ export interface Client {
   /** The topics of its tenant. */
   readonly topics: TenantTopics
   /** The consumer groups of its tenant. */
-  readonly groups: GroupCoordinator
+  readonly groups: Coordinators
   /** Whether this node looks after the group. */
   coordinates(groupId: string): boolean
   /** Whether it may change and delete topics and groups. */

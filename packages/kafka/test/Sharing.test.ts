@@ -1,10 +1,10 @@
 /**
  * A node among others: what its clients are told of theirs, and what it leaves to them.
  */
+import { consumerSlot, slotCount } from "@effectmq/metadata/core/Placement"
 import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
-import { groupSlot, groupSlotCount } from "../src/groups/GroupSlots.js"
 import { KafkaServer } from "../src/KafkaServer.js"
 import { type Fields, KafkaWorld, type TestClient } from "./support/KafkaWorld.js"
 
@@ -66,7 +66,7 @@ describe("a node among others", () => {
       ({ errorCode }) => errorCode === ErrorCode.none
     )
     expect(found.nodeId).toBe(1)
-    const slot = (id: string) => groupSlot("default", id, groupSlotCount)
+    const slot = (id: string) => consumerSlot("default", id, slotCount)
     const names = Array.from({ length: 50 }, (_, at) => `g${at}`).filter((id) => slot(id) !== slot("mine"))
     const nodeIds = await Promise.resolve(names).then(async (ids) => {
       const answers: Array<number> = []

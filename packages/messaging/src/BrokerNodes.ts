@@ -1,6 +1,8 @@
 /**
  * The brokers of the cluster as each of them sees the others: who is there, and whose business a name is. A node alone has none of it.
  */
+import { groupsOf, haveGroupsChanged, isImplicit, isOffline, ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type NodeTarget, NodeTransport, type NodeTransportService } from "@effectmq/network/NodeTransport"
@@ -45,39 +47,91 @@ export const keeperAmong = <Node extends { readonly nodeId: number }>(nodes: Rea
   return keeper
 }
 
-const readNodes = (image: Image, own: NodeTarget) => {
-  const others = [...image.nodesById.values()].filter((node) => node.nodeId !== own.nodeId && takesPart(node))
-  const alive: Array<NodeTarget> = [own]
-  for (const { fencedAtMs, nodeId, rpcAddress } of others) {
-    if (fencedAtMs === undefined && rpcAddress !== undefined) alive.push({ nodeId, address: rpcAddress })
-  }
-  return { alive, lost: others.flatMap(({ fencedAtMs, nodeId }) => (fencedAtMs === undefined ? [] : [nodeId])) }
+/** A node or a shard group, as others call it. */
+export interface Peer extends NodeTarget {
+  readonly isLost: boolean
 }
 
-/** undefined for a node alone. */
-export const brokerNodes: Effect.Effect<BrokerNodes | undefined> = Effect.gen(function* () {
-  const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
-  const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
-  if (transport === undefined || metadata === undefined) return undefined
-  const own: NodeTarget = { nodeId: transport.nodeId, address: `${transport.host}:${transport.port}` }
-  let known: Image["nodesById"] | undefined
-  let read = { alive: [own] as ReadonlyArray<NodeTarget>, lost: [] as ReadonlyArray<number> }
-  const now = () => {
-    const image = metadata.image()
-    if (image.nodesById !== known) {
-      known = image.nodesById
-      read = readNodes(image, own)
+const nodesOf = ({ nodesById }: Image): ReadonlyArray<Peer> =>
+  [...nodesById.values()]
+    .filter(takesPart)
+    .flatMap(({ fencedAtMs, nodeId, rpcAddress: address }) =>
+      address === undefined ? [] : [{ nodeId, address, isLost: fencedAtMs !== undefined }]
+    )
+
+/** The groups, under their own numbers and at the addresses of their owners. */
+export const groupPeersOf = (image: Image): ReadonlyArray<Peer> =>
+  groupsOf(image).flatMap((group) => {
+    const owner = ownerNodeOf(image, group.groupId)
+    if (isImplicit(group) && (owner?.rpcAddress === undefined || !takesPart(owner))) return []
+    return [{ nodeId: group.groupId, address: owner?.rpcAddress ?? "", isLost: isOffline(image, group) }]
+  })
+
+const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<BrokerNodes | undefined> =>
+  Effect.gen(function* () {
+    const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
+    const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
+    if (transport === undefined || metadata === undefined) return undefined
+    const own: NodeTarget = { nodeId: transport.nodeId, address: `${transport.host}:${transport.port}` }
+    const read = (image: Image) => {
+      const others = peersOf(image).filter(({ nodeId }) => nodeId !== own.nodeId)
+      return {
+        image,
+        alive: [own, ...others.filter(({ isLost }) => !isLost)],
+        lost: others.flatMap(({ isLost, nodeId }) => (isLost ? [nodeId] : []))
+      }
     }
-    return read
+    let known = read(metadata.image())
+    const now = () => (haveGroupsChanged(known.image, metadata.image()) ? (known = read(metadata.image())) : known)
+    return {
+      transport,
+      alive: () => now().alive,
+      lost: () => now().lost,
+      keeperOf: (name) => keeperAmong(now().alive, name),
+      onChange: (listener) =>
+        metadata.onChange(({ after, before }) => {
+          if (haveGroupsChanged(before, after)) listener()
+        })
+    }
+  })
+
+/** undefined for a node alone. */
+export const brokerNodes = viewOf(nodesOf)
+
+/** Within a controller: the shard groups, in the place of the nodes. */
+export const peerGroups = viewOf(groupPeersOf)
+
+/** Where a node sends clients. */
+export interface BrokerGroups {
+  /** Of this node. */
+  readonly nodeId: number
+  /** undefined while no other node, and perhaps none at all, serves the group. */
+  ownerOf(groupId: number): NodeTarget | undefined
+  /** A node with a group, if this one is not about to have one. */
+  standIn(name: string): NodeTarget | undefined
+  /** The groups that are offline. */
+  lost(): ReadonlyArray<number>
+}
+
+/** undefined for a node alone with its one group. */
+export const brokerGroups: Effect.Effect<BrokerGroups | undefined> = Effect.gen(function* () {
+  const nodeId = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))?.nodeId
+  const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
+  if (metadata === undefined || (nodeId === undefined && !(yield* areMoving))) return undefined
+  const ownerOf = (groupId: number) => {
+    const owner = ownerNodeOf(metadata.image(), groupId)
+    if (nodeId === undefined || owner?.rpcAddress === undefined || owner.nodeId === nodeId || owner.fencedAtMs !== undefined)
+      return undefined
+    return { nodeId: owner.nodeId, address: owner.rpcAddress }
   }
   return {
-    transport,
-    alive: () => now().alive,
-    lost: () => now().lost,
-    keeperOf: (name) => keeperAmong(now().alive, name),
-    onChange: (listener) =>
-      metadata.onChange(({ after, before }) => {
-        if (before.nodesById !== after.nodesById) listener()
-      })
+    nodeId: nodeId ?? 0,
+    ownerOf,
+    standIn: (name) => {
+      const groups = groupsOf(metadata.image())
+      const owners = groups.flatMap((group) => (group.isOpen && !isImplicit(group) ? (ownerOf(group.groupId) ?? []) : []))
+      return owners.length === 0 || groups.some(({ owner }) => owner === nodeId) ? undefined : keeperAmong(owners, name)
+    },
+    lost: () => groupPeersOf(metadata.image()).flatMap((group) => (group.isLost ? [group.nodeId] : []))
   }
 })

@@ -4,6 +4,9 @@
  * `Messaging.layer(options)` opens a tenant's topics on first use, replays what is kept in memory, follows the metadata for
  * stream bindings, and looks after the log every few seconds.
  */
+import { type Activations, type ActiveGroup, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
+import { groupOf } from "@effectmq/metadata/core/Groups"
+import { groupTime } from "./groupTime.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
@@ -87,7 +90,7 @@ export interface MessagingService {
   recordRules?(): PublishRules
   /** The tenant's space; opened on first use. */
   space(tenant: string): Effect.Effect<TenantSpace, StorageError>
-  /** Those opened so far. */
+  /** Those opened so far. On a node with several shard groups a tenant has one in each; `space` is that of the first. */
   spaces(): ReadonlyArray<TenantSpace>
   /** Tells of each that is opened from now on, by whomever. Answers how to stop. */
   onOpen?(listener: (space: TenantSpace) => void): () => void
@@ -103,10 +106,35 @@ export class Messaging extends Context.Tag("@effectmq/messaging/Messaging")<Mess
 export const layer = (
   given: Options<Partial<MessagingOptions>> = {},
   time: Time = systemTime
-): Layer.Layer<Messaging, never, ShardEngines | Metadata | Meters> => Layer.scoped(Messaging, make(liveOf(given), time))
+): Layer.Layer<Messaging, never, ShardEngines | Metadata | Meters> =>
+  Layer.scoped(
+    Messaging,
+    Effect.suspend(() => {
+      const node: NodeShare = { live: liveOf(given), feedQueues: new FeedQueues(), arrivals: new Arrivals(time) }
+      return perGroup(
+        Messaging,
+        (group) => Effect.flatMap(groupTime(time), (own) => make(node, group, own)),
+        (groups) => ofNode(node, groups)
+      )
+    })
+  )
+
+/** What the shard groups of a node have in common. */
+interface NodeShare {
+  readonly live: Live<Partial<MessagingOptions>>
+  readonly feedQueues: FeedQueues
+  readonly arrivals: Arrivals
+}
+
+const ofNode = ({ arrivals, live }: NodeShare, groups: Activations<MessagingService>): MessagingService => ({
+  arrivals,
+  recordRules: () => groups.all()[0]?.recordRules?.() ?? PublishRules.ofRecords({ ...defaultMessagingOptions, ...live.current }),
+  space: (tenant) => Effect.flatMap(firstOf(groups), (first) => first.space(tenant)),
+  spaces: () => groups.all().flatMap((one) => one.spaces())
+})
 
 /** Engine and number of shards stay as they were first; all else follows. */
-const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
+const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, time: Time) =>
   Effect.gen(function* () {
     let options: MessagingOptions = { ...defaultMessagingOptions, ...live.current }
     let recordRules = PublishRules.ofRecords(options)
@@ -117,12 +145,11 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
     const run = (effect: Effect.Effect<void>) => void Runtime.runFork(runtime)(effect)
     const spacesByTenant = new Map<string, TenantSpace>()
     const openListeners = new Set<(space: TenantSpace) => void>()
-    const feedQueues = new FeedQueues()
-    const arrivals = new Arrivals(time)
+
     const opening = yield* Effect.makeSemaphore(1)
     let peers: Peers | undefined
     const elsewhere = Option.getOrUndefined(yield* Effect.serviceOption(TopicPartitions))
-    register(meters, spacesByTenant)
+    register(meters, spacesByTenant, group)
     const routeSeconds = meters.histogram(
       "effectmq_messaging_route_seconds",
       "Time to find who gets a message, for topics whose route was not kept",
@@ -171,7 +198,8 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
           Math.random
         )
         if (peers !== undefined) {
-          const store = yield* PeerStore.open(yield* shard(peersTopic), time, () => newName(Math.random))
+          const history = groupOf(metadata.image(), group.groupId)?.history
+          const store = yield* PeerStore.open(yield* shard(peersTopic), time, () => newName(Math.random), history)
           space.peers = peers.join(space, store, yield* heardSince(log, store))
         }
         // A bound topic whose store is down must not hold up its tenant.
@@ -248,6 +276,17 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
       Effect.forkScoped
     )
 
+    // What sessions publish as they are restored waits for the queues, which a later controller opens.
+    const releases: Array<() => void> = []
+    const hold = ({ streams }: TenantSpace) => void releases.push(streams.holdForQueues())
+    openListeners.add(hold)
+    yield* group.afterActivation(
+      Effect.sync(() => {
+        openListeners.delete(hold)
+        for (const release of releases.splice(0)) release()
+      })
+    )
+
     const transport = yield* Effect.serviceOption(NodeTransport)
     if (Option.isSome(transport)) {
       // Another node's subscribers want messages of it.
@@ -258,9 +297,8 @@ const make = (live: Live<Partial<MessagingOptions>>, time: Time) =>
               Effect.annotateLogs({ tenant, reason: error.reason, error: error.message })
             )
           ),
-          Effect.retry(Schedule.spaced(1000)),
-          Effect.asVoid,
-          Effect.orDie
+          Effect.retry({ schedule: Schedule.spaced(1000), until: () => group.isLost() }),
+          Effect.ignore
         )
       peers = yield* PeerLinks.make({
         transport: transport.value,
@@ -367,7 +405,7 @@ const trimmedWhileOpening = (error: OffsetOutOfRange) =>
   new Error(`a compacted shard lost offset ${error.offset} while it was being read`)
 
 /** Figures over all tenants: a label each would not be bounded. */
-const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, TenantSpace>): void => {
+const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, TenantSpace>, group: ActiveGroup): void => {
   const sum = (of: (space: TenantSpace) => number) => () => {
     let sum = 0
     for (const space of spaces.values()) sum += of(space)
@@ -384,8 +422,11 @@ const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, Ten
   counter("unmatched", "Messages that no subscription matched", ({ counters }) => counters.unmatched)
   counter("shared_dropped", "Messages that no member of a shared group could take", ({ counters }) => counters.sharedDropped)
   gauge("subscriptions", "Subscriptions now", ({ routes }) => routes.subscriptionCount)
-  gauge("retained_messages", "Retained messages now", ({ retained }) => retained.count)
-  gauge("retained_bytes", "Bytes of retained messages now, with topics and properties", ({ retained }) => retained.bytes)
+  // Every group has all of them.
+  gauge("retained_messages", "Retained messages now", ({ retained }) => (group.isFirst() ? retained.count : 0))
+  gauge("retained_bytes", "Bytes of retained messages now, with topics and properties", ({ retained }) =>
+    group.isFirst() ? retained.bytes : 0
+  )
   counter("retained_refused", "Retained messages refused at a bound", ({ retained }) => retained.refusedCount)
   gauge("delayed_messages", "Delayed messages waiting now", ({ delayed }) => delayed.count)
   gauge("delayed_bytes", "Bytes of delayed messages now, with topics and properties", ({ delayed }) => delayed.bytes)

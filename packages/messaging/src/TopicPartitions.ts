@@ -1,6 +1,14 @@
 /**
  * The port to the partitions of stored topics, whichever node of the cluster has them. A node alone has them all.
  */
+import { areMoving, perGroup } from "@effectmq/cluster/ShardGroups"
+import { isAlive, ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import { sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { servedPartitions } from "./internal/servedPartitions.js"
+import type { ShardEnds } from "./cluster/RemoteShard.js"
+import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
+import { batchLayout, batchRecordCount, sealBatch } from "@effectmq/schemas/record/RecordBatch"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { has, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -9,12 +17,11 @@ import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { partitionChannel, PartitionRefused, PartitionRpcs } from "@effectmq/schemas/rpc/PartitionRpcs"
+import { partitionChannel, type PartitionRefused, PartitionRpcs } from "@effectmq/schemas/rpc/PartitionRpcs"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
-import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { StorageError, type OffsetOutOfRange, type StorageErrorReason } from "@effectmq/storage/StorageError"
-import { shardOptionsOf } from "@effectmq/storage/TopicShard"
+import type { Shard } from "@effectmq/storage/Shard"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -24,7 +31,7 @@ import * as Schedule from "effect/Schedule"
 import { type RemoteCalls, RemoteShard } from "./cluster/RemoteShard.js"
 
 export interface TopicPartitionsService {
-  /** Whether this node has the partition. */
+  /** Whether the partition is in the `ShardEngines` beside this service. */
   has(topic: Topic, partition: number): boolean
   /** Of a partition that another node has: for whoever appends to it. */
   appender(topic: Topic, partition: number): Shard
@@ -38,85 +45,33 @@ export class TopicPartitions extends Context.Tag("@effectmq/messaging/TopicParti
 >() {}
 
 const connected = NodeRpcPeers.peers(PartitionRpcs, partitionChannel)
-type Calls = ReturnType<Effect.Effect.Success<typeof connected>["at"]>["partitions1"]
+type Served = Effect.Effect.Success<typeof servedPartitions>
+type Calls = Served | ReturnType<Effect.Effect.Success<typeof connected>["at"]>["partitions1"]
 
 /** How long a node that is not there is waited for. */
 const awayMsMax = 10_000
-const againMs = 250
+const againMs = 100
+/** The end of a partition is asked for again after this, so that a repeated append has little to search. */
+const endMsMax = 5_000
 
 /** Nothing was done, and another try may do better. */
 class NotThere extends StorageError {}
+
+/** It may have been done. */
+class Unknown extends StorageError {}
 
 const away = (message: string) => new NotThere({ reason: "io", message })
 
 const failureOf = (error: PartitionRefused | NodeCallFailed): StorageError => {
   if (error._tag === "PartitionRefused") {
     if (error.reason === "elsewhere") return away(error.message)
+    if (error.reason === "not-owner") return new Unknown({ reason: "io", message: error.message })
     const reason = error.reason === "trimmed" ? "closed" : (error.reason as StorageErrorReason)
     return new StorageError({ reason, message: error.message })
   }
   const isSent = error.reason !== "unreachable" && error.reason !== "overloaded"
-  return isSent ? new StorageError({ reason: "io", message: error.message }) : away(error.message)
+  return isSent ? new Unknown({ reason: "io", message: error.message }) : away(error.message)
 }
-
-const refusalOf = (error: StorageError | OffsetOutOfRange): PartitionRefused =>
-  error._tag === "StorageError"
-    ? new PartitionRefused({ reason: error.reason, message: error.message })
-    : new PartitionRefused({ reason: "trimmed", message: `offset ${error.offset} is not there` })
-
-/** Answers their base offsets. Nothing is appended behind a batch that is refused. */
-const appendAll = (shard: Shard, batches: ReadonlyArray<Uint8Array>): Effect.Effect<ReadonlyArray<number>, StorageError> =>
-  Effect.async((resume) => {
-    const baseOffsets: Array<number> = []
-    const done: AppendCallback = (error, baseOffset) => {
-      if (error !== undefined) resume(Effect.fail(error))
-      else if (baseOffsets.push(baseOffset) === batches.length) resume(Effect.succeed(baseOffsets))
-    }
-    for (const batch of batches) if (shard.append(batch, done) < 0) break
-    if (batches.length === 0) resume(Effect.succeed(baseOffsets))
-  })
-
-/** Lets other nodes use the partitions that this one has. */
-const served = Effect.gen(function* () {
-  const metadata = yield* Metadata
-  const engines = yield* ShardEngines
-  const { nodeId } = yield* NodeTransport
-  const open = (id: ShardId): Effect.Effect<Shard, PartitionRefused> =>
-    Effect.suspend(() => {
-      const image = metadata.image()
-      const topic = topicOf(image, id.tenant, id.topic)
-      if (topic === undefined || id.partition >= topic.partitions || !has(image, nodeId, topic, id.partition)) {
-        const message = `node ${nodeId} does not have partition ${id.partition} of ${id.topic}`
-        return Effect.fail(new PartitionRefused({ reason: "elsewhere", message }))
-      }
-      return Effect.mapError(
-        Effect.flatMap(engines.engine(topic.engine), (engine) => engine.open(id, shardOptionsOf(topic))),
-        refusalOf
-      )
-    })
-  const using = <A>(
-    { partition, tenant, topic }: ShardId,
-    use: (shard: Shard) => Effect.Effect<A, StorageError | OffsetOutOfRange>
-  ): Effect.Effect<A, PartitionRefused> =>
-    Effect.flatMap(open({ tenant, topic, partition }), (shard) => Effect.mapError(use(shard), refusalOf))
-  const handlers = PartitionRpcs.toLayer({
-    "partitions1.Append": ({ batches, ...id }) =>
-      using(id, (shard) => Effect.map(appendAll(shard, batches), (baseOffsets) => ({ baseOffsets }))),
-    "partitions1.Ends": (id) =>
-      using(id, (shard) =>
-        Effect.succeed({
-          startOffset: shard.startOffset(),
-          committedOffset: shard.committedOffset(),
-          sizeBytes: shard.sizeBytes()
-        })
-      ),
-    "partitions1.Read": ({ bytesMax, fromOffset, keyPatterns, ...id }) =>
-      using(id, (shard) => shard.read(fromOffset, { bytesMax, keyPatterns })),
-    "partitions1.OffsetForTimestamp": ({ timestampMs, ...id }) =>
-      using(id, (shard) => Effect.map(shard.offsetForTimestamp(timestampMs), (offset) => ({ offset })))
-  })
-  yield* Effect.provide(NodeRpc.serve(PartitionRpcs, partitionChannel), yield* Layer.build(handlers))
-})
 
 const alone: TopicPartitionsService = {
   has: () => true,
@@ -126,15 +81,33 @@ const alone: TopicPartitionsService = {
   look: () => Effect.die(new Error("a node alone has every partition"))
 }
 
+const amongNodes = (served: Served) =>
+  Effect.gen(function* () {
+    const handlers = PartitionRpcs.toLayer({
+      "partitions1.Append": served.Append,
+      "partitions1.Ends": served.Ends,
+      "partitions1.Read": served.Read,
+      "partitions1.OffsetForTimestamp": served.OffsetForTimestamp
+    })
+    yield* Effect.provide(NodeRpc.serve(PartitionRpcs, partitionChannel), yield* Layer.build(handlers))
+    const peers = yield* connected
+    // Calls to a node that hangs end when it is fenced.
+    const stop = (yield* Metadata).onChange(({ after, before }) => {
+      if (after.nodesById !== before.nodesById)
+        peers.retain(Array.from(after.nodesById.keys(), Number).filter((id) => isAlive(after, id)))
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stop))
+    return peers
+  })
+
 const make = Effect.gen(function* () {
-  const transport = yield* Effect.serviceOption(NodeTransport)
-  if (Option.isNone(transport)) return alone
+  const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
+  if (transport === undefined && !(yield* areMoving)) return alone
   const metadata = yield* Metadata
-  const { nodeId } = transport.value
   const runFork = Runtime.runFork(yield* Effect.runtime<never>())
   const run = (effect: Effect.Effect<void>) => void runFork(effect)
-  yield* Effect.provideService(served, NodeTransport, transport.value)
-  const peers = yield* Effect.provideService(connected, NodeTransport, transport.value)
+  const served = yield* servedPartitions
+  const peers = transport && (yield* Effect.provideService(amongNodes(served), NodeTransport, transport))
 
   const call = <A>(
     { partition, tenant, topic: name }: ShardId,
@@ -144,28 +117,67 @@ const make = Effect.gen(function* () {
       const image = metadata.image()
       const topic = topicOf(image, tenant, name)
       if (topic === undefined) return Effect.fail(new StorageError({ reason: "closed", message: `topic ${name} was deleted` }))
-      const owner = ownerOf(image, topic, partition)
-      const node = owner === undefined ? undefined : image.nodesById.get(String(owner))
+      const node = ownerNodeOf(image, ownerOf(image, topic, partition))
+      const owner = node?.nodeId
+      if (peers === undefined || owner === transport?.nodeId || !sharesPartitions(image))
+        return Effect.mapError(use(served), failureOf)
       if (node?.rpcAddress === undefined || node.fencedAtMs !== undefined) {
         return Effect.fail(away(`node ${owner ?? "none"}, which has partition ${partition} of ${name}, is not there`))
       }
       return Effect.mapError(use(peers.at({ nodeId: node.nodeId, address: node.rpcAddress }).partitions1), failureOf)
     })
 
+  /** The sender's side of `ForwardedAppends`. */
+  const appenderOf = (id: ShardId): RemoteCalls["append"] => {
+    // Above the ids that Kafka's producers get from a group.
+    const producerId = 2 ** 52 + Math.floor(Math.random() * 2 ** 51)
+    let sequence = 0
+    let attempt = 0
+    let end = { offset: 0, atMs: Number.NEGATIVE_INFINITY }
+    return (batches) => {
+      for (const batch of batches) {
+        const bytes = Buffer.from(batch.buffer, batch.byteOffset, batch.length)
+        bytes.writeBigInt64BE(BigInt(producerId), batchLayout.producerId)
+        bytes.writeInt16BE(0, batchLayout.producerEpoch)
+        bytes.writeInt32BE(sequence, batchLayout.baseSequence)
+        sealBatch(bytes, 0, bytes.length, batchRecordCount(bytes))
+        sequence = (sequence + batchRecordCount(bytes)) % 2 ** 31
+      }
+      let repeatedFrom: number | undefined
+      const untilMs = performance.now() + awayMsMax
+      const mayRepeat = (error: StorageError) =>
+        error instanceof NotThere || (error instanceof Unknown && isEveryNodeAtLeast(metadata.image(), shardGroupsSince))
+      return Effect.gen(function* () {
+        if (performance.now() - end.atMs > endMsMax) {
+          end = { offset: (yield* call<ShardEnds>(id, (calls) => calls.Ends(id))).committedOffset, atMs: performance.now() }
+        }
+        // A local shard keeps the batches that it is given.
+        const sent = {
+          ...id,
+          batches: repeatedFrom === undefined ? batches : batches.map((batch) => Buffer.from(batch)),
+          attempt: ++attempt,
+          repeatedFrom
+        }
+        repeatedFrom ??= end.offset
+        const { baseOffsets } = yield* call(id, (calls) => calls.Append(sent))
+        end = { offset: baseOffsets.at(-1) ?? end.offset, atMs: performance.now() }
+        return baseOffsets
+      }).pipe(
+        Effect.retry({ while: (error) => mayRepeat(error) && performance.now() < untilMs, schedule: Schedule.spaced(againMs) })
+      )
+    }
+  }
+
   const callsOf = (id: ShardId): RemoteCalls => ({
-    append: (batches) =>
-      Effect.retry(
-        call(id, (calls) => Effect.map(calls.Append({ ...id, batches }), ({ baseOffsets }) => baseOffsets)),
-        { while: (error) => error instanceof NotThere, schedule: Schedule.spaced(againMs), times: awayMsMax / againMs }
-      ),
+    append: appenderOf(id),
     read: (fromOffset, options) => call(id, (calls) => calls.Read({ ...id, fromOffset, ...options })),
     offsetForTimestamp: (timestampMs) =>
-      call(id, (calls) => Effect.map(calls.OffsetForTimestamp({ ...id, timestampMs }), ({ offset }) => offset))
+      call(id, (calls) => calls.OffsetForTimestamp({ ...id, timestampMs })).pipe(Effect.map(({ offset }) => offset))
   })
   const idOf = ({ name, tenant }: Topic, partition: number): ShardId => ({ tenant, topic: name, partition })
 
   const service: TopicPartitionsService = {
-    has: (topic, partition) => has(metadata.image(), nodeId, topic, partition),
+    has: () => false,
     appender: (topic, partition) => {
       const id = idOf(topic, partition)
       return new RemoteShard(id, callsOf(id), run)
@@ -173,12 +185,20 @@ const make = Effect.gen(function* () {
     look: (topic, partition) => {
       const id = idOf(topic, partition)
       return Effect.map(
-        call(id, (calls) => calls.Ends(id)),
+        call<ShardEnds>(id, (calls) => calls.Ends(id)),
         (ends) => new RemoteShard(id, callsOf(id), run, ends)
       )
     }
   }
-  return service
+  const ofGroup = (groupId: number): TopicPartitionsService => ({
+    ...service,
+    has: (topic, partition) => has(metadata.image(), groupId, topic, partition)
+  })
+  return yield* perGroup(
+    TopicPartitions,
+    ({ groupId }) => Effect.succeed(ofGroup(groupId)),
+    () => service
+  )
 })
 
 export const layer: Layer.Layer<TopicPartitions, never, Metadata | ShardEngines> = Layer.scoped(TopicPartitions, make)

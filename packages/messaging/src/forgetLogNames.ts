@@ -12,7 +12,10 @@ import { peersTopic } from "./Messaging.js"
 
 export const forgetLogNames = (engine: ShardEngineService): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
-    for (const id of yield* engine.list) {
+    const ids = yield* engine.list
+    // Replicated shards are written only through their journal. Their group has a new history, which renames the log too.
+    if (ids.some(({ topic }) => topic === "__effectmq-journal")) return
+    for (const id of ids) {
       if (id.topic !== peersTopic) continue
       const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
       const builder = new RecordBatchBuilder()

@@ -7,7 +7,18 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 
+/** One term in which this node leads. */
+export interface Leadership {
+  readonly term: number
+  /** The members of the Raft group, registered or not. */
+  readonly memberIds: ReadonlyArray<number>
+  /** Fails once the term is over. What a former leader has decided is never passed on to the next. */
+  submit(command: MetadataCommand): Effect.Effect<void, MetadataError>
+}
+
 export interface ControllerService {
+  /** undefined while this node does not lead. */
+  leadership?(): Leadership | undefined
   /**
    * Answers when the change is durable and `Metadata.image()` of this node shows it. A command sent again with its id gets
    * the first one's reply and changes nothing.

@@ -4,6 +4,7 @@
  * The services are there as soon as the member is at work, whether or not a majority is: `ready` waits until the node can serve.
  * A node whose store is empty first asks the others whether they know it (internal/Introduction).
  */
+import { leadershipOf } from "./internal/leadershipOf.js"
 import * as RaftNode from "@effectmq/raft/RaftNode"
 import { defaultOptions as raftDefaults, type RaftNodeOptions } from "@effectmq/raft/RaftNodeOptions"
 import { RaftStore, type RaftStoreError } from "@effectmq/raft/RaftStore"
@@ -211,7 +212,9 @@ export const make = (
         commandsWaitingMax: options.machine?.commandsWaitingMax ?? machineDefaults.commandsWaitingMax
       }
     })
+    const leadership = () => leadershipOf(machine, raft.status().membership.members)
     const controller: ControllerService = {
+      leadership,
       submit: (command) => Effect.mapError(submitter.submit(command), toldOutside(problemNow))
     }
     const metadata = metadataOf(machine, raft, membershipState, problemNow)
@@ -225,10 +228,10 @@ export const make = (
     const { replica } = machine
     const diverged = (problem: string) => machine.fail(problem)
     yield* Effect.forkScoped(Liveness.heartbeats({ nodeId, storeId, replica, leaders, peers, diverged }, liveness))
-    const leadsInTerm = () => machine.leadsInTerm
+
     const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
     const isRefused = transport === undefined ? undefined : refusalOf(transport)
-    yield* Effect.forkScoped(Liveness.fencing({ nodeId, leadsInTerm, replica, nodeLiveness, controller, isRefused }, liveness))
+    yield* Effect.forkScoped(Liveness.fencing({ nodeId, leadership, replica, nodeLiveness, isRefused }, liveness))
     yield* watchOwnFencing(nodeId, machine.view)
     const clusterId = () => metadata.image().cluster?.clusterId
     const registered = yield* Deferred.make<void, MetadataError>()

@@ -4,6 +4,7 @@
  *
  * What the file says of the old cluster's nodes is left out by default: the new ones register anew. The cluster keeps its id.
  */
+import { reducedTo } from "./core/Groups.js"
 import { votersMax } from "@effectmq/raft/core/MembershipChange"
 import { RaftStore, type RaftStoreError } from "@effectmq/raft/RaftStore"
 import type { Member } from "@effectmq/schemas/raft/Membership"
@@ -63,6 +64,18 @@ const keptNodes = ({ nodesById }: Image, isKept: (nodeId: number) => boolean): I
   return kept
 }
 
+/** The disks may have seen more epochs than the snapshot has. */
+const epochsSkipped = 10_000
+
+/** The replicas of a group were copied at different times. One of them counts, and the others are rebuilt from it. */
+const keptGroups = ({ groupsById, version }: Image, isKept: (nodeId: number) => boolean): Image["groupsById"] => {
+  let kept: Image["groupsById"] = Table.empty()
+  for (const [key, group] of groupsById) {
+    kept = kept.set(key, reducedTo({ ...group, epoch: group.epoch + epochsSkipped, history: `restored-${version}` }, isKept))
+  }
+  return kept
+}
+
 /** `returnsWithData`: these old nodes stay registered, so that their partitions and messages wait for them until they start. */
 export const restore = (
   chunks: ReadonlyArray<Uint8Array>,
@@ -80,6 +93,8 @@ export const restore = (
       return yield* Effect.fail(new RestoreRefused({ reason: "not-empty", message }))
     }
     const { image, point } = yield* read(chunks)
-    yield* seed(store, { ...image, nodesById: keptNodes(image, returnsWithData) }, point.hash, members)
+    const groupsById = keptGroups(image, (id) => returnsWithData(id) || members.some(({ nodeId }) => nodeId === id))
+    const nodesById = keptNodes(image, returnsWithData)
+    yield* seed(store, { ...image, nodesById, groupsById, locationsByNode: Table.empty() }, point.hash, members)
     return restoredOf(image)
   })

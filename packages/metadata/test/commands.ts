@@ -1,4 +1,5 @@
 /** Commands for the tests: short makers, and random ones over few names, so that they meet each other. */
+import { implicitGroup } from "../src/core/Groups.js"
 import type { CommandOf, MetadataCommand, MetadataCommandTag } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as fc from "fast-check"
 
@@ -43,6 +44,18 @@ const fieldsByTag: { readonly [Tag in MetadataCommandTag]: fc.Arbitrary<object> 
   FenceNode: fc.record({ nodeId: anyNodeId }),
   UnfenceNode: fc.record({ nodeId: anyNodeId }),
   UnregisterNode: fc.record({ nodeId: anyNodeId }),
+  ChangeGroups: fc.record({
+    groups: fc.array(
+      fc
+        .tuple(anyNodeId, anyNodeId, fc.nat(2))
+        .map(([groupId, owner, revision]) => ({ ...implicitGroup(owner), groupId, revision, epoch: revision })),
+      { maxLength: 2 }
+    ),
+    locations: fc.array(
+      fc.record({ nodeId: anyNodeId, host: fc.constantFrom("h", ""), groups: fc.nat(2), isDraining: fc.boolean() }),
+      { maxLength: 1 }
+    )
+  }),
   CreateTenant: fc.record({
     tenant: anyTenant,
     quota: fc.record({ connectionsMax: optional(anyLimit), subscriptionsMax: optional(anyLimit) })

@@ -54,7 +54,8 @@ const leading = (term: number, isRefused?: Liveness.FencingParts["isRefused"]) =
         return Effect.void
       })
   } as unknown as ControllerService
-  const parts = { nodeId: 1, leadsInTerm: () => node.term, replica, nodeLiveness, controller, isRefused }
+  const leadership = () => (node.term === 0 ? undefined : { term: node.term, memberIds: [], submit: controller.submit })
+  const parts = { nodeId: 1, leadership, replica, nodeLiveness, isRefused }
   running.push(Effect.runFork(Liveness.fencing(parts, options)))
   const beats = async (count: number) => {
     for (let beat = 0; beat < count; beat++) {

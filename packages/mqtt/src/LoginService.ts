@@ -29,7 +29,7 @@ export interface LoginParts {
   /** undefined: every client is in the tenant of its listener. */
   readonly tenancy: TenancyService | undefined
   readonly nowMs: () => number
-  readonly tenant: (tenant: string) => Effect.Effect<TenantSessions, StorageError>
+  readonly tenant: (tenant: string) => Effect.Effect<TenantSessions | undefined, StorageError>
 }
 
 const codeByReason: Readonly<Record<AuthenticationFailed["reason"], number>> = {

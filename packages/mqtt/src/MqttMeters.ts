@@ -8,7 +8,7 @@ import type { SessionCounters } from "./core/SessionPorts.js"
 import type { SysFigures } from "./features/core/SysFigures.js"
 import type { OpenTenant, TenantTable } from "./TenantTable.js"
 
-const sum = (tenants: TenantTable, of: (tenant: OpenTenant) => number): number => {
+const sum = (tenants: Pick<TenantTable, "values">, of: (tenant: OpenTenant) => number): number => {
   let total = 0
   for (const tenant of tenants.values()) total += of(tenant)
   return total
@@ -19,7 +19,7 @@ export const registerMeters = (
   meters: MetersService,
   counters: ConnectionCounters,
   packetLimits: PacketLimits,
-  tenants: TenantTable
+  tenants: Pick<TenantTable, "values">
 ): void => {
   const gauge = (name: string, help: string, read: () => number, labels?: Readonly<Record<string, string>>) =>
     meters.gauge(`effectmq_mqtt_${name}`, help, read, labels)

@@ -4,8 +4,11 @@
  * `MqttServer.layer(options)` restores the sessions of its tenant, then listens. When its scope ends it says goodbye to every
  * client (DISCONNECT 0x8B), waits for them, and writes what it knows of their sessions.
  */
+import { type Activations, areMoving, firstOf, register } from "@effectmq/cluster/ShardGroups"
+import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
+import { clientRouter } from "./internal/ClientRouter.js"
+import { activateSessions, type SessionGroup } from "./internal/SessionGroup.js"
 import { randomBytes } from "node:crypto"
-import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime, type Time } from "@effectmq/messaging/Time"
 import { Alarms } from "@effectmq/metrics/Alarms"
@@ -34,7 +37,6 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
-import * as ClientClaims from "./cluster/ClientClaims.js"
 import { PacketLimits } from "./codec/PacketLimits.js"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { ConnectionCounters, type ConnectionContext, type RelayedLogin } from "./core/ConnectionContext.js"
@@ -45,11 +47,9 @@ import { type InvalidRewriteRule, invalidRewriteRule } from "@effectmq/messaging
 import { SharedTimer } from "./features/SharedTimer.js"
 import type { SlowSubscriber } from "./features/SlowSubscribers.js"
 import { makeLogin } from "./LoginService.js"
-import { RightsReview } from "./RightsReview.js"
 import { figuresOf, registerMeters } from "./MqttMeters.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
-import { SessionStore } from "./SessionStore.js"
-import { TenantTable } from "./TenantTable.js"
+import type { SessionStore } from "./SessionStore.js"
 
 export interface MqttServerOptions {
   readonly listeners: ReadonlyArray<FurtherListenOptions>
@@ -64,6 +64,8 @@ export interface MqttServerService {
   readonly listeners: ReadonlyArray<BoundListener>
   /** Sessions of a tenant; undefined where none of its clients was ever here. */
   registry(tenant: string): SessionRegistry | undefined
+  /** The same of each shard group on this node; `registry` is the first of them. */
+  registries?(tenant: string): ReadonlyArray<SessionRegistry>
   /** Slowest first. */
   slowSubscribers(tenant: string): ReadonlyArray<SlowSubscriber>
 }
@@ -127,7 +129,7 @@ const make = (given: MqttServerOptions) =>
     const invalid = invalidRewriteRule(options.rewrite)
     if (invalid !== undefined) return yield* Effect.fail(invalid)
     const messaging = yield* Messaging
-    const sessions = yield* SessionStore
+
     const network = yield* Network
     const meters = yield* Meters
     const authenticator = yield* Authenticator
@@ -144,22 +146,10 @@ const make = (given: MqttServerOptions) =>
     const tenancy = Option.getOrUndefined(yield* Effect.serviceOption(Tenancy))
     const clocks = { nowMs, uptimeMs: () => given.time?.uptimeMs?.() ?? uptimeMs() }
     const rights = rightsOf({ authenticator, authorizer, bans, tenancy })
-    const tenants = yield* TenantTable.make(
-      messaging,
-      sessions,
-      options,
-      clocks,
-      Option.getOrUndefined(quotas),
-      authorizer,
-      (tenant, { address, clientId, user }) =>
-        rights.lossOf({ principal: { tenant, user, superuser: false }, clientId, address, isAway: true }, nowMs()) === undefined
-    )
-    // Wills, expiry and delayed messages of every tenant go on from the start.
-    for (const tenant of new Set([options.tenant, ...(yield* sessions.tenants)])) yield* tenants.open(tenant)
-    yield* tenants.followSpaces
-    if (messaging.join !== undefined) yield* messaging.join
-    // Before clients are let in: a late "offline" would overwrite their "online".
-    yield* tenants.willsPublished
+    const relay = Option.getOrUndefined(yield* Effect.serviceOption(Relay))
+    const cluster = relay === undefined && !(yield* areMoving) ? undefined : yield* brokerGroups
+    const openTenant = (name: string) =>
+      cluster === undefined ? Effect.flatMap(firstOf(groups), ({ tenants }) => tenants.open(name)) : Effect.succeed(undefined)
 
     const waits = new SharedTimer({ nowMs: uptimeMs, after: systemTime.after })
     yield* Effect.addFinalizer(() => Effect.sync(() => waits.stop()))
@@ -171,10 +161,7 @@ const make = (given: MqttServerOptions) =>
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),
       counters: new ConnectionCounters(),
-      login: makeLogin(
-        { authenticator, authorizer, bans, flapping, tenancy, nowMs, tenant: (name) => tenants.open(name) },
-        runtime
-      ),
+      login: makeLogin({ authenticator, authorizer, bans, flapping, tenancy, nowMs, tenant: openTenant }, runtime),
       nowMs,
       receivedAtMs: nowMs(),
       epoch: 0,
@@ -191,19 +178,21 @@ const make = (given: MqttServerOptions) =>
       },
       shuttingDown: false
     }
-    registerMeters(meters, context.counters, context.packetLimits, tenants)
-
-    const review = new RightsReview({
-      rights,
-      tenants,
-      nowMs,
-      afterTick: systemTime.afterTick,
-      log: (message, fields) => context.log("info", message, fields)
-    })
-    // Before anybody is configured no user is missed.
-    if (!authenticator.open()) review.restarted()
-    const stopReviews = rights.onChange((change) => review.changed(change))
-    yield* Effect.addFinalizer(() => Effect.sync(stopReviews))
+    const groups: Activations<SessionGroup> = yield* register((group) =>
+      activateSessions(group, {
+        context,
+        clocks,
+        quotas: Option.getOrUndefined(quotas),
+        authorizer,
+        rights,
+        isOpen: () => authenticator.open(),
+        claimTime: cluster && (given.time ?? systemTime)
+      })
+    )
+    const tables = () => groups.all().map(({ tenants }) => tenants)
+    const openTenants = () => tables().flatMap((tenants) => [...tenants.values()])
+    const ofTenant = (name: string) => tables().flatMap((tenants) => tenants.get(name) ?? [])
+    registerMeters(meters, context.counters, context.packetLimits, { values: () => openTenants().values() })
 
     const every = (intervalMs: number, task: () => void) =>
       given.time === undefined
@@ -211,19 +200,25 @@ const make = (given: MqttServerOptions) =>
         : repeatOn(given.time, intervalMs, task)
     yield* every(tickMs, () => {
       context.epoch++
-      tenants.advance(nowMs())
-      review.advance()
+      for (const { review, tenants } of groups.all()) {
+        tenants.advance(nowMs())
+        review.advance()
+      }
     })
-    yield* every(droppedIntervalMs, () =>
-      tenants.tellDropped(clientLines, (fields, tenant) => {
-        noteError(tenant, "messages dropped", fields)
-        context.log("warn", "messages dropped", fields)
-      })
-    )
-    const saving = yield* repeater(() => tenants.save())
+    yield* every(droppedIntervalMs, () => {
+      for (const tenants of tables()) {
+        tenants.tellDropped(clientLines, (fields, tenant) => {
+          noteError(tenant, "messages dropped", fields)
+          context.log("warn", "messages dropped", fields)
+        })
+      }
+    })
+    const saving = yield* repeater(() => {
+      for (const tenants of tables()) tenants.save()
+    })
     const telling = yield* repeater(() => {
       const snapshot = meters.snapshot()
-      for (const tenant of tenants.values()) {
+      for (const tenant of openTenants()) {
         // What the node does as a whole is not other tenants' business.
         tenant.sys.publish(figuresOf(context.counters, tenant, snapshot), tenant.tenant === options.tenant ? snapshot : new Map())
       }
@@ -231,7 +226,7 @@ const make = (given: MqttServerOptions) =>
     const alarms = yield* Effect.serviceOption(Alarms)
     if (Option.isSome(alarms)) {
       const stop = alarms.value.onChange((alarm) => {
-        if (context.options.sysIntervalMs > 0) tenants.get(options.tenant)?.sys.alarmChanged(alarm)
+        if (context.options.sysIntervalMs > 0) for (const { sys } of ofTenant(options.tenant)) sys.alarmChanged(alarm)
       })
       yield* Effect.addFinalizer(() => Effect.sync(stop))
     }
@@ -251,7 +246,7 @@ const make = (given: MqttServerOptions) =>
       context.packetLimits.unfinishedBytesMax = now.unfinishedPacketsBytesMax
       // What a connection remembers of a topic was judged by the old rules.
       context.epoch++
-      tenants.configure(now)
+      for (const tenants of tables()) tenants.configure(now)
       if (now.progressIntervalMs !== before.progressIntervalMs) saving(now.progressIntervalMs)
       if (now.sysIntervalMs !== before.sysIntervalMs) telling(now.sysIntervalMs)
     }
@@ -262,27 +257,14 @@ const make = (given: MqttServerOptions) =>
     // They may have changed while sessions were restored.
     if (live.current !== first) configure(live.current)
 
-    // Finalizers run last to first: listeners drain, then sessions are saved.
-    yield* Effect.addFinalizer(() => Effect.zipRight(tenants.willsPublished, tenants.saveAll))
     const accept: ConnectionAcceptor = (connection) => {
       messaging.arrivals?.arrived()
       return new ClientConnection(connection, context)
     }
-    const nodes = yield* brokerNodes
-    const relay = Option.getOrUndefined(yield* Effect.serviceOption(Relay))
-    if (nodes !== undefined && relay !== undefined) {
+    context.relay = relay
+    context.clientIds = cluster && clientRouter(groups, cluster, runFork)
+    if (relay !== undefined)
       yield* relay.accept("mqtt", (connection, word) => new ClientConnection(connection, context, word as RelayedLogin))
-      context.relay = relay
-      context.clientIds = yield* ClientClaims.make({
-        nodes,
-        time: given.time ?? systemTime,
-        registries: function* () {
-          for (const { registry, tenant } of tenants.values()) yield [tenant, registry]
-        },
-        registry: (tenant) => tenants.get(tenant)?.registry,
-        log: context.log
-      })
-    }
     const listeners: Array<BoundListener> = []
     for (const listener of given.listeners) {
       const bound = yield* listenWhereFree(network, listener, accept)
@@ -296,8 +278,9 @@ const make = (given: MqttServerOptions) =>
 
     const service: MqttServerService = {
       listeners,
-      registry: (tenant) => tenants.get(tenant)?.registry,
-      slowSubscribers: (tenant) => tenants.get(tenant)?.slow.list(nowMs()) ?? []
+      registry: (tenant) => ofTenant(tenant)[0]?.registry,
+      registries: (tenant) => ofTenant(tenant).map(({ registry }) => registry),
+      slowSubscribers: (tenant) => ofTenant(tenant).flatMap(({ slow }) => slow.list(nowMs()))
     }
     return service
   })

@@ -431,8 +431,8 @@ export class SessionRegistry {
 
 const ownedBy = ({ user }: Session, will: Will): StoredWill => ({ ...will, owner: { user } })
 
-const seenAtMs = ({ connectedAtMs, createdAtMs, disconnectedAtMs }: Session): number =>
-  Math.max(connectedAtMs, disconnectedAtMs, createdAtMs)
+/** Not the time of its disconnect: a failover sets that, and would make a discarded session look newer than its successor. */
+const seenAtMs = ({ connectedAtMs, createdAtMs }: Session): number => Math.max(connectedAtMs, createdAtMs)
 
 const expiresAtMs = (session: Session): number =>
   session.expirySeconds === neverExpires ? Number.POSITIVE_INFINITY : session.disconnectedAtMs + session.expirySeconds * 1000

@@ -5,6 +5,8 @@
  *
  * The checkpoint says up to where the log's QoS 2 origins are in progress records; the log is held from there on.
  */
+import { firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
+import { groupTime } from "@effectmq/messaging/groupTime"
 import type { LogHolder, MessageLog } from "@effectmq/messaging/MessageLog"
 import { type Time, systemTime } from "@effectmq/messaging/Time"
 import { topicHash } from "@effectmq/messaging/core/RouteTable"
@@ -200,7 +202,18 @@ export class SessionStore extends Context.Tag("@effectmq/mqtt/SessionStore")<Ses
 export const layer = (
   given: Options<Partial<SessionStoreOptions>> = {},
   time: Time = systemTime
-): Layer.Layer<SessionStore, never, ShardEngines> => Layer.scoped(SessionStore, make(liveOf(given), time))
+): Layer.Layer<SessionStore, never, ShardEngines> =>
+  Layer.scoped(
+    SessionStore,
+    perGroup(
+      SessionStore,
+      () => Effect.flatMap(groupTime(time), (own) => make(liveOf(given), own)),
+      (groups) => ({
+        open: (tenant) => Effect.flatMap(firstOf(groups), (first) => first.open(tenant)),
+        tenants: Effect.flatMap(firstOf(groups), ({ tenants }) => tenants)
+      })
+    )
+  )
 
 /** Engine and number of shards stay as they were first; durability follows. */
 const make = (live: Live<Partial<SessionStoreOptions>>, time: Time) =>

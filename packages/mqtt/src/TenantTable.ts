@@ -59,6 +59,7 @@ export class TenantTable {
   private readonly clock: ClockWatch
   /** Of the clients of all tenants. */
   private readonly waiting = { bytes: 0 }
+  private isClosed = false
   private readonly dropping = new Set<Session>()
 
   private constructor(
@@ -138,6 +139,13 @@ export class TenantTable {
   configure(options: MqttOptions): void {
     this.options = options
     for (const tenant of this.tenantsByName.values()) tenant.configure(options)
+  }
+
+  /** Its shard group leaves this node: clients connect again, and find it where it is then. */
+  close(): void {
+    this.isClosed = true
+    for (const { registry } of this.tenantsByName.values())
+      for (const { client } of [...registry.values()]) client?.onShutdown?.()
   }
 
   /** Lets deadlines come that have. */
@@ -249,6 +257,7 @@ export class TenantTable {
         registry,
         rate,
         quota,
+        isClosed: () => this.isClosed,
         counters: context.counters,
         slow,
         sys,

@@ -45,6 +45,8 @@ export interface RelayService {
    * Where the node is not reached, or is lost, the connection is ended.
    */
   pass(connection: Connection, to: NodeTarget, offer: RelayOffer): ConnectionHandler
+  /** Ends the connections that were given to any other node: their clients need not wait until the link times out. */
+  retain?(isKept: (nodeId: number) => boolean): void
 }
 
 export class Relay extends Context.Tag("@effectmq/network/Relay")<Relay, RelayService>() {}
@@ -150,6 +152,9 @@ export const make = Effect.gen(function* () {
             Effect.zipRight(Effect.sync(() => homesByProtocol.delete(protocol)))
           )
       )
+    },
+    retain: (isKept) => {
+      for (const [nodeId, { link }] of callersByNode) if (!isKept(nodeId)) link.close("the other node is fenced")
     },
     pass: (connection, to, { first, protocol, word, ...events }) => {
       let caller = callersByNode.get(to.nodeId)

@@ -41,6 +41,7 @@ const secondsBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.0
 /** @param cleanSoon runs retention in the background. */
 const service = (log: FileLog, cleanSoon: Effect.Effect<void>): ShardEngineService => ({
   name: "file",
+  batchBytesMax: log.batchBytesMax,
   open: (id, options) =>
     Effect.suspend(() => {
       const before = log.shardsByName.get(shardIdToString(id))?.options

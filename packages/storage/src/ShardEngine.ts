@@ -14,6 +14,8 @@ import type { TopicDefinitions } from "./TopicDefinitions.js"
 
 export interface ShardEngineService {
   readonly name: EngineName
+  /** The largest batch that it takes; absent: 16 MiB. */
+  readonly batchBytesMax?: number | undefined
   /**
    * Opens a shard, making it where it is not. Opening it again gives the same shard and sets its options anew; a retention that is
    * another one is applied at once.

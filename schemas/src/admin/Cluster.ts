@@ -1,6 +1,7 @@
 /**
  * `/api/v1/cluster`: the nodes of a cluster, what each knows of the metadata log, and changes of who takes part.
  */
+import { GroupStatus } from "./ShardGroups.js"
 import * as Schema from "effect/Schema"
 import { isNodeAddress } from "../config/ClusterNodes.js"
 
@@ -81,7 +82,9 @@ export const ClusterStatus = Schema.Struct({
   /** True: no majority confirmed what is said here; it may be old. */
   stale: Schema.Boolean,
   /** By rising `nodeId`. */
-  nodes: Schema.Array(ClusterNode)
+  nodes: Schema.Array(ClusterNode),
+  /** Without what only their owners know, which `/cluster/groups` adds. Absent on a node alone. */
+  groups: Schema.optional(Schema.Array(GroupStatus))
 })
 export type ClusterStatus = typeof ClusterStatus.Type
 

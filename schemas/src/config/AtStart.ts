@@ -11,13 +11,16 @@ interface Group {
 }
 
 export const atStartGroups: ReadonlyArray<Group> = [
-  { reason: "it says who the node is", keys: ["node.id", "node.name"] },
+  { reason: "it says who the node is", keys: ["node.id", "node.name", "node.host", "node.rack"] },
   {
     reason: "nodes find and trust each other by it before they share anything",
     keys: [
       "cluster.nodes",
       "cluster.join",
       "cluster.observer",
+      "cluster.replicas",
+      "cluster.groupsPerNode",
+      "cluster.rebuildAfterSeconds",
       "cluster.secret",
       "cluster.rpc.host",
       "cluster.rpc.port",

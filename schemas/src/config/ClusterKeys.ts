@@ -16,6 +16,25 @@ export const clusterKeys = {
     fallback: false,
     doc: "Lets this node follow the metadata of the nodes in `cluster.nodes` without keeping a copy of its log and without a vote."
   }),
+  "cluster.replicas": integer({
+    fallback: 3,
+    min: 1,
+    max: 7,
+    doc: "Replicas of all data in a new cluster of three or more nodes. Afterwards `effectmq cluster replicate` changes it."
+  }),
+  "cluster.groupsPerNode": integer({
+    fallback: 2,
+    min: 1,
+    max: 16,
+    doc: "Shard groups that the cluster has for this node. More of them spread load more evenly, and each keeps a copy of the retained messages. Groups are never merged."
+  }),
+  "cluster.rebuildAfterSeconds": integer({
+    fallback: 300,
+    min: 1,
+    max: 604_800,
+    unit: "seconds",
+    doc: "The replicas of a node that is fenced for longer are rebuilt on a spare node."
+  }),
   "cluster.secret": longSecret({
     lengthMin: 16,
     how: "openssl rand -hex 16",

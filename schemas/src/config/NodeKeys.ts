@@ -8,6 +8,10 @@ const oneGibibyte = 1024 * 1024 * 1024
 export const nodeKeys = {
   "node.id": integer({ fallback: 1, min: 1, max: 2147483647, doc: "Number of this node in its cluster." }),
   "node.name": text({ fallback: "effectmq", doc: "Name of this node for people, as `effectmq status` shows it." }),
+  "node.host": optionalText({
+    doc: "The machine that this node runs on; by default its host name. Replicas are spread over hosts."
+  }),
+  "node.rack": optionalText({ doc: "The rack or zone of this node. Replicas are spread over racks." }),
   "data.dir": text({ fallback: "./data", doc: "Data directory. Only one process at a time can use it." }),
 
   "storage.engine": engineName({

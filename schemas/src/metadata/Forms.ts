@@ -68,12 +68,19 @@ const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(["0.3.0", "0.
   Math.max(1, ...put.map(amqpForm))
 )
 const amqp = kind(["0.3.0"], () => 1)
+/** The release that first had shard groups in the metadata. */
+export const shardGroupsSince = "0.6.0"
+const groups = kind([shardGroupsSince], () => 1)
+
 const node = kind([firstRelease, firstRelease], nodeVersion)
 
 /** A kind that is new in a release has one form of that release: `kind(["0.3.0"], () => 1)`. */
 const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   NodeRegistered: node,
   RegisterNode: node,
+  NodeLocated: groups,
+  GroupPut: groups,
+  ChangeGroups: groups,
   TenantCreated: tenant,
   TenantConfigured: tenant,
   CreateTenant: tenant,

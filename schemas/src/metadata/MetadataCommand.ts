@@ -2,6 +2,7 @@
  * Wishes for a change of the cluster's metadata. A command names itself, so that a retried one is applied once, and brings
  * its time, because whoever applies its events reads no clock.
  */
+import { NodeLocation, ShardGroup } from "./ShardGroup.js"
 import * as Schema from "effect/Schema"
 import { EngineName } from "../Ids.js"
 import { AclRule } from "./AclRule.js"
@@ -37,6 +38,9 @@ export const UnfenceNode = command("UnfenceNode", { nodeId: Schema.Int })
 /** It is removed; its number may be given to a new node. */
 export const UnregisterNode = command("UnregisterNode", { nodeId: Schema.Int })
 
+/** Replaces groups and locations of nodes, all or none. Each group must have its next revision. */
+export const ChangeGroups = command("ChangeGroups", { groups: Schema.Array(ShardGroup), locations: Schema.Array(NodeLocation) })
+
 export const CreateTenant = command("CreateTenant", { tenant, quota: TenantQuota, defaultQueueType })
 export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota, defaultQueueType })
 /** Refused while the tenant has topics or users; its rules and bans go with it. */
@@ -54,7 +58,7 @@ export const CreateTopic = command("CreateTopic", {
   durability: Schema.optional(TopicDurability),
   mqttFilter: Schema.optional(Schema.String),
   settings: Schema.optional(Schema.Array(TopicSetting)),
-  /** The node of each partition, 0 for one that is decided later; absent: they are spread over the nodes. */
+  /** The shard group of each partition, 0 for one that is decided later; absent: they are spread over the nodes. */
   owners: Schema.optional(Schema.Array(Schema.Int))
 })
 /** An absent field stays as it is; null takes a limit or a binding away. */
@@ -74,8 +78,8 @@ export const ConfigureTopic = command("ConfigureTopic", {
   owners: Schema.optional(Schema.Array(Schema.Int))
 })
 /**
- * Gives partitions that no node has to one: those of `partitions` to the node `nodeId`, which holds records of them, or without it all
- * that are left to the nodes in turn.
+ * Places partitions that are in no shard group: those of `partitions` in the group `nodeId`, which holds records of them, or without it all that are
+ * left in the groups in turn.
  */
 export const PlaceTopic = command("PlaceTopic", {
   tenant,
@@ -128,6 +132,7 @@ export const MetadataCommand = Schema.Union(
   FenceNode,
   UnfenceNode,
   UnregisterNode,
+  ChangeGroups,
   CreateTenant,
   ConfigureTenant,
   DeleteTenant,

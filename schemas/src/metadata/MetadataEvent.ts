@@ -2,6 +2,7 @@
  * Facts about the cluster's metadata, in the order they happened. Every event touches one thing, and carries what it became
  * whole, so that the same events are a snapshot.
  */
+import { NodeLocation, ShardGroup } from "./ShardGroup.js"
 import * as Schema from "effect/Schema"
 import { EngineName } from "../Ids.js"
 import { AclRule } from "./AclRule.js"
@@ -26,6 +27,9 @@ export const NodeRegistered = event("NodeRegistered", Node.fields)
 export const NodeFenced = event("NodeFenced", { nodeId: Schema.Int, fencedAtMs: Schema.Int })
 export const NodeUnfenced = event("NodeUnfenced", { nodeId: Schema.Int })
 export const NodeUnregistered = event("NodeUnregistered", { nodeId: Schema.Int })
+
+export const NodeLocated = event("NodeLocated", NodeLocation.fields)
+export const GroupPut = event("GroupPut", ShardGroup.fields)
 
 export const TenantCreated = event("TenantCreated", { tenant, quota: TenantQuota, defaultQueueType, createdAtMs: Schema.Int })
 export const TenantConfigured = event("TenantConfigured", { tenant, quota: TenantQuota, defaultQueueType })
@@ -75,6 +79,8 @@ export const MetadataEvent = Schema.Union(
   NodeFenced,
   NodeUnfenced,
   NodeUnregistered,
+  NodeLocated,
+  GroupPut,
   TenantCreated,
   TenantConfigured,
   TenantDeleted,

@@ -53,9 +53,9 @@ export const topicConfigFields = {
   mqttFilter: Schema.optional(Schema.String),
   /** In the order of their keys, each once; absent where there are none. */
   settings: Schema.optional(Schema.Array(TopicSetting)),
-  /** The node that has each partition, 0 where that is not decided yet; absent where the topic was made before nodes shared them. */
+  /** The shard group of each partition, 0 where that is not decided yet; absent where the topic was made before nodes shared them. */
   owners: Schema.optional(Schema.Array(Schema.Int)),
-  /** How often each partition has gone from one node to another; 0 where it has no entry. */
+  /** The leader epoch at which each partition entered its group; 0 where it has no entry. */
   leaderEpochs: Schema.optional(Schema.Array(Schema.Int))
 }
 

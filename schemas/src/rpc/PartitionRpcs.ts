@@ -17,14 +17,27 @@ export class PartitionRefused extends Schema.TaggedError<PartitionRefused>()("Pa
 
 /** Answers when all batches are as durable as the topic asks for. */
 export const Append = Rpc.make("Append", {
-  payload: { ...place, batches: Schema.Array(Schema.Uint8ArrayFromSelf) },
+  payload: {
+    ...place,
+    batches: Schema.Array(Schema.Uint8ArrayFromSelf),
+    /** Rises with each call of the sender, whom the producer id of the batches names. Since 0.6. */
+    attempt: Schema.optional(Schema.Int),
+    /** An earlier call may have appended the batches, at or after this offset. */
+    repeatedFrom: Schema.optional(Schema.Int)
+  },
   success: Schema.Struct({ baseOffsets: Schema.Array(Schema.Int) }),
   error: PartitionRefused
 })
 
 export const Ends = Rpc.make("Ends", {
   payload: place,
-  success: Schema.Struct({ startOffset: Schema.Int, committedOffset: Schema.Int, sizeBytes: Schema.Int }),
+  success: Schema.Struct({
+    startOffset: Schema.Int,
+    committedOffset: Schema.Int,
+    sizeBytes: Schema.Int,
+    localStartOffset: Schema.optional(Schema.Int),
+    tieredEndOffset: Schema.optional(Schema.Int)
+  }),
   error: PartitionRefused
 })
 

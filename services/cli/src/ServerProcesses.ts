@@ -10,7 +10,7 @@ import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "./CliFailure.js"
-import { restartMessage, restoredMessage } from "./ProcessMessages.js"
+import { restoredMessage } from "./ProcessMessages.js"
 import { closeStrandedSockets } from "./StrandedSockets.js"
 
 /** No key of the configuration, as those with the prefix of the broker are. */
@@ -111,7 +111,7 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
             return resume(Effect.fail(failed(`process ${part.index} of ${count} ${how}; the others are stopped`)))
           }
           process.stderr.write(`process ${part.index} of ${count} ${how}: it is started again\n`)
-          tellAll(restartMessage)
+
           setTimeout(() => begin(part), againMs)
         })
       }

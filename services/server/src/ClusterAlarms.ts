@@ -2,6 +2,7 @@
  * The alarms of a node's part in the cluster. An election takes about a second, so that no leader is a matter for an operator
  * only where the next look finds none either.
  */
+import { groupsOf, isAlive } from "@effectmq/metadata/core/Groups"
 import { type AlarmRule, Alarms } from "@effectmq/metrics/Alarms"
 import { holdingsOf, holdingsText } from "@effectmq/metadata/core/Holdings"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -17,6 +18,7 @@ const nodesNamedMax = 10
 
 export const clusterAlarmRules = (metadata: MetadataStanding): ReadonlyArray<AlarmRule> => {
   let wasStale = false
+  let wereShort = false
   return [
     {
       name: "metadata-fault",
@@ -42,6 +44,23 @@ export const clusterAlarmRules = (metadata: MetadataStanding): ReadonlyArray<Ala
         const names = silent.slice(0, nodesNamedMax).map(({ nodeId, name }) => `${nodeId} (${name})`)
         const more = silent.length > names.length ? ` and ${silent.length - names.length} more` : ""
         return `not heard of: node ${names.join(", ")}${more}`
+      }
+    },
+    {
+      name: "replicas-missing",
+      check: () => {
+        const image = metadata.image()
+        // The processes of one node have no other disk to copy to.
+        if ([...image.locationsByNode.values()].filter(({ processOf }) => processOf === undefined).length < 2) return undefined
+        const short = groupsOf(image).flatMap(({ copies, groupId, inSync }) => {
+          if (copies === 1) return [`${groupId} (one copy)`]
+          const count = inSync.filter((nodeId) => isAlive(image, nodeId)).length
+          return count < copies ? [`${groupId} (${count} of ${copies} in sync)`] : []
+        })
+        // A new group, or a node that restarts, needs a moment.
+        const isHolding = wereShort && short.length > 0
+        wereShort = short.length > 0
+        return isHolding ? `${short.length} shard groups lack replicas: ${short.slice(0, nodesNamedMax).join(", ")}` : undefined
       }
     },
     {

@@ -1,6 +1,7 @@
 /**
  * MQTT as the settings say: its listeners, its sessions for the admin API, and where it listens told to the node.
  */
+import { mergedSessions } from "./admin/Sessions.js"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import * as MqttServer from "@effectmq/mqtt/MqttServer"
 import * as SessionStore from "@effectmq/mqtt/SessionStore"
@@ -21,7 +22,7 @@ import * as OtherProcesses from "./OtherProcesses.js"
 const sessions = Layer.effect(
   Sessions,
   Effect.map(MqttServer.MqttServer, (server) => ({
-    ofTenant: (tenant) => server.registry(tenant),
+    ofTenant: (tenant) => mergedSessions(server.registries?.(tenant) ?? []),
     slowSubscribers: (tenant) => server.slowSubscribers(tenant)
   }))
 )

@@ -1,6 +1,5 @@
 /**
- * With `--processes` no process listens for MQTT clients until all have restored their sessions. A client that came earlier would get a
- * new session, and lose its subscriptions and what waited for it.
+ * With `--processes` no process listens for MQTT clients until all have started. Else the first would get all clients, and keep their sessions.
  */
 import * as Network from "@effectmq/network/Network"
 import * as Context from "effect/Context"
@@ -8,10 +7,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NodeState } from "./NodeState.js"
 
-export { ProcessRestarts, type ProcessRestartsService } from "@effectmq/mqtt/cluster/ProcessRestarts"
-
 export interface OtherProcessesService {
-  /** Says that this process has restored its sessions, and waits until all have. */
+  /** Says that this process has started, and waits until all have. */
   readonly restored: Effect.Effect<void>
 }
 

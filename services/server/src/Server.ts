@@ -3,6 +3,8 @@
  *
  * It starts from the bottom of this page upward and stops the other way round: clients first, the admin HTTP server last.
  */
+import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
+import * as Groups from "./Groups.js"
 import { resolve } from "node:path"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as TopicPartitions from "@effectmq/messaging/TopicPartitions"
@@ -27,8 +29,6 @@ import * as ClusterAlarms from "./ClusterAlarms.js"
 import * as ClusterSettings from "./ClusterSettings.js"
 import * as Amqp from "./Amqp.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
-import * as DeletedTopics from "./DeletedTopics.js"
-import * as IdlePartitions from "./IdlePartitions.js"
 import { joinedTogether } from "./joinedTogether.js"
 import * as Kafka from "./Kafka.js"
 import * as Mqtt from "./Mqtt.js"
@@ -36,12 +36,10 @@ import { messagingOptions } from "./MqttSettings.js"
 import * as NodeState from "./NodeState.js"
 import * as Security from "./Security.js"
 import { ServerSettings, type ServerSettingsService } from "./ServerSettings.js"
-import { SharedStores } from "./SharedStores.js"
+import { SharedStores } from "@effectmq/cluster/SharedStores"
 import * as Storage from "./Storage.js"
 import * as StorageFault from "./StorageFault.js"
 import * as TenantRemoval from "./TenantRemoval.js"
-import * as TopicKeeper from "./TopicKeeper.js"
-import * as TopicMoves from "./TopicMoves.js"
 
 const adminTls = (settings: Settings): AdminServer.AdminTls | undefined => {
   const certificate = settings["admin.tls.certFile"]
@@ -88,22 +86,16 @@ export const layer = (serverSettings: ServerSettingsService, replaced: Replaced 
   const { settings } = serverSettings.atStart
   const shared = new SharedStores(settings["node.id"])
   return AdminApi.layer.pipe(
+    Layer.provideMerge(Groups.started),
     Layer.provideMerge(
-      Layer.mergeAll(
-        AlarmRules.layer(liveWithRoom),
-        ClusterAlarms.layer,
-        StorageFault.layer,
-        TenantRemoval.layer,
-        TopicMoves.layer,
-        IdlePartitions.layer(settings["node.id"]),
-        TopicKeeper.layer(settings["node.id"])
-      )
+      Layer.mergeAll(AlarmRules.layer(liveWithRoom), ClusterAlarms.layer, StorageFault.layer, TenantRemoval.layer)
     ),
     Layer.provideMerge(Kafka.layer(live, serverSettings.atStart)),
     Layer.provideMerge(joinedTogether(Mqtt.layer(live, serverSettings.atStart), Amqp.layer(live, serverSettings.atStart))),
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
     Layer.provideMerge(TopicPartitions.layer),
-    Layer.provideMerge(DeletedTopics.layer(settings["node.id"])),
+    Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
+    Layer.provideMerge(Layer.provideMerge(shared.following, Groups.layer(settings, shared))),
     Layer.provideMerge(replaced),
     Layer.provideMerge(Security.layer(live)),
     Layer.provideMerge(shared.layer),

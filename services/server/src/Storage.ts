@@ -14,7 +14,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Layer from "effect/Layer"
 import * as HdfsStorage from "./HdfsStorage.js"
 import * as S3Storage from "./S3Storage.js"
-import type { SharedStores } from "./SharedStores.js"
+import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import { withTier } from "./StorageTier.js"
 
 const others = (live: Live<Settings>, shared: SharedStores): ReadonlyArray<Layer.Layer<ShardEngine, StorageError>> =>

@@ -1,7 +1,8 @@
 /**
  * What clients of a tenant left on this node goes when the tenant does, whichever node was told to delete it: a new tenant of that name
- * finds nothing. Its sessions end too, at once. What was deleted while this node was down is cleared as it starts.
+ * finds nothing. Its sessions end too, at once. What was deleted while a shard group was offline is cleared as it is activated.
  */
+import { register } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
@@ -19,26 +20,31 @@ export const clear = (name: string): Effect.Effect<void, never, Sessions | Messa
     const sessions = (yield* Sessions).ofTenant(name)
     const clientIds = [...(sessions?.values() ?? [])].map(({ clientId }) => clientId)
     for (const clientId of clientIds) sessions?.delete(clientId)
-    const space = (yield* Messaging).spaces().find(({ tenant }) => tenant === name)
-    if (space === undefined) return
-    for (const { id } of space.delayed.list()) space.delayed.cancel(id)
-    for (;;) {
-      const retained = space.retained.match("#", clearedAtOnceMax)
-      if (retained.length === 0) return
-      for (const { message } of retained) space.retained.delete(message.topic)
-      yield* Effect.yieldNow()
+    for (const space of (yield* Messaging).spaces().filter(({ tenant }) => tenant === name)) {
+      for (const { id } of space.delayed.list()) space.delayed.cancel(id)
+      for (;;) {
+        const retained = space.retained.match("#", clearedAtOnceMax)
+        if (retained.length === 0) break
+        for (const { message } of retained) space.retained.delete(message.topic)
+        yield* Effect.yieldNow()
+      }
     }
   })
 
 export const layer: Layer.Layer<never, never, Metadata | Sessions | Messaging | ServerSettings> = Layer.scopedDiscard(
   Effect.gen(function* () {
     const metadata = yield* Metadata
-    const { tenantsById } = metadata.image()
+
     const configured = (yield* ServerSettings).live.current["mqtt.tenant"]
     const run = yield* FiberSet.makeRuntime<Sessions | Messaging>()
-    for (const { tenant } of tenantsById.size === 0 ? [] : (yield* Messaging).spaces()) {
-      if (!tenantsById.has(tenant) && tenant !== configured) run(clear(tenant))
-    }
+    const messaging = yield* Messaging
+    const clearDeleted = Effect.sync(() => {
+      const { tenantsById } = metadata.image()
+      for (const { tenant } of tenantsById.size === 0 ? [] : messaging.spaces()) {
+        if (!tenantsById.has(tenant) && tenant !== configured) run(clear(tenant))
+      }
+    })
+    yield* register((group) => group.afterActivation(clearDeleted))
     yield* Effect.acquireRelease(
       Effect.sync(() =>
         metadata.onChange(({ tenants }) => {

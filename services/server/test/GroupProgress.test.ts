@@ -41,7 +41,9 @@ it.scopedLive("is that of the other partitions in the metrics too", () =>
     const gauges = (_name: string, _help: string, given: typeof read) => {
       read = given
     }
-    yield* Effect.forkScoped(tellLag({ gauges } as never, () => [["default", new GroupOperations(coordinator, topics)]]))
+    yield* Effect.forkScoped(
+      tellLag({ gauges } as never, Effect.succeed([["default", new GroupOperations(coordinator, topics)] as const]))
+    )
     const labels = { tenant: "default", group: "billing", topic: "orders" }
     yield* Effect.promise(() => vi.waitFor(() => expect(read()).toEqual([{ labels, value: 14 }])))
   })

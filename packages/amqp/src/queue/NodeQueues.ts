@@ -27,6 +27,7 @@ export interface NodeQueuesOptions {
   /** Of persistent messages in classic queues, `fsync` where it is missing. Quorum queues are always synced. */
   readonly durability?: Options<Durability> | undefined
   readonly time?: Time | undefined
+  readonly pressure?: WritePressure | undefined
   /** Bytes of waiting messages kept in memory for all queues together; 64 MiB. */
   readonly memoryBytesMax?: number | undefined
   /** Makes topics of streams; without it they are known to AMQP alone. */
@@ -56,7 +57,7 @@ export class NodeQueues {
   static open(options: NodeQueuesOptions): Effect.Effect<NodeQueues, StorageError> {
     const { durability = "fsync", engine, engines, memoryBytesMax, run, time = systemTime } = options
     const turns = new Turns(time)
-    const pressure = new WritePressure()
+    const pressure = options.pressure ?? new WritePressure()
     return StoredQueues.open({ engine, engines, turns, durability: liveOf(durability), run, pressure }).pipe(
       Effect.map((stored) => new NodeQueues(options, turns, new MemoryBudget(memoryBytesMax), stored, pressure))
     )

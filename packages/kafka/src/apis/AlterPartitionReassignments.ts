@@ -1,5 +1,5 @@
 /**
- * AlterPartitionReassignments: a partition stays on the broker that has it.
+ * AlterPartitionReassignments: a partition moves only with its shard group.
  */
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
@@ -41,7 +41,7 @@ const table = new ApiTable({
   }
 })
 
-const notMoved = "a partition has one replica, and stays on the broker that has it"
+const notMoved = "a partition moves with its shard group: use effectmq cluster drain, balance or replicate"
 
 export const alterPartitionReassignments = api(
   table,
@@ -49,7 +49,7 @@ export const alterPartitionReassignments = api(
     const judge = (replicas: ReadonlyArray<number> | null, current: ReadonlyArray<number> | undefined): number => {
       if (current === undefined) return ErrorCode.unknownTopicOrPartition
       if (replicas === null) return ErrorCode.noReassignmentInProgress
-      return replicas.length === 1 && replicas[0] === current[0] ? ErrorCode.none : ErrorCode.invalidReplicaAssignment
+      return String(replicas) === String(current) ? ErrorCode.none : ErrorCode.invalidReplicaAssignment
     }
     return ({ allowReplicationFactorChange, topics }, call) => {
       const { client, session } = call

@@ -1,6 +1,7 @@
 /**
  * CreatePartitions: gives topics more partitions; there are never fewer.
  */
+import { noGroupThere } from "../topics/assignment.js"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -47,7 +48,7 @@ type Result = ResponseOf<typeof table>["results"][number]
 export const createPartitions = api(
   table,
   Effect.gen(function* () {
-    const { brokers } = yield* Broker
+    const { brokers, groupOn } = yield* Broker
     const maker = yield* TopicMaker
 
     const grow = ({ assignments, count, name }: Wanted, validateOnly: boolean, call: Call): Effect.Effect<Result> => {
@@ -62,12 +63,12 @@ export const createPartitions = api(
         return refuse(ErrorCode.invalidPartitions, message)
       }
       const nodeIds = brokers(session.connection).map(({ nodeId }) => nodeId)
-      const owners = assignments?.map(({ brokerIds }) => ownerIn(brokerIds, nodeIds)) ?? []
+      const owners = assignments?.map(({ brokerIds }, index) => groupOn(brokerIds, index)) ?? []
       if (assignments !== null && owners.length !== count - topic.partitions) {
         return refuse(ErrorCode.invalidReplicaAssignment, "there is one assignment for every new partition")
       }
       if (!owners.every((owner) => owner !== undefined)) {
-        return refuse(ErrorCode.invalidReplicaAssignment, `every new partition has one replica, on ${brokersNamed(nodeIds)}`)
+        return refuse(ErrorCode.invalidReplicaAssignment, noGroupThere)
       }
       if (validateOnly) return refuse(ErrorCode.none)
       return Effect.match(maker.addPartitions(topic, count, owners.length > 0 && nodeIds.length > 1 ? owners : undefined), {

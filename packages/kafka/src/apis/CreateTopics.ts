@@ -1,6 +1,8 @@
 /**
  * CreateTopics: makes topics with partitions and configs, or says whether they could be made.
  */
+import { noGroupThere, tooFewReplicas } from "../topics/assignment.js"
+import type { BrokerService } from "../Broker.js"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
@@ -92,7 +94,8 @@ const wrongCount = refusal(ErrorCode.invalidPartitions, `a topic has 1 to ${part
 /** What is wrong with the partitions that are asked for; else how many there are to be, and on which nodes where that is said. */
 const partitionsOf = (
   { assignments, numPartitions, replicationFactor }: Wanted,
-  nodeIds: ReadonlyArray<number>
+  nodeIds: ReadonlyArray<number>,
+  broker: BrokerService
 ): Pick<TopicWish, "partitions" | "owners"> | Refusal => {
   if (assignments.length > 0) {
     if (numPartitions !== byDefault || replicationFactor !== byDefault) {
@@ -103,13 +106,16 @@ const partitionsOf = (
     const isDense = indexes.size === assignments.length && [...indexes].every((index) => index >= 0 && index < indexes.size)
     const owners = [...assignments]
       .sort((left, right) => left.partitionIndex - right.partitionIndex)
-      .map(({ brokerIds }) => ownerIn(brokerIds, nodeIds))
+      .map(({ brokerIds }, index) => broker.groupOn(brokerIds, index))
     return isDense && owners.every((owner) => owner !== undefined)
       ? { partitions: owners.length, owners: nodeIds.length > 1 ? owners : undefined }
-      : refusal(ErrorCode.invalidReplicaAssignment, `every partition from 0 on has one replica, on ${brokersNamed(nodeIds)}`)
+      : refusal(
+          ErrorCode.invalidReplicaAssignment,
+          isDense ? noGroupThere : "an assignment names every partition from 0 on, once"
+        )
   }
-  if (replicationFactor !== byDefault && replicationFactor !== 1) {
-    return refusal(ErrorCode.invalidReplicationFactor, "this broker keeps one replica of each partition")
+  if (replicationFactor !== byDefault && (replicationFactor < 1 || replicationFactor > broker.replicationFactor())) {
+    return refusal(ErrorCode.invalidReplicationFactor, tooFewReplicas(broker.replicationFactor()))
   }
   if (numPartitions === byDefault) return {}
   return numPartitions >= 1 && numPartitions <= partitionsMax ? { partitions: numPartitions } : wrongCount
@@ -118,7 +124,8 @@ const partitionsOf = (
 export const createTopics = api(
   table,
   Effect.gen(function* () {
-    const { brokers, options } = yield* Broker
+    const broker = yield* Broker
+    const { brokers, options } = broker
     const maker = yield* TopicMaker
 
     const made = (name: string, { client }: Call): TopicAnswer => {
@@ -129,7 +136,7 @@ export const createTopics = api(
         topicId: client.topics.uuidOf(topic),
         errorCode: ErrorCode.none,
         numPartitions: topic.partitions,
-        replicationFactor: 1,
+        replicationFactor: broker.replicationFactor(),
         configs: showTopicConfigs(topic, options.current)
       }
     }
@@ -145,7 +152,7 @@ export const createTopics = api(
       const texts = withConfigs(new Map(), configs)
       if (typeof texts === "string") return refuse(ErrorCode.invalidConfig, texts)
       const nodeIds = brokers(call.session.connection).map(({ nodeId }) => nodeId)
-      const wish = partitionsOf(wanted, nodeIds)
+      const wish = partitionsOf(wanted, nodeIds, broker)
       if ("errorCode" in wish) return refuse(wish.errorCode, wish.message)
       const filter = texts.get(mqttFilterName)
       if (!mayCreate(client, name, filter === "" ? undefined : filter)) {
@@ -157,7 +164,7 @@ export const createTopics = api(
           ...refused(name, ErrorCode.none, ""),
           errorMessage: null,
           numPartitions,
-          replicationFactor: 1,
+          replicationFactor: broker.replicationFactor(),
           configs: showTopicConfigs(fieldsOf(texts, options.current), options.current)
         })
       }

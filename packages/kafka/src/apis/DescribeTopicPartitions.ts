@@ -1,7 +1,3 @@
-/**
- * DescribeTopicPartitions: the partitions of topics, by pages.
- */
-import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -108,7 +104,7 @@ export const describeTopicPartitions = api(
               .slice(first, Math.max(end, first))
               .map((leader, index) => ({
                 partitionIndex: first + index,
-                leaderEpoch: leaderEpochOf(topic, first + index),
+                leaderEpoch: client.topics.leaderEpoch(topic, first + index),
                 ...leader,
                 // Java's admin client takes no null here.
                 eligibleLeaderReplicas: [],

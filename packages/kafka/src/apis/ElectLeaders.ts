@@ -1,5 +1,5 @@
 /**
- * ElectLeaders: a partition has one replica, which leads it or is away, so there is nobody to elect.
+ * ElectLeaders: a shard group returns to its preferred owner by itself, as soon as that is in sync. So this only says where that has not happened.
  */
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
@@ -42,7 +42,8 @@ const preferredElection = 0
 
 const outcomeOf = (leader: PartitionLeader | undefined, electionType: number): number => {
   if (leader === undefined) return ErrorCode.unknownTopicOrPartition
-  if (leader.errorCode === ErrorCode.none) return ErrorCode.electionNotNeeded
+  const isAsWanted = electionType !== preferredElection || leader.leaderId === leader.replicaNodes[0]
+  if (leader.errorCode === ErrorCode.none && isAsWanted) return ErrorCode.electionNotNeeded
   return electionType === preferredElection ? ErrorCode.preferredLeaderNotAvailable : ErrorCode.eligibleLeadersNotAvailable
 }
 

@@ -33,7 +33,7 @@ const table = new ApiTable({
 export const initProducerId = plainApi(table, ({ transactionalId }, { client }) => {
   // There are no transactions here.
   if (transactionalId !== null) return { errorCode: ErrorCode.unsupportedVersion, producerEpoch: -1 }
-  return Effect.match(client.topics.producers.giveProducerId, {
+  return Effect.match(client.topics.newProducerId, {
     onSuccess: (producerId) => ({ errorCode: ErrorCode.none, producerId, producerEpoch: 0 }),
     onFailure: () => ({ errorCode: ErrorCode.coordinatorNotAvailable, producerEpoch: -1 })
   })

@@ -1,7 +1,3 @@
-/**
- * ListOffsets: where a partition begins and ends, and where the records of a time begin.
- */
-import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -105,9 +101,9 @@ const answerOf = (
   }
   if (!mayRead(client, topic)) return refused(ErrorCode.topicAuthorizationFailed)
   if (!client.topics.leads(topic, partitionIndex)) return refused(ErrorCode.notLeaderOrFollower)
-  const epochError = epochErrorCode(topic, partitionIndex, wanted.currentLeaderEpoch)
+  const epochError = epochErrorCode(client.topics.leaderEpoch(topic, partitionIndex), wanted.currentLeaderEpoch)
   if (epochError !== ErrorCode.none) return refused(epochError)
-  const leaderEpoch = leaderEpochOf(topic, partitionIndex)
+  const leaderEpoch = client.topics.leaderEpoch(topic, partitionIndex)
   return client.topics.open(topic, partitionIndex).pipe(
     Effect.flatMap(({ shard }) => find(shard, timestamp, search, call)),
     Effect.match({

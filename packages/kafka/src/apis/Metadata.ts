@@ -1,7 +1,3 @@
-/**
- * Metadata: which topics there are, and where. A topic that is asked for by name is made where client and broker allow that.
- */
-import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
@@ -98,7 +94,7 @@ export const metadata = api(
       topicId: client.topics.uuidOf(topic),
       partitions: broker.leaders(topic, session.connection).map((leader, partitionIndex) => ({
         partitionIndex,
-        leaderEpoch: leaderEpochOf(topic, partitionIndex),
+        leaderEpoch: client.topics.leaderEpoch(topic, partitionIndex),
         ...leader
       })),
       ...(request.includeTopicAuthorizedOperations ? { topicAuthorizedOperations: authorizedOperations(client, topic) } : {})

@@ -1,7 +1,3 @@
-/**
- * OffsetForLeaderEpoch: where the records of an epoch end. A consumer asks when it doubts that what it read is still there.
- */
-import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import * as Effect from "effect/Effect"
 import { type Call, type Handler, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
@@ -53,10 +49,10 @@ const endOf = (name: string, wanted: Wanted, { client }: Call): Effect.Effect<Pa
   }
   if (!mayRead(client, topic)) return Effect.succeed(refused(ErrorCode.topicAuthorizationFailed))
   if (!client.topics.leads(topic, partition)) return Effect.succeed(refused(ErrorCode.notLeaderOrFollower))
-  const epochError = epochErrorCode(topic, partition, currentLeaderEpoch)
+  const epochError = epochErrorCode(client.topics.leaderEpoch(topic, partition), currentLeaderEpoch)
   if (epochError !== ErrorCode.none) return Effect.succeed(refused(epochError))
   // Of an epoch that never was nothing is known.
-  if (leaderEpoch < 0 || leaderEpoch > leaderEpochOf(topic, partition)) return Effect.succeed(refused(ErrorCode.none))
+  if (leaderEpoch < 0 || leaderEpoch > client.topics.leaderEpoch(topic, partition)) return Effect.succeed(refused(ErrorCode.none))
   return client.topics.openOrLog(topic, partition).pipe(
     Effect.flatMap(Effect.fromNullable),
     Effect.flatMap((opened) => epochEndOffset(opened, leaderEpoch)),

@@ -67,7 +67,7 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
   const { shard } = partition
   const startOffset = shard.startOffset()
   const endOffset = shard.committedOffset()
-  const epochError = epochErrorCode(partition.topic, partition.index, entry.leaderEpoch)
+  const epochError = epochErrorCode(partition.leaderEpoch, entry.leaderEpoch)
   if (epochError !== ErrorCode.none) return Effect.succeed(failed(epochError, startOffset, endOffset))
   if (offset < startOffset || offset > endOffset)
     return Effect.succeed(failed(ErrorCode.offsetOutOfRange, startOffset, endOffset))

@@ -31,14 +31,17 @@ const lagsOf = (tenant: string, operations: GroupOperations): Effect.Effect<Read
   })
 
 /** Runs until it is interrupted. */
-export const tellLag = (meters: typeof Meters.Service, groups: () => Iterable<readonly [tenant: string, GroupOperations]>) => {
+export const tellLag = (
+  meters: typeof Meters.Service,
+  groups: Effect.Effect<Iterable<readonly [tenant: string, GroupOperations]>>
+) => {
   let told: ReadonlyArray<Lag> = []
   meters.gauges?.(
     "effectmq_kafka_group_lag",
     "Records not read yet, by tenant, consumer group and topic, of the groups that lag most",
     () => told
   )
-  return Effect.suspend(() => Effect.forEach([...groups()], ([tenant, operations]) => lagsOf(tenant, operations))).pipe(
+  return Effect.flatMap(groups, (all) => Effect.forEach(all, ([tenant, operations]) => lagsOf(tenant, operations))).pipe(
     Effect.tap((lags) =>
       Effect.sync(() => {
         const all = lags.flat().sort((a, b) => b.value - a.value)

@@ -1,6 +1,7 @@
 /**
  * What an operator sees of the groups of a tenant, and does with them, beside the protocol.
  */
+import type { Coordinators } from "../internal/Coordinators.js"
 import type { UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -9,7 +10,7 @@ import * as Effect from "effect/Effect"
 import { TimestampSearch } from "../topics/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import { commitTimeMs } from "./core/GroupOffsets.js"
-import type { Group, GroupCoordinator, OffsetCommit } from "./GroupCoordinator.js"
+import type { Group, OffsetCommit } from "./GroupCoordinator.js"
 
 /** How far a group is in one partition. */
 export interface PartitionProgress {
@@ -57,7 +58,7 @@ const nobody = { memberId: "", instanceId: undefined, generation: -1 }
 
 export class GroupOperations {
   constructor(
-    readonly coordinator: GroupCoordinator,
+    readonly coordinator: Omit<Coordinators, "has">,
     private readonly topics: TenantTopics,
     /** The node that looks after a group; undefined while there is none. */
     private readonly coordinatorOf: (groupId: string) => number | undefined = () => topics.nodeId

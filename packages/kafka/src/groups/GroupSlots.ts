@@ -1,23 +1,21 @@
 /**
- * Which node looks after a consumer group. Groups are spread over slots, and slots over the nodes as partitions are: they are those of the
- * topic `__consumer_offsets` in the metadata. What is stored of its groups each node keeps as a node alone does.
+ * Which node looks after a consumer group. Consumer groups are spread over slots, and slots over shard groups as partitions are: they are those of the
+ * topic `__consumer_offsets` in the metadata.
  */
+import { groupOf } from "@effectmq/metadata/core/Groups"
+import { consumerSlot } from "@effectmq/metadata/core/Placement"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import { offsetsTopic, ownerOf, placementHash, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { offsetsTopic, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 
 export { offsetsTopic }
 
-/** Of all tenants. More than any cluster has nodes would be of no use. */
-export const groupSlotCount = 60
-
-export const groupSlotsOf = (image: Image) => topicOf(image, defaultTenant, offsetsTopic)
-
-export const groupSlot = (tenant: string, groupId: string, slots: number): number => placementHash(`${tenant}/${groupId}`) % slots
+/** The shard group that stores a consumer group, where nodes share them. */
+export const shardGroupOf = (image: Image, tenant: string, groupId: string): number | undefined => {
+  const slots = topicOf(image, defaultTenant, offsetsTopic)
+  return slots && ownerOf(image, slots, consumerSlot(tenant, groupId, slots.partitions))
+}
 
 /** undefined while no node has the slot. */
-export const coordinatorOf = (image: Image, nodeId: number, tenant: string, groupId: string): number | undefined => {
-  if (!sharesPartitions(image)) return nodeId
-  const slots = groupSlotsOf(image)
-  return slots === undefined ? undefined : ownerOf(image, slots, groupSlot(tenant, groupId, slots.partitions))
-}
+export const coordinatorOf = (image: Image, nodeId: number, tenant: string, groupId: string): number | undefined =>
+  sharesPartitions(image) ? groupOf(image, shardGroupOf(image, tenant, groupId))?.owner : nodeId

@@ -1,6 +1,11 @@
 /**
  * The consumer groups of every tenant, opened at the start or with its first client. Offsets of topics that are deleted go with them.
  */
+import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
+import { sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { shardGroupOf } from "./GroupSlots.js"
+import { Coordinators, type HostedCoordinator } from "../internal/Coordinators.js"
+import * as FiberSet from "effect/FiberSet"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -27,20 +32,20 @@ export interface GroupsOptions {
 }
 
 export interface GroupsService {
-  of(tenant: string): Effect.Effect<GroupCoordinator, StorageError | OffsetOutOfRange>
+  of(tenant: string): Effect.Effect<Coordinators, StorageError | OffsetOutOfRange>
   /** For who looks after them. */
   operations(tenant: string): Effect.Effect<GroupOperations, StorageError | OffsetOutOfRange>
 }
 
 export class Groups extends Context.Tag("@effectmq/kafka/Groups")<Groups, GroupsService>() {}
 
-const make = (options: Live<GroupsOptions>) =>
+/** The coordinators of one shard group. `tenants`: those that are in use on this node. */
+const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: ReadonlySet<string>) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const engines = yield* ShardEngines
-    const topics = yield* Topics
-    const meters = yield* Meters
-    const groupsByTenant = new Map<string, GroupOperations>()
+
+    const groupsByTenant = new Map<string, HostedCoordinator>()
     const opening = yield* Effect.makeSemaphore(1)
 
     const forgetTopics = (tenant: string, coordinator: GroupCoordinator) => {
@@ -55,19 +60,15 @@ const make = (options: Live<GroupsOptions>) =>
 
     const open = (tenant: string) =>
       Effect.gen(function* () {
+        if (groupsByTenant.has(tenant)) return
         const engine = yield* engines.engine(options.current.engine)
         const id = { tenant, topic: offsetsTopic, partition: 0 }
         const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
         const coordinator = yield* GroupCoordinator.open(shard, systemTime, options.current.groups)
         // A topic may have been deleted, and made again, while nobody looked.
         forgetTopics(tenant, coordinator)
-        const tenantTopics = yield* topics.of(tenant)
-        const operations = new GroupOperations(coordinator, tenantTopics, (groupId) =>
-          coordinatorOf(metadata.image(), tenantTopics.nodeId, tenant, groupId)
-        )
-        groupsByTenant.set(tenant, operations)
-        return operations
-      })
+        groupsByTenant.set(tenant, { coordinator, waiting: new Set() })
+      }).pipe(opening.withPermits(1))
 
     const stopFollowing = metadata.onChange((delta) => {
       const gone = new Map<string, Set<string>>()
@@ -88,13 +89,9 @@ const make = (options: Live<GroupsOptions>) =>
       for (const { coordinator } of groupsByTenant.values()) coordinator.maintain()
     }).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
 
-    const operations: GroupsService["operations"] = (tenant) =>
-      opening.withPermits(1)(
-        Effect.suspend(() => {
-          const opened = groupsByTenant.get(tenant)
-          return opened === undefined ? open(tenant) : Effect.succeed(opened)
-        })
-      )
+    group.onLeave(() => {
+      for (const { waiting } of groupsByTenant.values()) for (const refuse of waiting) refuse()
+    })
 
     /** Lag matters most when no consumer comes. */
     const openStored = Effect.gen(function* () {
@@ -102,18 +99,60 @@ const make = (options: Live<GroupsOptions>) =>
       const stored = (yield* engine.list).filter(({ topic }) => topic === offsetsTopic)
       // Old metadata would make new topics look deleted.
       if (stored.length > 0) yield* Effect.retry(metadata.sync, Schedule.spaced(maintainIntervalMs))
-      for (const { tenant } of stored) yield* operations(tenant)
+      for (const { tenant } of stored) yield* open(tenant)
     }).pipe(Effect.catchAll((error) => Effect.logError("stored consumer groups cannot be opened", error)))
-    yield* Effect.forkScoped(
-      Effect.zipRight(
-        openStored,
-        tellLag(meters, () => groupsByTenant)
+    for (const tenant of tenants) yield* Effect.orDie(open(tenant))
+    return { groupsByTenant, open, stored: yield* Effect.forkScoped(openStored) }
+  })
+
+const make = (options: Live<GroupsOptions>) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const topics = yield* Topics
+    const run = yield* FiberSet.makeRuntime<never>()
+    const tenants = new Set<string>()
+    const local = yield* register((group) => activate(group, options, tenants))
+
+    const coordinatorsOf = (tenant: string) =>
+      new Coordinators(
+        (groupId) => {
+          const image = metadata.image()
+          const group = sharesPartitions(image) ? local.get(shardGroupOf(image, tenant, groupId)) : local.all()[0]
+          const hosted = group?.groupsByTenant.get(tenant)
+          // The tenant's first client came while the shard group was being activated. It asks again.
+          if (group !== undefined && hosted === undefined) run(Effect.ignoreLogged(group.open(tenant)))
+          return hosted
+        },
+        () => local.all().flatMap(({ groupsByTenant }) => groupsByTenant.get(tenant) ?? [])
       )
-    )
+
+    const operations: GroupsService["operations"] = (tenant) =>
+      Effect.gen(function* () {
+        tenants.add(tenant)
+        for (const group of local.all())
+          yield* Effect.catchIf(
+            group.open(tenant),
+            () => !local.all().includes(group),
+            () => Effect.void
+          )
+        const tenantTopics = yield* topics.of(tenant)
+        return new GroupOperations(coordinatorsOf(tenant), tenantTopics, (groupId) =>
+          coordinatorOf(metadata.image(), tenantTopics.nodeId, tenant, groupId)
+        )
+      })
+
+    const ofAllTenants = Effect.gen(function* () {
+      for (const { stored } of local.all()) yield* stored.await
+      const names = new Set(local.all().flatMap(({ groupsByTenant }) => [...groupsByTenant.keys()]))
+      return yield* Effect.allSuccesses(
+        Array.from(names, (tenant) => Effect.map(operations(tenant), (one) => [tenant, one] as const))
+      )
+    })
+    yield* Effect.forkScoped(tellLag(yield* Meters, ofAllTenants))
 
     const service: GroupsService = {
       operations,
-      of: (tenant) => Effect.map(operations(tenant), ({ coordinator }) => coordinator)
+      of: (tenant) => Effect.as(operations(tenant), coordinatorsOf(tenant))
     }
     return service
   })

@@ -13,8 +13,10 @@ export interface PartitionWatcher {
 export class Partition {
   private readonly watchers = new Set<PartitionWatcher>()
   private stopListening: (() => void) | undefined = undefined
-  /** The topic was deleted. */
+  /** The topic was deleted, or the partition has left this node. */
   isClosed = false
+  /** It is closed when its shard group has a new epoch. */
+  leaderEpoch = 0
 
   constructor(
     /** As the metadata has it now. */

@@ -3,20 +3,21 @@
  *
  * Invariant: a partition that is open belongs to the topic that the metadata has now; one made anew under an old name gets new ones.
  */
+import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
+import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
+import type { PartitionGroup } from "../internal/PartitionGroup.js"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { topicOf } from "@effectmq/metadata/core/Image"
-import { has, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TopicPartitionsService } from "@effectmq/messaging/TopicPartitions"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Shard } from "@effectmq/storage/Shard"
-import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
-import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as TopicShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
-import type { ProducerStore } from "../producers/ProducerStore.js"
 import { batchEpochOf } from "./leaderEpochs.js"
 import { Partition } from "./Partition.js"
 import { topicIdOf, topicUuid, uuidPrefixOf } from "./topicUuid.js"
@@ -24,8 +25,11 @@ import { topicIdOf, topicUuid, uuidPrefixOf } from "./topicUuid.js"
 /** What the broker keeps for itself lies in topics with such names: nobody reads or writes there by Kafka. */
 export const isOwn = isReservedTopic
 
+const moved = new StorageError({ reason: "not-owner", message: "the partition has moved to another node" })
+
 export class TenantTopics {
   private readonly partitionsByTopic = new Map<string, Array<Partition | undefined>>()
+  private readonly groupByPartition = new WeakMap<Partition, PartitionGroup>()
   private readonly opening = Effect.unsafeMakeSemaphore(1)
   private indexed: Image["topicsByName"] | undefined = undefined
   private topicsById = new Map<number, Topic>()
@@ -37,8 +41,7 @@ export class TenantTopics {
     readonly tenant: string,
     readonly nodeId: number,
     private readonly metadata: MetadataService,
-    private readonly engines: ShardEnginesService,
-    readonly producers: ProducerStore,
+    private readonly groups: Activations<PartitionGroup>,
     /** Partitions that other nodes have. */
     private readonly elsewhere?: Pick<TopicPartitionsService, "look">
   ) {}
@@ -65,7 +68,33 @@ export class TenantTopics {
 
   /** Whether this node leads the partition: else clients go to another. */
   leads(topic: Topic, index: number): boolean {
-    return has(this.metadata.image(), this.nodeId, topic, index)
+    return this.groupOf(topic, index) !== undefined
+  }
+
+  leaderEpoch(topic: Topic, index: number): number {
+    return leaderEpochOf(this.metadata.image(), topic, index)
+  }
+
+  /** An id that no producer ever had. A node without a shard group draws one from above all that groups give. */
+  readonly newProducerId: Effect.Effect<number, StorageError | OffsetOutOfRange> = Effect.suspend(() => {
+    const [first] = this.groups.all()
+    if (first === undefined) return Effect.succeed(2 ** 52 + Math.floor(Math.random() * 2 ** 51))
+    return Effect.flatMap(first.producers(this.tenant), (store) => store.giveProducerId)
+  })
+
+  /** Closes the partitions whose shard group has left this node, or that have left their group. */
+  closeDeparted(): void {
+    for (const [name, partitions] of this.partitionsByTopic) {
+      for (const partition of partitions) {
+        if (
+          partition === undefined ||
+          this.groupOf(this.get(name) ?? partition.topic, partition.index) === this.groupByPartition.get(partition)
+        )
+          continue
+        partitions[partition.index] = undefined
+        partition.close()
+      }
+    }
   }
 
   /** undefined where it is not open yet, or not there. */
@@ -109,7 +138,7 @@ export class TenantTopics {
     const used = new Set(topics.flatMap(enginesOf))
     return Effect.gen(this, function* () {
       const indexesByTopic = new Map<string, Set<number>>()
-      for (const engine of this.engines.all.filter(({ name }) => used.has(name))) {
+      for (const engine of this.groups.all().flatMap(({ engines }) => engines.all).filter(({ name }) => used.has(name))) {
         for (const { partition, tenant, topic: name } of yield* engine.list) {
           const topic = tenant === this.tenant ? this.get(name) : undefined
           if (topic === undefined || partition >= topic.partitions || !this.leads(topic, partition)) continue
@@ -133,17 +162,28 @@ export class TenantTopics {
   removeHere(topic: Topic): Effect.Effect<void, StorageError> {
     const remove = Effect.gen(this, function* () {
       yield* this.whenChanged()
-      yield* TopicShards.remove(this.engines, topic)
+      yield* Effect.validateAll(this.groups.all(), ({ engines }) => TopicShards.remove(engines, topic), {
+        concurrency: "unbounded"
+      }).pipe(Effect.mapError(([first]) => first))
     })
     return this.opening.withPermits(1)(remove)
   }
 
+  private groupOf(topic: Topic, index: number): PartitionGroup | undefined {
+    return ofPartition(this.groups, this.metadata.image(), topic, index)
+  }
+
   private openNow(topic: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {
     return Effect.gen(this, function* () {
-      const engine = yield* this.engines.engine(topic.engine)
+      const group = this.groupOf(topic, index)
+      if (group === undefined) return yield* Effect.fail(moved)
+      const engine = yield* group.engines.engine(topic.engine)
       const shard = yield* engine.open({ tenant: topic.tenant, topic: topic.name, partition: index }, shardOptionsOf(topic))
-      const producers = yield* this.producers.table(topic.topicId, shard, engine.isShared)
-      const partition = new Partition(topic, index, shard, producers, batchEpochOf(topic, index, engine))
+      const producers = yield* (yield* group.producers(this.tenant)).table(topic.topicId, shard, engine.isShared)
+      if (this.groupOf(topic, index) !== group) return yield* Effect.fail(moved)
+      const partition = new Partition(topic, index, shard, producers, batchEpochOf(this.leaderEpoch(topic, index), engine))
+      partition.leaderEpoch = this.leaderEpoch(topic, index)
+      this.groupByPartition.set(partition, group)
       const partitions = this.partitionsByTopic.get(topic.name) ?? []
       partitions[index] = partition
       this.partitionsByTopic.set(topic.name, partitions)
@@ -153,25 +193,23 @@ export class TenantTopics {
 
   private whenChanged(): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
+      this.closeDeparted()
       for (const [name, partitions] of this.partitionsByTopic) {
         const topic = this.get(name)
         for (const partition of partitions) {
           if (partition === undefined) continue
-          if (topic !== undefined && !this.leads(topic, partition.index)) {
-            partition.close()
-            partitions[partition.index] = undefined
-            continue
-          }
+          const group = this.groupByPartition.get(partition) as PartitionGroup
           if (partition.topic === topic) continue
           if (topic === undefined || topic.topicId !== partition.topic.topicId) {
             partition.close()
             this.partitionsByTopic.delete(name)
-            this.producers.forget(name)
+            group.producersByTenant.get(this.tenant)?.forget(name)
             continue
           }
           partition.topic = topic
-          const engine = yield* this.engines.engine(topic.engine)
-          partition.batchEpoch = batchEpochOf(topic, partition.index, engine)
+          const engine = yield* group.engines.engine(topic.engine)
+          partition.leaderEpoch = this.leaderEpoch(topic, partition.index)
+          partition.batchEpoch = batchEpochOf(partition.leaderEpoch, engine)
           yield* engine.open(partition.shard.id, shardOptionsOf(topic))
         }
       }

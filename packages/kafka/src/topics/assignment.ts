@@ -1,8 +1,10 @@
 /**
- * Where a client wants partitions to be: each has one replica.
+ * Why a client cannot have partitions where it wants them: they have the replicas of their shard group.
  */
-export const ownerIn = (brokerIds: ReadonlyArray<number>, nodeIds: ReadonlyArray<number>): number | undefined =>
-  brokerIds.length === 1 ? nodeIds.find((nodeId) => nodeId === brokerIds[0]) : undefined
+export const noGroupThere =
+  "no shard group is led by the first broker of an assignment and stored on all of them: see effectmq cluster status"
 
-export const brokersNamed = (nodeIds: ReadonlyArray<number>): string =>
-  nodeIds.length === 1 ? `broker ${nodeIds[0]}` : `one of the brokers ${nodeIds.join(", ")}`
+export const tooFewReplicas = (kept: number): string =>
+  kept === 1
+    ? "this broker keeps one replica of each partition: see effectmq cluster replicate"
+    : `this cluster keeps ${kept} replicas of each partition: see effectmq cluster replicate`

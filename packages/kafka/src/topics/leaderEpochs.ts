@@ -1,11 +1,10 @@
 /**
  * Leader epochs [KIP-320]: a client learns by them that its metadata are stale, and whether what it has read is still in the log.
  *
- * A partition has one replica, so a new leader has either all records (a shared store) or none (the former node was removed). Logs never
- * diverge in between, and no table of epochs is kept: the first batch tells which case it is.
+ * Readers see only committed records, so a new leader has either all that they have read, or none (the only replica was removed). Logs never
+ * diverge in between, and no table of epochs is kept.
  */
-import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { firstEpochOf } from "@effectmq/metadata/core/Placement"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -16,8 +15,7 @@ import type { Partition } from "./Partition.js"
 export const noEpoch = -1
 
 /** The error for a request that takes `believed` for the current epoch. */
-export const epochErrorCode = (topic: Topic, index: number, believed: number): number => {
-  const current = leaderEpochOf(topic, index)
+export const epochErrorCode = (current: number, believed: number): number => {
   if (believed < 0 || believed === current) return ErrorCode.none
   return believed < current ? ErrorCode.fencedLeaderEpoch : ErrorCode.unknownLeaderEpoch
 }
@@ -27,8 +25,8 @@ export const epochErrorCode = (topic: Topic, index: number, believed: number): n
  * has read an epoch ignores metadata with a lower one. Memory is emptied by a restart within one epoch, and a consumer that validated its
  * offset then would go to the end instead of following its reset policy.
  */
-export const batchEpochOf = (topic: Topic, index: number, { isShared, name }: ShardEngineService): number =>
-  isShared === true || name === "memory" ? noEpoch : leaderEpochOf(topic, index)
+export const batchEpochOf = (current: number, { isShared, name }: ShardEngineService): number =>
+  isShared === true || name === "memory" ? noEpoch : current
 
 /** The offset up to which a consumer that last read in `epoch` may trust its position. */
 export const epochEndOffset = (partition: Partition, epoch: number): Effect.Effect<number, StorageError | OffsetOutOfRange> =>
@@ -36,7 +34,7 @@ export const epochEndOffset = (partition: Partition, epoch: number): Effect.Effe
     const { batchEpoch, shard, topic } = partition
     const startOffset = shard.startOffset()
     const endOffset = shard.committedOffset()
-    if (epoch >= batchEpoch || startOffset === endOffset) return endOffset
+    if (epoch >= Math.min(batchEpoch, firstEpochOf(topic, partition.index)) || startOffset === endOffset) return endOffset
     const [first] = (yield* shard.read(startOffset, { bytesMax: 1 })).batches
     if (first === undefined) return endOffset
     const { baseOffset, partitionLeaderEpoch } = readBatchHeader(first)

@@ -1,11 +1,11 @@
 /**
- * Keeps a link to every other broker of the cluster that is not fenced, and takes theirs.
+ * Keeps a link to every other shard group that is online, and takes theirs. To the files of this folder a group is a node: its transport makes it so.
  */
+import { haveGroupsChanged } from "@effectmq/metadata/core/Groups"
+import { groupPeersOf } from "../BrokerNodes.js"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import type { Image } from "@effectmq/metadata/core/Image"
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { NodeLink, NodeLinkHandler, NodeTransportService } from "@effectmq/network/NodeTransport"
-import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -29,12 +29,6 @@ export interface PeerLinksParts {
 }
 
 const retryMs = 100
-
-/** Releases before 0.4 pass no messages on. */
-const passesMessages = ({ version, roles }: NodeState): boolean => roles.includes("broker") && !/^0\.[0-3]\./.test(version)
-
-const othersOf = (image: Image, nodeId: number): ReadonlyArray<NodeState> =>
-  [...image.nodesById.values()].filter((node) => node.nodeId !== nodeId && node.rpcAddress !== undefined && passesMessages(node))
 
 /** A caller that this node does not know, or takes for gone, comes again. */
 const refused = (link: NodeLink): NodeLinkHandler => {
@@ -87,19 +81,17 @@ export const make = (parts: PeerLinksParts): Effect.Effect<Peers, never, Scope> 
     const run = yield* FiberMap.runtime(calls)<never>()
     let called = new Set<string>()
     const follow = () => {
-      const image = metadata.image()
-      const others = othersOf(image, transport.nodeId)
-      const isFenced = ({ fencedAtMs }: { readonly fencedAtMs: number | undefined }) => fencedAtMs !== undefined
-      const own = image.nodesById.get(String(transport.nodeId))
+      const all = groupPeersOf(metadata.image())
+      const others = all.filter(({ nodeId }) => nodeId !== transport.nodeId)
       peers.follow(
-        others.map((node) => ({ nodeId: node.nodeId, isFenced: isFenced(node) })),
-        own !== undefined && isFenced(own)
+        others.map(({ isLost, nodeId }) => ({ nodeId, isFenced: isLost })),
+        all.some(({ isLost, nodeId }) => isLost && nodeId === transport.nodeId)
       )
       const wanted = new Set<string>()
       for (const other of others) {
         const node = peers.node(other.nodeId)
-        if (isFenced(other) || node === undefined) continue
-        const address = other.rpcAddress as string
+        if (other.isLost || node === undefined) continue
+        const { address } = other
         const key = `${other.nodeId}@${address}`
         wanted.add(key)
         if (!called.has(key)) run(key, call(node, address))
@@ -108,7 +100,7 @@ export const make = (parts: PeerLinksParts): Effect.Effect<Peers, never, Scope> 
       called = wanted
     }
     const stop = metadata.onChange((delta) => {
-      if (delta.before.nodesById !== delta.after.nodesById) follow()
+      if (haveGroupsChanged(delta.before, delta.after)) follow()
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     follow()

@@ -5,6 +5,7 @@
  * | key | value, JSON |
  * | --- | --- |
  * | `log` | a name that the tenant's log was given when it was made |
+ * | `history` | that of the shard group when the name was given |
  * | `filter/<node>/<filter>` | end of every source of the log when the other told of it |
  * | `position/<node>` | by source, the next offset that the other wants |
  * | `copied/<node>` | how far the other has this node's retained messages: see `Copied` |
@@ -65,7 +66,12 @@ export class PeerStore {
     this.writer = new ShardWriter<Write>(shard, time, encodeWrite, (writes, _baseOffset, error) => this.written(writes, error))
   }
 
-  static open(shard: Shard, time: Time, newName: () => string): Effect.Effect<PeerStore, StorageError | OffsetOutOfRange> {
+  static open(
+    shard: Shard,
+    time: Time,
+    newName: () => string,
+    history?: string
+  ): Effect.Effect<PeerStore, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
       const store = new PeerStore(shard, time)
       yield* replayShard(shard, shard.startOffset(), (batch) =>
@@ -75,7 +81,10 @@ export class PeerStore {
           else store.found.set(name, JSON.parse(value.toString("utf8")))
         })
       )
-      if (store.log === undefined) {
+      // A restored log may be shorter than what the others have read. Under a new name they count anew.
+      const isRestored = (store.found.get("history") ?? history) !== history
+      store.replace("history", history)
+      if (store.log === undefined || isRestored) {
         const name = newName()
         store.found.set("log", name)
         store.write("log", name)

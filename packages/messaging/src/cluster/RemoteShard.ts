@@ -2,8 +2,7 @@
  * A partition that another node has, as a shard: appends go there in the order of their coming. What gathers during one call goes with the next.
  *
  * Invariants
- * - `done` follows the answer of the other node. Where that is not known, because the link broke, it is an error, and who sends again may
- *   append twice.
+ * - `done` follows the answer of the other node. An append is repeated while its outcome is not known, and fails if that lasts.
  * - Offsets are those that were given when it was made; nobody follows it.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -15,6 +14,8 @@ export interface ShardEnds {
   readonly startOffset: number
   readonly committedOffset: number
   readonly sizeBytes: number
+  readonly localStartOffset?: number | undefined
+  readonly tieredEndOffset?: number | undefined
 }
 
 /** What is asked of the node that has it. */
@@ -62,6 +63,14 @@ export class RemoteShard implements Shard {
 
   sizeBytes(): number {
     return this.ends.sizeBytes
+  }
+
+  localStartOffset(): number {
+    return this.ends.localStartOffset ?? this.ends.startOffset
+  }
+
+  tieredEndOffset(): number {
+    return this.ends.tieredEndOffset ?? 0
   }
 
   isCongested(): boolean {

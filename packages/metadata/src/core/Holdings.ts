@@ -1,8 +1,12 @@
 /**
- * What each node of a cluster has that no other has: partitions of topics, and virtual hosts. While it is lost, so are they.
+ * What shard groups hold: partitions of topics, and virtual hosts.
  */
-import { type Image, topicOf } from "./Image.js"
-import { amqpHomesTopic, hostSlot, isInternalTopic, ownerOf, sharesPartitions } from "./Placement.js"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { groupsOf, isAlive, isOffline } from "./Groups.js"
+import { hostGroupOf } from "./Placement.js"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import type { Image } from "./Image.js"
+import { isInternalTopic, ownerOf, sharesPartitions } from "./Placement.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 
 export interface Holdings {
@@ -14,20 +18,33 @@ export interface Holdings {
 
 const none: Holdings = { partitions: [], virtualHosts: [] }
 
+/** What the node has and no other has, or what is offline without it. */
 export const holdingsOf = (image: Image, nodeId: number): Holdings => {
-  if (!sharesPartitions(image)) return none
+  const isNeeded = (group: ShardGroup) => group.replicas.length === 1 || (isOffline(image, group) && !isAlive(image, nodeId))
+  const groups = groupsOf(image).filter((group) => group.replicas.includes(nodeId) && isNeeded(group))
+  return holdingsOfGroups(
+    image,
+    groups.map(({ groupId }) => groupId)
+  )
+}
+
+export const holdingsOfGroups = (
+  image: Image,
+  groupIds: ReadonlyArray<number | undefined>,
+  counts = (_: Topic) => true
+): Holdings => {
+  if (!sharesPartitions(image) || groupIds.length === 0) return none
   const partitions: Array<string> = []
   for (const topic of image.topicsByName.values()) {
-    if (isInternalTopic(topic.name)) continue
+    if (isInternalTopic(topic.name) || !counts(topic)) continue
     const name = topic.tenant === defaultTenant ? topic.name : `${topic.tenant}:${topic.name}`
     topic.owners?.forEach((_, index) => {
-      if (ownerOf(image, topic, index) === nodeId) partitions.push(`${name}/${index}`)
+      if (groupIds.includes(ownerOf(image, topic, index))) partitions.push(`${name}/${index}`)
     })
   }
-  const homes = topicOf(image, defaultTenant, amqpHomesTopic)
-  if (homes === undefined) return { partitions, virtualHosts: [] }
+
   const tenants = new Set(Array.from(image.amqpByKey.keys(), (key) => key.slice(0, key.indexOf("/"))))
-  const virtualHosts = [...tenants].filter((tenant) => ownerOf(image, homes, hostSlot(tenant, homes.partitions)) === nodeId)
+  const virtualHosts = [...tenants].filter((tenant) => groupIds.includes(hostGroupOf(image, tenant)))
   return { partitions, virtualHosts: virtualHosts.sort() }
 }
 

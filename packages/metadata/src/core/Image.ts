@@ -2,6 +2,7 @@
  * The cluster's metadata as a value. Nothing in it changes after it was made; a newer image shares what is the same, so that
  * `before.topicsByName === after.topicsByName` says that no topic changed.
  */
+import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { Ban, BanKind } from "@effectmq/schemas/metadata/Ban"
@@ -26,6 +27,9 @@ export interface Image {
   /** undefined before the cluster was made. */
   readonly cluster: Cluster | undefined
   readonly nodesById: Table<NodeState>
+  readonly locationsByNode: Table<NodeLocation>
+  /** Read them through `Groups`, which adds the implicit ones. */
+  readonly groupsById: Table<ShardGroup>
   readonly tenantsById: Table<Tenant>
   /** By `nameKey(tenant, name)`. */
   readonly topicsByName: Table<Topic>
@@ -51,6 +55,8 @@ export const emptyImage: Image = {
   version: 0,
   cluster: undefined,
   nodesById: Table.empty(),
+  locationsByNode: Table.empty(),
+  groupsById: Table.empty(),
   tenantsById: Table.empty(),
   topicsByName: Table.empty(),
   usersByName: Table.empty(),

@@ -1,24 +1,25 @@
 /**
- * Which node has which partition of a stored topic.
+ * Which shard group has which partition of a stored topic.
  *
- * A cluster in which all nodes know of it shares partitions: a topic's are given to the nodes as it is made. What is stored of a partition
- * lies on its node, so that it stays there whether or not the node is alive, and goes to another, empty, only when the node is taken out of
- * the cluster. Partitions in a store that all nodes share go to others as soon as their node is fenced.
- * A node alone has all partitions, and nothing is written down.
+ * Partitions are given to groups as their topic is created, and move between nodes with their group. A partition goes to another group, empty, only when
+ * its own is retired. One in a store that all nodes share goes to another group as soon as its own is offline. A node alone has all partitions, and nothing
+ * is written down.
  */
+import { type GroupTables, groupOf, groupsOf, isImplicit, isOffline, ownerNodeOf } from "./Groups.js"
+import { topicOf } from "./Image.js"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Image } from "./Image.js"
-
-type Nodes = Pick<Image, "nodesById">
 
 /** The release that first shared partitions. */
 const sharingSince = "0.4.0"
 
 const known = new WeakMap<Image["nodesById"], boolean>()
 
-export const sharesPartitions = ({ nodesById }: Nodes): boolean => {
+export const sharesPartitions = ({ groupsById, nodesById }: GroupTables): boolean => {
+  if (groupsById.size > 0) return true
   if (nodesById.size < 2) return false
   let shares = known.get(nodesById)
   if (shares === undefined) {
@@ -37,30 +38,33 @@ export const offsetsTopic = "__consumer_offsets"
 /** Topics that say who has what, and are none that users made. */
 export const isInternalTopic = (name: string): boolean => name === amqpHomesTopic || name === offsetsTopic
 
-/** undefined: no node has the partition yet, or any more. */
-export const ownerOf = ({ nodesById }: Nodes, { owners }: Pick<Topic, "owners">, partition: number): number | undefined => {
-  const owner = owners?.[partition]
-  return owner === undefined || owner === 0 || !nodesById.has(String(owner)) ? undefined : owner
-}
+/** Of both kinds. */
+export const slotCount = 60
 
-/** Rises each time the partition goes to another node. */
-export const leaderEpochOf = ({ leaderEpochs }: Pick<Topic, "leaderEpochs">, partition: number): number =>
+/** The group of a partition; undefined: none has it yet, or any more. */
+export const ownerOf = (image: GroupTables, { owners }: Pick<Topic, "owners">, partition: number): number | undefined =>
+  groupOf(image, owners?.[partition])?.groupId
+
+/** The leader epoch at which the partition entered its group. From there on every leader has all records of the one before. */
+export const firstEpochOf = ({ leaderEpochs }: Pick<Topic, "leaderEpochs">, partition: number): number =>
   leaderEpochs?.[partition] ?? 0
 
-/** Whether the node that has the partition is fenced. */
-export const isOnLostNode = ({ nodesById }: Nodes, { owners }: Pick<Topic, "owners">, partition: number): boolean =>
-  nodesById.get(String(owners?.[partition]))?.fencedAtMs !== undefined
+/** Rises each time the partition goes to another group, and with the epoch of its group. */
+export const leaderEpochOf = (image: GroupTables, topic: Pick<Topic, "leaderEpochs" | "owners">, partition: number): number =>
+  firstEpochOf(topic, partition) + (image.groupsById.get(String(topic.owners?.[partition]))?.epoch ?? 0)
 
-/** Whether no node that is alive has a lower number: this one does what one must do for all. */
-export const isFirstAlive = ({ nodesById }: Nodes, nodeId: number): boolean =>
-  [...nodesById.values()].every((node) => node.nodeId >= nodeId || node.fencedAtMs !== undefined)
+/** Whether the group that has the partition is offline. */
+export const isOnLostNode = (image: GroupTables, { owners }: Pick<Topic, "owners">, partition: number): boolean => {
+  const group = groupOf(image, owners?.[partition])
+  return group !== undefined && isOffline(image, group)
+}
 
-/** Whether this node has the partition. */
-export const has = (image: Nodes, nodeId: number, topic: Pick<Topic, "owners">, partition: number): boolean =>
-  !sharesPartitions(image) || ownerOf(image, topic, partition) === nodeId
+/** Whether this group has the partition. */
+export const has = (image: GroupTables, groupId: number, topic: Pick<Topic, "owners">, partition: number): boolean =>
+  !sharesPartitions(image) || ownerOf(image, topic, partition) === groupId
 
 /** Whether a partition has no node although nodes share them. */
-export const isUndecided = (image: Nodes, topic: Pick<Topic, "owners" | "partitions">): boolean => {
+export const isUndecided = (image: GroupTables, topic: Pick<Topic, "owners" | "partitions">): boolean => {
   if (!sharesPartitions(image)) return false
   for (let index = 0; index < topic.partitions; index++) if (ownerOf(image, topic, index) === undefined) return true
   return false
@@ -82,11 +86,34 @@ export const placementHash = (text: string): number => {
 /** The slot of a tenant's virtual host. */
 export const hostSlot = (tenant: string, slots: number): number => placementHash(tenant) % slots
 
-/** A node for each of `count` partitions from `first` on: in turn those that are alive and that Kafka clients reach, where there are any. */
-export const spread = ({ nodesById }: Nodes, name: string, first: number, count: number): ReadonlyArray<number> => {
-  const alive = [...nodesById.values()].filter(({ fencedAtMs, roles }) => fencedAtMs === undefined && roles.includes("broker"))
-  const reached = alive.filter(servesKafka)
-  const nodeIds = (reached.length > 0 ? reached : alive).map(({ nodeId }) => nodeId).sort((left, right) => left - right)
-  const begin = placementHash(name)
-  return Array.from({ length: count }, (_, index) => nodeIds[(begin + first + index) % nodeIds.length] ?? 0)
+/** The slot of a Kafka consumer group. */
+export const consumerSlot = (tenant: string, groupId: string, slots: number): number =>
+  placementHash(`${tenant}/${groupId}`) % slots
+
+/** The group of a tenant's virtual host. */
+export const hostGroupOf = (image: Image, tenant: string): number | undefined => {
+  const slots = topicOf(image, defaultTenant, amqpHomesTopic)
+  return slots && ownerOf(image, slots, hostSlot(tenant, slots.partitions))
+}
+
+/** A group for each of `count` partitions from `first` on. Nodes take turns, and so do the groups of each. Nodes that serve Kafka are preferred. */
+export const spread = (image: GroupTables, name: string, first: number, count: number): ReadonlyArray<number> => {
+  const online = groupsOf(image).flatMap((group) => {
+    const node = image.nodesById.get(String(group.target[0])) ?? ownerNodeOf(image, group.groupId)
+    return node?.roles.includes("broker") === true && !isOffline(image, group) ? [{ group, node }] : []
+  })
+  // The implicit group of a node that is just joining has one replica.
+  const recorded = online.filter(({ group }) => !isImplicit(group))
+  const usable = recorded.length > 0 ? recorded : online
+  const reached = usable.filter(({ node }) => servesKafka(node))
+  const byNode = new Map<number, Array<number>>()
+  for (const { group, node } of reached.length > 0 ? reached : usable) {
+    byNode.set(node.nodeId, [...(byNode.get(node.nodeId) ?? []), group.groupId])
+  }
+  const turns = [...byNode.values()]
+  return Array.from({ length: count }, (_, index) => {
+    const turn = placementHash(name) + first + index
+    const groupIds = turns[turn % turns.length] ?? []
+    return groupIds[Math.floor(turn / turns.length) % groupIds.length] ?? 0
+  })
 }

@@ -65,7 +65,14 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
     case "NodeUnfenced":
       return withFencing(image, event.nodeId, undefined)
     case "NodeUnregistered":
-      return { nodesById: image.nodesById.delete(String(event.nodeId)) }
+      return {
+        nodesById: image.nodesById.delete(String(event.nodeId)),
+        locationsByNode: image.locationsByNode.delete(String(event.nodeId))
+      }
+    case "NodeLocated":
+      return { locationsByNode: image.locationsByNode.set(String(event.nodeId), body(event)) }
+    case "GroupPut":
+      return { groupsById: image.groupsById.set(String(event.groupId), body(event)) }
     case "TenantCreated":
       return { tenantsById: image.tenantsById.set(event.tenant, { ...body(event), aclDefault: undefined }) }
     case "TenantConfigured":

@@ -4,6 +4,7 @@
  * Every command that is carried out ends with `CommandApplied`, so that a retry of it finds its reply. A refused command
  * leaves nothing: a retry is decided anew.
  */
+import { changeGroups } from "./decideGroups.js"
 import type { Decision } from "@effectmq/eventsource/Decider"
 import { CommandIdReused, type MetadataRefusal, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
 import { isAtLeast, releaseOf } from "@effectmq/schemas/metadata/Forms"
@@ -28,6 +29,7 @@ const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
   FenceNode: fenceNode,
   UnfenceNode: unfenceNode,
   UnregisterNode: unregisterNode,
+  ChangeGroups: changeGroups,
   CreateTenant: createTenant,
   ConfigureTenant: configureTenant,
   DeleteTenant: deleteTenant,

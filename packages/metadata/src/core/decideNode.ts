@@ -1,6 +1,9 @@
 /**
  * Commands on the nodes of the cluster.
  */
+import { groupsReducedWithout } from "./decideGroups.js"
+import { UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
+import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import { LimitReached, NodeIdTaken, UnknownNode } from "@effectmq/schemas/errors/MetadataError"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
@@ -50,6 +53,9 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
   if (known?.storeId !== undefined && known.storeId !== command.storeId) {
     return refuse(new NodeIdTaken({ nodeId, storeId: known.storeId }))
   }
+  if (image.groupsById.size > 0 && !isAtLeast(command.version, shardGroupsSince)) {
+    return refuse(new UpgradeNeeded({ release: shardGroupsSince, nodeId, version: command.version }))
+  }
   const node: Node = { ...fieldsOf(command), registeredAtMs: command.atMs }
   if (known === undefined) return put(true, { _tag: "NodeRegistered", ...node })
   const { fencedAtMs, ...registered } = known
@@ -72,4 +78,9 @@ export const unfenceNode: DecideOne<"UnfenceNode"> = (image, { nodeId }) => {
 }
 
 export const unregisterNode: DecideOne<"UnregisterNode"> = (image, { nodeId }) =>
-  image.nodesById.has(String(nodeId)) ? done({ _tag: "NodeUnregistered", nodeId }) : refuse(new UnknownNode({ nodeId }))
+  image.nodesById.has(String(nodeId))
+    ? done(
+        { _tag: "NodeUnregistered", nodeId },
+        ...groupsReducedWithout(image, nodeId).map((group) => ({ _tag: "GroupPut", ...group }) as const)
+      )
+    : refuse(new UnknownNode({ nodeId }))

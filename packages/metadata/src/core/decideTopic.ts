@@ -1,6 +1,8 @@
 /**
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
+import { groupOf } from "./Groups.js"
+import { firstEpochOf } from "./Placement.js"
 import { InvalidTopic, LimitReached, TopicExists, UnknownTenant, UnknownTopic } from "@effectmq/schemas/errors/MetadataError"
 import { leaderEpochsSince } from "@effectmq/schemas/metadata/Forms"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
@@ -38,8 +40,8 @@ const checkConfig = (config: TopicConfig) =>
 const checkOwners = (image: Image, owners: ReadonlyArray<number> | undefined, partitions: number) => {
   if (owners === undefined) return undefined
   if (owners.length !== partitions) return invalid("owners", owners.length, `one for each of ${partitions} partitions`)
-  const unknown = owners.find((nodeId) => nodeId !== 0 && !image.nodesById.has(String(nodeId)))
-  return unknown === undefined ? undefined : invalid("owners", unknown, "nodes of the cluster")
+  const unknown = owners.find((groupId) => groupId !== 0 && groupOf(image, groupId) === undefined)
+  return unknown === undefined ? undefined : invalid("owners", unknown, "shard groups of the cluster")
 }
 
 /** The topic's id is the sequence of the event that makes it. */
@@ -115,12 +117,12 @@ const epochsAfter = (image: Image, topic: Topic, owners: ReadonlyArray<number>):
   if (!isEveryNodeAtLeast(image, leaderEpochsSince)) return undefined
   const epochs = owners.map((owner, index) => {
     const former = topic.owners?.[index] ?? 0
-    return leaderEpochOf(topic, index) + (former === 0 || former === owner ? 0 : 1)
+    return former === 0 || former === owner ? firstEpochOf(topic, index) : leaderEpochOf(image, topic, index) + 1
   })
   return epochs.some((epoch) => epoch > 0) ? epochs : undefined
 }
 
-/** What lies on a node is never taken from it: of two that ask for a partition the first gets it. */
+/** What is stored in a group is never taken from it: of two that ask for a partition the first gets it. */
 export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeId, partitions, sharedEngine }) => {
   const topic = topicOf(image, tenant, name)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))

@@ -21,6 +21,8 @@ export function* imageEvents(image: Image): Generator<MetadataEvent> {
     yield { _tag: "NodeRegistered", ...node }
     if (fencedAtMs !== undefined) yield { _tag: "NodeFenced", nodeId: node.nodeId, fencedAtMs }
   }
+  for (const location of values(image.locationsByNode)) yield { _tag: "NodeLocated", ...location }
+  for (const group of values(image.groupsById)) yield { _tag: "GroupPut", ...group }
   for (const { aclDefault, ...tenant } of values(image.tenantsById)) {
     yield { _tag: "TenantCreated", ...tenant }
     if (aclDefault !== undefined) yield { _tag: "AclDefaultSet", tenant: tenant.tenant, effect: aclDefault }

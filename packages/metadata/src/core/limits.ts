@@ -3,6 +3,8 @@
  */
 export const limits = {
   nodesMax: 1_000,
+  groupsMax: 10_000,
+  replicasMax: 7,
   tenantsMax: 10_000,
   topicsMax: 100_000,
   partitionsPerTopicMax: 1_024,

@@ -58,6 +58,8 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
       case "ConfigUnset":
         touched.config.add(event.key)
         break
+      case "NodeLocated":
+      case "GroupPut":
       case "ClusterCreated":
       case "CommandApplied":
         break

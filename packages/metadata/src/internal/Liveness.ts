@@ -4,13 +4,14 @@
  *
  * Invariant: hashes are compared only at an index that both have applied: a difference there is never a matter of being late.
  */
+import type { Leadership } from "../Controller.js"
 import type { Heartbeat } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "@effect/rpc/Rpc"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { ClusterPeersService } from "../ClusterPeers.js"
-import { type ControllerService, stamp } from "../Controller.js"
+import { stamp } from "../Controller.js"
 import { hashToHex } from "../core/EntryChain.js"
 import type { Replica } from "../core/Replica.js"
 import type { Leaders } from "./Leaders.js"
@@ -94,21 +95,21 @@ export const heartbeats = (parts: HeartbeatParts, options: LivenessOptions): Eff
 
 export interface FencingParts {
   readonly nodeId: number
-  /** 0 where this node does not lead. */
-  readonly leadsInTerm: () => number
+  readonly leadership: () => Leadership | undefined
   readonly replica: Replica
   readonly nodeLiveness: NodeLiveness
-  readonly controller: ControllerService
+
   /** Whether nobody hears at the node's port; absent where that cannot be told. */
   readonly isRefused?: ((nodeId: number, address: string) => Effect.Effect<boolean>) | undefined
 }
 
-const look = ({ nodeId, leadsInTerm, replica, nodeLiveness, controller, isRefused }: FencingParts, options: LivenessOptions) =>
+const look = ({ nodeId, leadership, replica, nodeLiveness, isRefused }: FencingParts, options: LivenessOptions) =>
   Effect.gen(function* () {
-    const term = leadsInTerm()
-    if (term === 0) return
+    const leader = leadership()
+    if (leader === undefined) return
     const now = yield* uptimeMs
-    nodeLiveness.begin(term, now)
+    nodeLiveness.begin(leader.term, now)
+    nodeLiveness.looks(now, options.heartbeatMs * 2)
     nodeLiveness.heard(nodeId, now)
     nodeLiveness.clockSays(nodeId, yield* Clock.currentTimeMillis, now)
     for (const node of replica.image.nodesById.values()) {
@@ -124,13 +125,13 @@ const look = ({ nodeId, leadsInTerm, replica, nodeLiveness, controller, isRefuse
           : false
       if (isGone) {
         yield* Effect.logWarning(`node ${node.nodeId} refuses connections, so that its process is gone: it is fenced`)
-        yield* controller.submit({ _tag: "FenceNode", ...(yield* stamp), nodeId: node.nodeId })
+        yield* leader.submit({ _tag: "FenceNode", ...(yield* stamp), nodeId: node.nodeId })
       } else if (!isFenced && silentMs > options.silentMsMax) {
         yield* Effect.logWarning(`node ${node.nodeId} was not heard of for ${silentMs} ms and is fenced`)
-        yield* controller.submit({ _tag: "FenceNode", ...(yield* stamp), nodeId: node.nodeId })
+        yield* leader.submit({ _tag: "FenceNode", ...(yield* stamp), nodeId: node.nodeId })
       } else if (isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)) {
         yield* Effect.logInfo(`node ${node.nodeId} is back`)
-        yield* controller.submit({ _tag: "UnfenceNode", ...(yield* stamp), nodeId: node.nodeId })
+        yield* leader.submit({ _tag: "UnfenceNode", ...(yield* stamp), nodeId: node.nodeId })
       }
     }
   })

@@ -9,15 +9,27 @@ export class NodeLiveness {
   private beganMs = 0
   private readonly fenced = new Set<number>()
   private term = 0
+  private lookedMs = 0
 
   /** This node leads in `term`. */
   begin(term: number, nowMs: number): void {
     if (this.term === term) return
     this.term = term
     this.beganMs = nowMs
+    this.lookedMs = nowMs
     this.heardMsByNode = new Map()
     this.clockAheadMsByNode = new Map()
     this.fenced.clear()
+  }
+
+  /** A look that comes late shows that the leader itself stood still. That time is nobody's silence. */
+  looks(nowMs: number, gapMsMax: number): void {
+    const lateMs = nowMs - this.lookedMs - gapMsMax
+    this.lookedMs = nowMs
+    if (lateMs <= 0) return
+    for (const [nodeId, heardMs] of this.heardMsByNode) {
+      if (!this.fenced.has(nodeId)) this.heardMsByNode.set(nodeId, Math.min(nowMs, heardMs + lateMs))
+    }
   }
 
   /** How it stands in the image: one that is seen for the first time, or was taken back, as when it registers again, counts as heard. */

@@ -10,12 +10,10 @@ import * as NodeQuestions from "@effectmq/network/NodeQuestions"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
-import type { ClaimedId, ClientIds } from "../core/ConnectionContext.js"
 import type { SessionRegistry } from "../SessionRegistry.js"
 import { type ClaimWord, type Compared, clientsChannel, type Found, type Granted } from "./ClaimWords.js"
 import { ClientIdKeeper, silentMsMax } from "./ClientIdKeeper.js"
 import { OpenQuestions } from "./OpenQuestions.js"
-import { ProcessRestarts } from "./ProcessRestarts.js"
 
 export interface ClientClaimsParts {
   readonly nodes: BrokerNodes
@@ -32,12 +30,15 @@ const keeperMsMax = 5_000
 const comparedMax = 2_000
 const compareAgainMs = 500
 
-const settledNowhere: ClaimedId = { home: undefined, settled: () => {} }
+export interface ClientClaims {
+  /** `home`: the group that has the session, or shall have it; undefined where a group that may have it did not answer. `settled` gives the next claim its turn. */
+  claim(tenant: string, clientId: string, isClean: boolean, done: (home: number | undefined, settled: () => void) => void): void
+}
 
-export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, Scope> =>
+export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, never, Scope> =>
   Effect.gen(function* () {
     const { nodes, time } = parts
-    const restarts = yield* ProcessRestarts
+
     const own = nodes.transport.nodeId
     const uptimeMs = () => time.uptimeMs?.() ?? time.nowMs()
 
@@ -81,15 +82,12 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
     const targetOf = (nodeId: number) => nodes.alive().find((node) => node.nodeId === nodeId)
     const open = new OpenQuestions(time)
     const keeper: ClientIdKeeper = new ClientIdKeeper({
-      alive: nodes.alive,
+      alive: () => (isOver ? [] : nodes.alive()),
       ask: (target, word, done) => ask(target, word, open.add(target.nodeId, silentMsMax, done)),
       uptimeMs,
       after: (delayMs, task) => time.after(delayMs, task),
       silent: (nodeId, clientId) =>
-        parts.log("warn", "another node does not say whether it has a client: the client is let in without it", {
-          nodeId,
-          clientId
-        })
+        parts.log("warn", "a shard group does not say whether it has a client", { group: nodeId, clientId })
     })
 
     /** Nodes with which sessions are compared in a moment. */
@@ -129,6 +127,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         isOver = true
+        open.keepOnly(new Set())
         stop()
       })
     )
@@ -139,39 +138,25 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientIds, never, 
       clientId: string,
       isClean: boolean,
       untilMs: number,
-      done: (claimed: ClaimedId) => void
+      done: Parameters<ClientClaims["claim"]>[3]
     ): void => {
       const target = nodes.keeperOf(`${tenant}\0${clientId}`)
       const settle = (answer: unknown) => ask(target, { is: "settled", number: (answer as Granted).number }, () => {})
-      const wasRestarting = restarts.isUnderWay()
+      const wasAnyLost = nodes.lost().length > 0
       const lacksSession = () => !isClean && parts.registry(tenant)?.get(clientId) === undefined
-      const mustWait = () => (wasRestarting || restarts.isUnderWay()) && lacksSession()
-      const wait = () => restarts.whenOver(() => claim(tenant, clientId, isClean, uptimeMs() + keeperMsMax, done))
       const answered = (answer: unknown) => {
+        if (isOver) return done(undefined, () => {})
         if (answer !== undefined) {
           const { home, isUncertain } = answer as Granted
           if (isUncertain) for (const nodeId of known) compareLater(nodeId)
-          const there = home === own ? undefined : targetOf(home)
-          if (there === undefined && mustWait()) {
-            settle(answer)
-            return wait()
-          }
-          if (there === undefined && lacksSession() && nodes.lost().length > 0) {
-            const fields = { clientId, nodes: nodes.lost().join(" ") }
-            parts.log("info", "nodes are lost: a client whose session lies there gets a new one", fields)
-          }
-          done({ home: there, settled: () => settle(answer) })
-        } else if (mustWait()) {
-          wait()
+          const mayBeElsewhere = home === own && lacksSession() && (isUncertain || wasAnyLost || nodes.lost().length > 0)
+          done(mayBeElsewhere ? undefined : home, () => settle(answer))
         } else if (uptimeMs() < untilMs) {
           time.after(againMs, () => claim(tenant, clientId, isClean, untilMs, done))
         } else {
-          parts.log("warn", "the node that looks after a client id does not answer: the client is let in without it", {
-            clientId,
-            nodeId: target.nodeId
-          })
+          parts.log("warn", "the shard group that looks after a client id does not answer", { clientId, group: target.nodeId })
           for (const nodeId of known) compareLater(nodeId)
-          done(settledNowhere)
+          done(lacksSession() ? undefined : own, () => {})
         }
       }
       ask(target, { is: "claim", tenant, clientId, isClean }, open.add(target.nodeId, keeperMsMax, answered, settle))

@@ -105,7 +105,7 @@ export class ClientIdKeeper {
     const { parts } = this
     parts.ask(target, word, (answer) => {
       if (answer !== undefined) return done(answer as Found)
-      if (!parts.alive().some(({ nodeId }) => nodeId === target.nodeId)) return done({ seenAtMs: 0 })
+      if (!parts.alive().some(({ nodeId }) => nodeId === target.nodeId)) return done(undefined)
       if (parts.uptimeMs() < untilMs) {
         parts.after(againMs, () => this.find(target, word, untilMs, done))
         return

@@ -43,6 +43,8 @@ export interface TenantSessions {
   readonly rate: RateLimiter
   /** As it is now. */
   quota(): TenantQuota
+  /** Its shard group has left this node. */
+  isClosed?(): boolean
 }
 
 /** A client that was let in. */
@@ -51,6 +53,9 @@ export interface Admission {
   readonly permissions: Permissions
   readonly tenant: TenantSessions
 }
+
+/** The same before its shard group is known: in a cluster `ClientIds` finds the tenant's sessions. */
+export type Authenticated = Omit<Admission, "tenant"> & { readonly tenant: TenantSessions | undefined }
 
 /** A client that was not. */
 export interface Refusal {
@@ -61,7 +66,7 @@ export interface Refusal {
 }
 
 export type LoginAnswer =
-  | { readonly kind: "admitted"; readonly admission: Admission; readonly data: Uint8Array | undefined }
+  | { readonly kind: "admitted"; readonly admission: Authenticated; readonly data: Uint8Array | undefined }
   | { readonly kind: "refused"; readonly refusal: Refusal }
   /** The conversation goes on [MQTT5 4.12]: `data` is for the client. */
   | { readonly kind: "continue"; readonly data: Uint8Array | undefined }
@@ -85,23 +90,32 @@ export interface Login {
   lossOf?(subject: Subject): RightsLoss | undefined
 }
 
-/** A client id that belongs to a connection of this node. */
-export interface ClaimedId {
-  /** The node that has its session, where that is another one. */
-  readonly home: NodeTarget | undefined
-  /** The client is in, or has gone: others may have the id. */
-  settled(): void
+export interface PlaceRequest {
+  readonly tenant: string
+  readonly clientId: string
+  readonly isClean: boolean
+  /** The broker chose the id, so nobody else has it. */
+  readonly isAssigned: boolean
+  readonly relayed: RelayedLogin | undefined
+  isWaiting(): boolean
 }
 
-/** Client ids among the nodes of a cluster. */
+export type ClientPlace =
+  | { readonly is: "here"; readonly tenant: TenantSessions }
+  | { readonly is: "there"; readonly home: NodeTarget; readonly groupId: number }
+  | { readonly is: "unavailable"; readonly why: string }
+
+/** Client ids among the shard groups of a cluster. */
 export interface ClientIds {
-  /** `done` once what others had under the id is ended, or its node is known. */
-  claim(tenant: string, clientId: string, isClean: boolean, done: (claimed: ClaimedId) => void): void
+  /** `done` once what others had under the id is ended. `settled`: the client is in, or has gone, and others may have the id. */
+  place(request: PlaceRequest, done: (place: ClientPlace, settled: () => void) => void): void
 }
 
 /** Of a client that another node has let in, and whose session is here. */
 export interface RelayedLogin {
   readonly principal: Principal
+  /** The shard group with its session; 0: it is still to be found. Absent: the group with this node's number. */
+  readonly groupId?: number | undefined
   /** For CONNACK, in base64. */
   readonly authenticationData?: string | undefined
 }

@@ -16,6 +16,8 @@ export interface SessionOutput {
   /** What its client published to last, and with which retain flag; "" before the first. */
   readonly lastTopic?: string
   readonly lastRetain?: boolean
+  /** Asks the client to connect again. */
+  onShutdown?(): void
   /**
    * Writes a PUBLISH; `packetId` 0 for QoS 0. False where the packet would be larger than the client takes: then nothing was
    * written [MQTT-3.1.2-24].

@@ -1,6 +1,8 @@
 /**
  * `effectmq cluster`: the nodes of a cluster, who takes part, who leads, and snapshots of its metadata.
  */
+import { RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
+import { balance, drain, dryRun, groupsOf, groupsText, lossText, replicate } from "./ShardGroups.js"
 import process from "node:process"
 import { ClusterStatus, SnapshotTaken } from "@effectmq/schemas/admin/Cluster"
 import { isNodeAddress } from "@effectmq/schemas/config/ClusterNodes"
@@ -33,7 +35,8 @@ const short = (hash: string | undefined): string | undefined => hash?.slice(0, 1
 const status = Command.make("status", nodeOptions, (options) =>
   Effect.gen(function* () {
     const answer = yield* call(options, { path: ["cluster"] }, ClusterStatus)
-    if (options.json) return yield* json(answer)
+    const groups = answer.groups && (yield* groupsOf(options))
+    if (options.json) return yield* json({ ...answer, groups })
     yield* record(false, answer, [
       ["cluster", answer.clusterId],
       ["leader", answer.leaderId === 0 ? "none" : `node ${answer.leaderId}`],
@@ -63,6 +66,7 @@ const status = Command.make("status", nodeOptions, (options) =>
     )
     const remarks = remarksOn(answer.nodes)
     if (remarks.length > 0) yield* line(`\n${remarks.join("\n")}`)
+    if (groups !== undefined) yield* line(`\n${groupsText(groups)}`)
   })
 ).pipe(Command.withDescription("nodes, roles, term, leader, positions in the log, lag and hash of the image"))
 
@@ -110,12 +114,24 @@ const promote = Command.make("promote", { nodeId, ...nodeOptions }, (options) =>
   })
 ).pipe(Command.withDescription("give a learner a vote"))
 
-const remove = Command.make("remove", { nodeId, ...nodeOptions }, (options) =>
-  Effect.zipRight(
-    removeNode(options, options.nodeId),
-    done(options.json, `Node ${options.nodeId} takes part no more. Its data directory can go once it has been stopped.`)
+/** Says what the cluster loses without the node, before it is removed. A node of an earlier release cannot tell. */
+const sayLoss = (target: AdminTarget & { readonly json: boolean }, id: number) =>
+  Effect.tap(call(target, { path: ["cluster", "nodes", String(id), "loss"] }, RemovalLoss), (loss) =>
+    target.json ? Effect.void : line(`Node ${id}: ${lossText(loss)}`)
   )
-).pipe(Command.withDescription("take a node out, alive or dead"))
+
+const remove = Command.make("remove", { nodeId, dryRun, ...nodeOptions }, (options) =>
+  Effect.gen(function* () {
+    if (options.dryRun) return yield* done(options.json, "Nothing was removed.", yield* sayLoss(options, options.nodeId))
+    const loss = Option.getOrUndefined(yield* Effect.option(sayLoss(options, options.nodeId)))
+    yield* removeNode(options, options.nodeId)
+    const directory =
+      loss === undefined || loss.lostGroups.length === 0
+        ? "Its data directory can go once it has been stopped."
+        : "Its data directory has the only copy of that data."
+    yield* done(options.json, `Node ${options.nodeId} takes part no more. ${directory}`, { done: true, ...loss })
+  })
+).pipe(Command.withDescription("take a node out, alive or dead, and say what data goes with it"))
 
 const replace = Command.make(
   "replace",
@@ -134,6 +150,7 @@ const replace = Command.make(
       }
       // Before anybody goes: the one that comes may be refused, for instance because its number is taken.
       yield* addNode(options, { nodeId: options.nodeId, address: options.address, voter: false })
+      yield* Effect.ignore(sayLoss(options, options.dead))
       yield* removeNode(options, options.dead)
       yield* addNode(options, { nodeId: options.nodeId, address: options.address, voter: true })
       yield* done(options.json, `Node ${options.nodeId} has caught up and votes in place of node ${options.dead}.`)
@@ -247,5 +264,19 @@ const local = Command.make(
 
 export const cluster = Command.make("cluster").pipe(
   Command.withDescription("nodes of a cluster: look at them, take them in and out"),
-  Command.withSubcommands([status, local, add, promote, remove, replace, transfer, snapshot, exportTo, restore])
+  Command.withSubcommands([
+    status,
+    local,
+    add,
+    promote,
+    drain,
+    balance,
+    replicate,
+    remove,
+    replace,
+    transfer,
+    snapshot,
+    exportTo,
+    restore
+  ])
 )

@@ -6,7 +6,7 @@ import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import { failed, usage } from "../CliFailure.js"
-import { allRestored, followRestarts } from "../ProcessMessages.js"
+import { allRestored } from "../ProcessMessages.js"
 import { ownPart, runProcesses } from "../ServerProcesses.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
@@ -35,10 +35,7 @@ export const start = Command.make("start", { ...settingsOptions, processes }, (o
     const isQuiet = part !== undefined && part.index > 1
     const running = Effect.mapError(run(ownOf(settings), { isQuiet, readAgain }), (error) => failed(error.message))
     if (part === undefined) return yield* running
-    const { OtherProcesses, ProcessRestarts } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
-    return yield* running.pipe(
-      Effect.provideService(OtherProcesses, { restored: allRestored }),
-      Effect.provideService(ProcessRestarts, followRestarts())
-    )
+    const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
+    return yield* Effect.provideService(running, OtherProcesses, { restored: allRestored })
   })
 ).pipe(Command.withDescription("run a broker"))

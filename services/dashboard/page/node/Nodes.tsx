@@ -1,6 +1,7 @@
 /**
  * The nodes of the cluster: who leads, who is silent, who is behind; and who is to lead, or to go.
  */
+import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
@@ -56,7 +57,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
                   )}
                   <Act
                     label="Remove"
-                    question={`Take node ${node.nodeId} out of the cluster? It serves nobody any more, and does not come back by itself.`}
+                    question={`Take node ${node.nodeId} out of the cluster? It serves nobody any more, and does not come back by itself.${of.groups?.some(({ replicas }) => String(replicas) === String(node.nodeId)) === true ? " It has the only copy of some data, which is lost: drain it first." : ""}`}
                     act={() => call(["cluster", "nodes", String(node.nodeId)], { method: "DELETE" })}
                     done={acts}
                   />
@@ -64,6 +65,29 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
               )
             }
           ])
+    ]}
+  />
+)
+
+const GroupTable = () => (
+  <Table<GroupStatus>
+    label="Shard groups"
+    items={useLive<ReadonlyArray<GroupStatus>>(["cluster", "groups"]).data}
+    id={(group) => group.groupId}
+    none="There are no shard groups yet."
+    columns={[
+      { head: "Shard group", cell: ({ groupId }) => String(groupId) },
+      { head: "State", cell: ({ problem, state }) => (problem === undefined ? state : `${state}: ${visible(problem)}`) },
+      { head: "Owner", cell: ({ owner }) => `node ${owner}` },
+      { head: "Epoch", cell: ({ epoch }) => number(epoch), right: true },
+      { head: "Replicas", cell: ({ replicas, sharesHost }) => `${replicas.join(", ")}${sharesHost ? " (share a host)" : ""}` },
+      { head: "In sync", cell: ({ inSync }) => inSync.join(", ") },
+      { head: "Partitions", cell: ({ partitions }) => number(partitions), right: true },
+      {
+        head: "Lag, bytes",
+        cell: ({ followers }) => number(Math.max(0, ...followers.map(({ lagBytes = 0 }) => lagBytes))),
+        right: true
+      }
     ]}
   />
 )
@@ -78,6 +102,7 @@ export const Nodes = () => {
         <Problem of="Most nodes do not answer: this may be old, and nothing can be changed until they are back." />
       ) : null}
       <NodeTable of={now} acts={cluster.reload} />
+      {now?.groups === undefined ? null : <GroupTable />}
       <More label="Add a node">
         <p class="quiet">
           Start it with the setting cluster.join first: see <code>effectmq cluster --help</code>.

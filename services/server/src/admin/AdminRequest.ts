@@ -1,6 +1,7 @@
 /**
  * What the resources of the admin API share: reading path, query and body, and answering JSON. Every refusal is an `AdminError`.
  */
+import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
@@ -168,3 +169,13 @@ export const errorResponse = (error: AdminError) =>
     // The rest of a body that was not read must not be taken for the next request.
     { status: error.status, ...(error.status === 413 ? { headers: { connection: "close" } } : {}) }
   )
+
+/** The tenant's space in each shard group of this node, which may have none. */
+export const spacesOf = (
+  messaging: typeof Messaging.Service,
+  tenantId: string
+): Effect.Effect<ReadonlyArray<TenantSpace>, AdminError, Metadata> =>
+  Effect.gen(function* () {
+    yield* messaging.spaces().length === 0 && (yield* areMoving) ? knownTenant(tenantId) : spaceOf(messaging, tenantId)
+    return messaging.spaces().filter((space) => space.tenant === tenantId)
+  })

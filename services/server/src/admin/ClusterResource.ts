@@ -1,6 +1,11 @@
 /**
  * `/cluster`: its nodes, who takes part, who leads, and snapshots of its metadata.
  */
+import * as GroupControl from "@effectmq/cluster/GroupControl"
+import { ShardGroups } from "@effectmq/cluster/ShardGroups"
+import { BalanceBody, DrainBody, ReplicateBody } from "@effectmq/schemas/admin/ShardGroups"
+import * as Option from "effect/Option"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { AddNodeBody, TransferBody } from "@effectmq/schemas/admin/Cluster"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { holdingsOf } from "@effectmq/metadata/core/Holdings"
@@ -19,7 +24,11 @@ const status = Effect.gen(function* () {
   const answer = yield* (yield* ClusterControl).status
   const image = (yield* Metadata).image()
   if (!sharesPartitions(image)) return ok(answer)
-  return ok({ ...answer, nodes: answer.nodes.map((node) => ({ ...node, holds: holdingsOf(image, node.nodeId) })) })
+  return ok({
+    ...answer,
+    groups: GroupControl.statusOf(image),
+    nodes: answer.nodes.map((node) => ({ ...node, holds: holdingsOf(image, node.nodeId) }))
+  })
 })
 
 const addNode = Effect.gen(function* () {
@@ -30,12 +39,46 @@ const addNode = Effect.gen(function* () {
   return done
 })
 
+const namedNode = Effect.flatMap(pathPart("nodeId"), (part) =>
+  /^\d{1,10}$/.test(part) ? Effect.succeed(Number(part)) : Effect.fail(badRequest(`${part} is no number of a node`))
+)
+
+const groups = Effect.gen(function* () {
+  const progress = Option.getOrUndefined(yield* Effect.serviceOption(ShardGroups))?.progress()
+  return ok(GroupControl.statusOf((yield* Metadata).image(), progress))
+})
+
+const drain = Effect.gen(function* () {
+  const { cancel = false, nodeId } = yield* body(DrainBody)
+  const moves = yield* Effect.mapError(GroupControl.drain(nodeId, !cancel), ofMetadata)
+  yield* auditedChange(cancel ? "cluster-drain-cancel" : "cluster-drain", nodeId)
+  return ok(moves)
+})
+
+const balance = Effect.gen(function* () {
+  const { dryRun = false } = yield* body(BalanceBody)
+  const moves = yield* Effect.mapError(GroupControl.balance(dryRun), ofMetadata)
+  if (!dryRun) yield* auditedChange("cluster-balance", `${moves.moves.length} groups`)
+  return ok(moves)
+})
+
+const replicate = Effect.gen(function* () {
+  const { replicas } = yield* body(ReplicateBody)
+  const moves = yield* Effect.mapError(GroupControl.replicate(replicas), ofMetadata)
+  yield* auditedChange("cluster-replicate", replicas)
+  return ok(moves)
+})
+
+const loss = Effect.gen(function* () {
+  const shared = (yield* ShardEngines).all.flatMap(({ isShared, name }) => (isShared === true ? [name] : []))
+  return ok(GroupControl.lossOf(yield* Effect.mapError((yield* Metadata).sync, ofMetadata), yield* namedNode, shared))
+})
+
 const removeNode = Effect.gen(function* () {
-  const part = yield* pathPart("nodeId")
-  if (!/^\d{1,10}$/.test(part)) return yield* Effect.fail(badRequest(`${part} is no number of a node`))
+  const nodeId = yield* namedNode
   const cluster = yield* ClusterControl
-  yield* Effect.mapError(cluster.removeNode(Number(part)), ofMetadata)
-  yield* auditedChange("cluster-node-remove", part)
+  yield* Effect.mapError(cluster.removeNode(nodeId), ofMetadata)
+  yield* auditedChange("cluster-node-remove", nodeId)
   return done
 })
 
@@ -64,6 +107,11 @@ export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/cluster", status),
   HttpRouter.post("/cluster/nodes", addNode),
   HttpRouter.del("/cluster/nodes/:nodeId", removeNode),
+  HttpRouter.get("/cluster/nodes/:nodeId/loss", loss),
+  HttpRouter.get("/cluster/groups", groups),
+  HttpRouter.post("/cluster/drain", drain),
+  HttpRouter.post("/cluster/balance", balance),
+  HttpRouter.post("/cluster/replicate", replicate),
   HttpRouter.post("/cluster/leader", transfer),
   HttpRouter.post("/cluster/snapshot", takeSnapshot),
   HttpRouter.get("/cluster/export", exportSnapshot)

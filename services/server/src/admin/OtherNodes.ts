@@ -6,10 +6,17 @@
  * | lists of sessions, connections, subscriptions, slow subscribers, consumer groups, delayed messages, errors of clients, backlog and changes; whom a rule would shut out | all nodes, and put together |
  * | one session, one connection, one group, one delayed message | this node, then the others until one has it; 503 if a silent one may |
  * | deleting a retained message | all nodes, since each has a copy |
+ * | reading retained messages, on a node without a shard group | another node |
+ * | shard groups | their owners |
  * | AMQP | the node that has the tenant's virtual host; a large import is done here, through the metadata |
  *
  * Nodes ask each other by `admin/1`; who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
  */
+import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
+import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
+import { groupsOf } from "@effectmq/metadata/core/Groups"
+import { stateOf } from "@effectmq/cluster/GroupControl"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import { AmqpServer } from "@effectmq/amqp/AmqpServer"
 import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
 import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
@@ -151,6 +158,16 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
   Effect.gen(function* () {
     const nodes = yield* brokerNodes
     if (nodes === undefined) return app
+    const groups = yield* brokerGroups
+    const metadata = Option.getOrThrow(yield* Effect.serviceOption(Metadata))
+    const unserved = () => {
+      const image = metadata.image()
+      return [
+        ...new Set(
+          groupsOf(image).flatMap((group) => (["offline", "recovering"].includes(stateOf(image, group)) ? [group.owner] : []))
+        )
+      ]
+    }
     const amqp = Option.getOrUndefined(yield* Effect.serviceOption(AmqpServer))
     const state = Option.getOrUndefined(yield* Effect.serviceOption(NodeState))
     const exporter = Option.getOrUndefined(yield* Effect.serviceOption(MetricsExporter))
@@ -194,7 +211,24 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         return responseOf({ ...own, body: JSON.stringify(together(all, limit, order)) })
       })
 
-    /** `lost`: fenced nodes that may have it on their disks. */
+    /** Each group as its owner reports it. */
+    const ofOwners = (asked: Asked) =>
+      Effect.gen(function* () {
+        const own = yield* answerOf(app, asked)
+        if (own.status !== 200) return responseOf(own)
+        const groupsIn = (answer: Answered | undefined): ReadonlyArray<GroupStatus> =>
+          answer?.status === 200 ? JSON.parse(answer.body) : []
+        const ownedBy = (target: NodeTarget) =>
+          Effect.map(ask(target, asked, faultMsMax), (answer) => groupsIn(answer).filter(({ owner }) => owner === target.nodeId))
+        const reported = (yield* Effect.forEach(others(), ownedBy, { concurrency: "unbounded" })).flat()
+        const all = groupsIn(own).map((group) => {
+          const { followers, problem, sizeBytes } = reported.find(({ groupId }) => groupId === group.groupId) ?? group
+          return { ...group, followers, problem, sizeBytes }
+        })
+        return responseOf({ ...own, body: JSON.stringify(all) })
+      })
+
+    /** `lost`: the owners of shard groups that may have it and are not served. */
     const found = (asked: Asked, lost: ReadonlyArray<number>) =>
       Effect.gen(function* () {
         const own = yield* answerOf(app, asked)
@@ -234,6 +268,11 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
       if (resource === "retained" && request.method === "DELETE") {
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
       }
+      const read: Asked = { method: request.method, url: request.url, body: "", caller: yield* AdminCaller }
+      if (pathname === "/api/v1/cluster/groups") return yield* ofOwners(read)
+      const standIn = resource === "retained" ? groups?.standIn("") : undefined
+      const retained = standIn && (yield* ask(standIn, read))
+      if (retained !== undefined) return responseOf(retained)
       const isTrial = pathname === "/api/v1/acl/try/rule"
       const isList = isTrial || lists.has(resource)
       const home = resource === "amqp" ? amqp?.home?.(searchParams.get("tenant") ?? defaultTenant) : undefined
@@ -248,7 +287,7 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the virtual host, does not answer`))
       }
-      if (rest.length > 0 && !isTrial) return yield* found(asked, resource === "connections" ? [] : nodes.lost())
+      if (rest.length > 0 && !isTrial) return yield* found(asked, resource === "connections" ? [] : unserved())
       const limit = Number(searchParams.get("limit") ?? defaultLimits[resource] ?? 100)
       const isPage = resource === "sessions" && (searchParams.has("contains") || searchParams.has("after"))
       return yield* listed(asked, limit > 0 ? limit : 100, listOrders[resource] ?? isPage)

@@ -1,6 +1,7 @@
 /**
  * `/retained`: the retained messages of a tenant. A topic is one part of the path, encoded.
  */
+import { spacesOf } from "./AdminRequest.js"
 import type { RetainedSummary, RetainedView } from "@effectmq/schemas/admin/Messages"
 import type { Message } from "@effectmq/messaging/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
@@ -56,9 +57,10 @@ const showRetained = Effect.gen(function* () {
 
 const deleteRetained = Effect.gen(function* () {
   const tenantId = yield* tenant
-  const space = yield* spaceOf(yield* Messaging, tenantId)
+  const spaces = yield* spacesOf(yield* Messaging, tenantId)
   const topic = yield* pathPart("topic")
-  if (!space.retained.delete(topic)) return yield* Effect.fail(notFound(`no message is retained for ${topic}`))
+  if (spaces.filter(({ retained }) => retained.delete(topic)).length === 0)
+    return yield* Effect.fail(notFound(`no message is retained for ${topic}`))
   yield* audited(tenantId, "retained-delete", topic)
   return done
 })

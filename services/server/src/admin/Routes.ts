@@ -3,6 +3,7 @@
  *
  * The roles hold on the server by this table, and `openapi.json` is made of it. A route that does not stand here is for administrators.
  */
+import * as ShardGroups from "@effectmq/schemas/admin/ShardGroups"
 import * as Acl from "@effectmq/schemas/admin/Acl"
 import * as Alarms from "@effectmq/schemas/admin/Alarms"
 import * as Amqp from "@effectmq/schemas/admin/Amqp"
@@ -77,6 +78,22 @@ export const routes: Readonly<Record<string, RouteWords>> = {
   "GET /cluster": viewer("The nodes of the cluster", { answer: Cluster.ClusterStatus }),
   "POST /cluster/nodes": administrator("Takes a node in", { body: Cluster.AddNodeBody }),
   "DELETE /cluster/nodes/:nodeId": administrator("Takes a node out"),
+  "GET /cluster/nodes/:nodeId/loss": viewer("What the removal of a node would lose", { answer: ShardGroups.RemovalLoss }),
+  "GET /cluster/groups": viewer("The shard groups, with the lag of their replicas", {
+    answer: Schema.Array(ShardGroups.GroupStatus)
+  }),
+  "POST /cluster/drain": administrator("Moves all shard groups away from a node", {
+    body: ShardGroups.DrainBody,
+    answer: ShardGroups.GroupMoves
+  }),
+  "POST /cluster/balance": administrator("Spreads shard groups evenly", {
+    body: ShardGroups.BalanceBody,
+    answer: ShardGroups.GroupMoves
+  }),
+  "POST /cluster/replicate": administrator("Sets the replicas of all shard groups", {
+    body: ShardGroups.ReplicateBody,
+    answer: ShardGroups.GroupMoves
+  }),
   "POST /cluster/leader": administrator("Lets another node lead", { body: Cluster.TransferBody }),
   "POST /cluster/snapshot": administrator("Writes a snapshot of the metadata on this node", { answer: Cluster.SnapshotTaken }),
   "GET /cluster/export": administrator("The metadata as a file", { contentType: "application/octet-stream" }),

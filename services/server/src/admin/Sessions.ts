@@ -75,3 +75,19 @@ export interface SessionsService {
 }
 
 export class Sessions extends Context.Tag("@effectmq/server/Sessions")<Sessions, SessionsService>() {}
+
+/** Those of all shard groups on a node, as one. */
+export const mergedSessions = (groups: ReadonlyArray<TenantSessions>): TenantSessions | undefined => {
+  if (groups.length <= 1) return groups[0]
+  const having = (clientId: string) => groups.find((one) => one.get(clientId) !== undefined)
+  return {
+    persistentCount: groups.reduce((sum, one) => sum + one.persistentCount, 0),
+    get: (clientId) => having(clientId)?.get(clientId),
+    *values() {
+      for (const one of groups) yield* one.values()
+    },
+    kick: (clientId) => having(clientId)?.kick(clientId) ?? false,
+    clear: (clientId) => having(clientId)?.clear?.(clientId),
+    delete: (clientId) => having(clientId)?.delete(clientId) ?? false
+  }
+}

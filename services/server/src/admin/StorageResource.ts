@@ -3,7 +3,7 @@
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import * as TopicKeeper from "../TopicKeeper.js"
+import * as TopicKeeper from "@effectmq/cluster/TopicKeeper"
 import { AdminError, audited, ok } from "./AdminRequest.js"
 
 const open = Effect.gen(function* () {

@@ -1,6 +1,7 @@
 /**
  * What a topic holds: its shards, found, read and removed.
  */
+import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { TopicPartition, TopicRecord, TopicRecords } from "@effectmq/schemas/admin/Topics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset, batchIsControl } from "@effectmq/schemas/record/RecordBatch"
@@ -143,6 +144,9 @@ export const read = (
     return { records, nextOffset, endOffset }
   })
 
-/** Removes all that is stored under the name of the topic. */
+/** Removes all that is stored under the name of the topic. Moving groups see to that themselves. */
 export const remove = (topic: StoredShards.StoredTopic): Effect.Effect<void, AdminError, ShardEngines> =>
-  Effect.flatMap(ShardEngines, (engines) => StoredShards.remove(engines, topic)).pipe(Effect.mapError(refused))
+  Effect.flatMap(ShardEngines, (engines) => StoredShards.remove(engines, topic)).pipe(
+    Effect.unlessEffect(areMoving),
+    Effect.mapError(refused)
+  )

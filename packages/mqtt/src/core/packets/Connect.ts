@@ -1,6 +1,7 @@
 /**
  * CONNECT and CONNACK [MQTT5 3.1, 3.2]: judges the packet, has the client authenticated, opens its session, answers.
  */
+import type { Authenticated } from "../ConnectionContext.js"
 import { encodeAuth } from "../../codec/Auth.js"
 import { encodeConnack } from "../../codec/Connack.js"
 import { packetSizeAt } from "../../codec/PacketParser.js"
@@ -143,27 +144,37 @@ const answered = (machine: ConnectionMachine, answer: LoginAnswer): void => {
  * In a cluster the client id must be this connection's before anything else; where the session is on another node, that one has the
  * connection from here on. An id of ours nobody else has.
  */
-const claimId = (machine: ConnectionMachine, admission: Admission, data: Uint8Array | undefined): void => {
-  const { clientId, connect, context } = machine
-  const { clientIds, relay } = context
-  if (clientIds === undefined || machine.relayed !== undefined || connect?.clientId === "") {
-    admitAlive(machine, admission, data, () => {})
-    return
+const claimId = (machine: ConnectionMachine, client: Authenticated, data: Uint8Array | undefined): void => {
+  const { clientId, connect, context, relayed } = machine
+  const { principal, tenant } = client
+  if (tenant !== undefined) return admitAlive(machine, { ...client, tenant }, data, () => {})
+  const isWaiting = () => machine.state === "authenticating"
+  const request = {
+    tenant: principal.tenant,
+    clientId,
+    isClean: connect?.cleanStart === true,
+    isAssigned: connect?.clientId === "",
+    relayed,
+    isWaiting
   }
-  const { principal } = admission
   machine.connection.answering?.(true)
-  clientIds.claim(principal.tenant, clientId, connect?.cleanStart === true, ({ home, settled }) => {
+  context.clientIds?.place(request, (place, settled) => {
+    const { relay } = context
     machine.connection.answering?.(false)
-    if (machine.state !== "authenticating") {
+    if (!isWaiting()) {
       settled()
-    } else if (home === undefined || relay === undefined) {
-      admitAlive(machine, admission, data, settled)
-    } else {
+    } else if (place.is === "here") {
+      admitAlive(machine, { ...client, tenant: place.tenant }, data, settled)
+    } else if (place.is === "there" && relay !== undefined) {
       const authenticationData = data && Buffer.from(data).toString("base64")
-      const word: RelayedLogin = { principal, authenticationData }
+      const word: RelayedLogin = { principal, authenticationData, groupId: place.groupId }
       machine.handTo((first) =>
-        relay.pass(machine.connection, home, { protocol: "mqtt", word, first, answered: settled, packetSizeAt })
+        relay.pass(machine.connection, place.home, { protocol: "mqtt", word, first, answered: settled, packetSizeAt })
       )
+    } else {
+      settled()
+      const why = place.is === "unavailable" ? place.why : "the session is on another node"
+      refuseLogin(machine, { reasonCode: ReasonCode.serverUnavailable, message: `${why}: try again`, tenant: principal.tenant })
     }
   })
 }
@@ -204,6 +215,7 @@ const admitAlive = (
 const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Array | undefined): void => {
   const packet = machine.connect as ConnectPacket
   const { context, clientId } = machine
+  if (admission.tenant.isClosed?.() === true) return refuseLogin(machine, shuttingDown)
   const { user } = admission.principal
   let will: Will | undefined = packet.will
   if (will !== undefined) {

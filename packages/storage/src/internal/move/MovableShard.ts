@@ -4,8 +4,8 @@
  * Invariant: while the last records are copied, appends are held back. They have their offsets, and go to whichever engine has the shard
  * then; what that one refuses is refused, with all that follows it.
  */
+import { ForwardingShard } from "../../ForwardingShard.js"
 import { batchLastOffsetDelta, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
-import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
@@ -26,57 +26,28 @@ interface Held {
 
 type Listener = (committedOffset: number) => void
 
-export class MovableShard implements Shard {
+export class MovableShard extends ForwardingShard {
   private held: Held | undefined
   private readonly stopByListener = new Map<object, { readonly listener: Listener; stop: () => void }>()
-
-  constructor(
-    private shard: Shard,
-    readonly id: ShardId
-  ) {}
 
   /** The shard of the engine that has it now. */
   get current(): Shard {
     return this.shard
   }
 
-  startOffset(): number {
-    return this.shard.startOffset()
-  }
-
-  committedOffset(): number {
-    return this.shard.committedOffset()
-  }
-
-  localStartOffset(): number {
-    return this.shard.localStartOffset?.() ?? this.shard.startOffset()
-  }
-
-  tieredEndOffset(): number {
-    return this.shard.tieredEndOffset?.() ?? 0
-  }
-
-  drop(from: number, to: number): void {
-    this.shard.drop?.(from, to)
-  }
-
-  endOffset(): number {
+  override endOffset(): number {
     return this.held?.endOffset ?? this.shard.endOffset()
   }
 
-  sizeBytes(): number {
-    return this.shard.sizeBytes()
-  }
-
-  isCongested(): boolean {
+  override isCongested(): boolean {
     return this.held !== undefined || this.shard.isCongested?.() === true
   }
 
-  append(batch: Uint8Array, done: AppendCallback): number {
+  override append(batch: Uint8Array, done: AppendCallback): number {
     return this.held === undefined ? this.shard.append(batch, done) : this.hold(this.held, batch, done)
   }
 
-  read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+  override read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     return Effect.suspend(() => {
       const { shard } = this
       return Effect.catchIf(
@@ -88,7 +59,7 @@ export class MovableShard implements Shard {
     })
   }
 
-  onCommitted(listener: Listener): () => void {
+  override onCommitted(listener: Listener): () => void {
     const key = {}
     this.stopByListener.set(key, { listener, stop: this.shard.onCommitted(listener) })
     return () => {
@@ -97,11 +68,7 @@ export class MovableShard implements Shard {
     }
   }
 
-  trim(offset: number): Effect.Effect<void, StorageError> {
-    return Effect.suspend(() => this.shard.trim(offset))
-  }
-
-  offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
+  override offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
     return Effect.suspend(() => {
       const { shard } = this
       return Effect.catchIf(

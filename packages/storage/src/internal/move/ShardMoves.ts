@@ -65,6 +65,7 @@ export class ShardMoves {
     const { backup, definitions, fenced, hasTier, isShared, tierFault, unsupported } = engine
     return {
       name: engine.name,
+      batchBytesMax: engine.batchBytesMax,
       open: (id, options) => (isOwn(id) ? engine.open(id, options) : this.openOnce(engine, id, options)),
       list: Effect.map(engine.list, (ids) => ids.filter((id) => !isMarker(id))),
       remove: (id) => (isOwn(id) ? engine.remove(id) : this.remove(engine, id)),

@@ -1,54 +1,13 @@
 /**
  * Copies batches from one shard to another, offsets and all. A copy that was broken off goes on where the other shard ends.
  */
-import {
-  batchBaseOffset,
-  batchEndOffset,
-  batchHeaderSizeBytes,
-  batchLayout,
-  batchMagic,
-  sealBatch
-} from "@effectmq/schemas/record/RecordBatch"
+import { denseBatches } from "../../denseBatches.js"
 import * as Effect from "effect/Effect"
 import type { AppendCallback, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
 
 /** Each piece waits for its engine: an object store takes as long for little as for this. */
 const readBytesMax = 8 * 1024 * 1024
-/** Offsets that one batch can span. */
-const spanMax = 2 ** 31 - 1
-
-/** A batch without records that takes `count` offsets: where compaction or retention left nothing. */
-const emptyBatch = (count: number): Buffer => {
-  const batch = Buffer.alloc(batchHeaderSizeBytes)
-  batch[batchLayout.magic] = batchMagic
-  batch.writeInt32BE(-1, batchLayout.partitionLeaderEpoch)
-  batch.writeInt32BE(count - 1, batchLayout.lastOffsetDelta)
-  for (const at of [batchLayout.baseTimestamp, batchLayout.maxTimestamp, batchLayout.producerId]) batch.writeBigInt64BE(-1n, at)
-  batch.writeInt16BE(-1, batchLayout.producerEpoch)
-  batch.writeInt32BE(-1, batchLayout.baseSequence)
-  sealBatch(batch, 0, batch.length, 0)
-  return batch
-}
-
-/** The batches, with empty ones where there are gaps, so that the offsets from `offset` on are dense. */
-const dense = (batches: ReadonlyArray<Uint8Array>, offset: number, endOffset: number): Array<Buffer> => {
-  const all: Array<Buffer> = []
-  let next = offset
-  const fill = (to: number) => {
-    for (; next < to; next += Math.min(to - next, spanMax)) all.push(emptyBatch(Math.min(to - next, spanMax)))
-  }
-  for (const batch of batches) {
-    if (batchEndOffset(batch) <= next) continue
-    fill(batchBaseOffset(batch))
-    // Its shard's own bytes must not be written to.
-    all.push(Buffer.from(batch))
-    next = batchEndOffset(batch)
-  }
-  fill(endOffset)
-  return all
-}
-
 /** Appends all, in order; stops at the first that is refused. */
 const appendAll = (shard: Shard, batches: ReadonlyArray<Buffer>): Effect.Effect<void, StorageError> =>
   Effect.async((resume) => {
@@ -74,7 +33,7 @@ export const copyCommitted = (source: Shard, target: Shard): Effect.Effect<numbe
     while (target.endOffset() < limit) {
       const from = Math.max(target.endOffset(), source.startOffset())
       const { batches, nextOffset } = yield* source.read(from, { bytesMax: readBytesMax })
-      const whole = dense(batches, target.endOffset(), nextOffset)
+      const whole = denseBatches(batches, target.endOffset(), nextOffset)
       const before = target.endOffset()
       yield* appendAll(target, whole)
       if (target.endOffset() <= before) {

@@ -1,0 +1,124 @@
+/**
+ * AMQP's controller: opens the virtual hosts of each shard group on this node, and presents them as one set.
+ */
+import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
+import { type Activations, type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
+import { Messaging } from "@effectmq/messaging/Messaging"
+import { topicOf } from "@effectmq/metadata/core/Image"
+import { amqpHomesTopic, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Option from "effect/Option"
+import { type HostHome, homeElsewhere } from "../cluster/HostHomes.js"
+import { Definitions } from "../Definitions.js"
+import type { VirtualHost } from "../exchanges/VirtualHost.js"
+import { Queues } from "../Queues.js"
+import { openTopics } from "../SharedTopics.js"
+import { VirtualHosts, type VirtualHostsParts } from "../VirtualHosts.js"
+
+type CommonParts = Omit<VirtualHostsParts, "definitions" | "queues" | "topics">
+/** Ends the connections of these virtual hosts. */
+type Leave = (hosts: ReadonlySet<VirtualHost>) => void
+
+const partsOf = (common: CommonParts) =>
+  Effect.map(
+    Effect.all([Definitions, Queues, Messaging]),
+    ([definitions, queues, messaging]): VirtualHostsParts => ({
+      ...common,
+      definitions,
+      queues,
+      topics: (tenant) => openTopics(messaging, tenant)
+    })
+  )
+
+const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataService | undefined, leave: Leave) =>
+  Effect.gen(function* () {
+    const parts = yield* partsOf(common)
+    const { definitions } = parts
+    const hosts = new VirtualHosts(parts)
+    const run = yield* FiberSet.makeRuntime<never>()
+    /** Elsewhere nobody may gather messages in its queues. */
+    const isOwn = (tenant: string) =>
+      metadata === undefined || !sharesPartitions(metadata.image()) || hostGroupOf(metadata.image(), tenant) === group.groupId
+    const openOwn = Effect.suspend(() => {
+      const closed = definitions.tenants().filter((tenant) => hosts.get(tenant) === undefined && isOwn(tenant))
+      return Effect.forEach(
+        closed.filter((tenant) => (definitions.of(tenant) ?? []).length > 0),
+        (tenant) => hosts.open(tenant),
+        { discard: true }
+      )
+    })
+    const stopDefinitions = definitions.onChange((tenant, changes) => {
+      hosts.changed(tenant, changes)
+      // An import on another node can give a virtual host its first queues.
+      const isNew = hosts.get(tenant) === undefined && isOwn(tenant) && changes.some(({ change }) => change === "put")
+      if (isNew) run(Effect.zipRight(Effect.yieldNow(), hosts.open(tenant)))
+    })
+    const leaveWhere = (isLeaving: (tenant: string) => boolean) =>
+      leave(new Set([...hosts.all()].flatMap(([tenant, host]) => (isLeaving(tenant) ? [host] : []))))
+    const stopSlots = metadata?.onChange(({ after, before }) => {
+      if (topicOf(after, defaultTenant, amqpHomesTopic) === topicOf(before, defaultTenant, amqpHomesTopic)) return
+      leaveWhere((tenant) => (hostGroupOf(after, tenant) ?? group.groupId) !== group.groupId)
+      run(openOwn)
+    })
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        stopDefinitions()
+        stopSlots?.()
+      })
+    )
+    group.onLeave(() => leaveWhere(() => true))
+    yield* openOwn
+    return hosts
+  })
+
+export class NodeHosts extends VirtualHosts {
+  private constructor(
+    parts: VirtualHostsParts,
+    private readonly groups: Activations<VirtualHosts>,
+    private readonly metadata: MetadataService | undefined,
+    private readonly nodeId: number | undefined
+  ) {
+    super(parts)
+  }
+
+  static make(common: CommonParts, leave: Leave) {
+    return Effect.gen(function* () {
+      const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
+      const nodeId = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))?.nodeId
+      const groups = yield* register((group) => activate(group, common, metadata, leave))
+      yield* FixedPlacement.start
+      return new NodeHosts(yield* partsOf(common), groups, metadata, nodeId)
+    })
+  }
+
+  readonly home = (tenant: string): HostHome =>
+    this.metadata === undefined || this.groupOf(tenant) !== undefined
+      ? { is: "here" }
+      : homeElsewhere(this.metadata.image(), this.nodeId, tenant)
+
+  override get(tenant: string): VirtualHost | undefined {
+    return this.groupOf(tenant)?.get(tenant)
+  }
+
+  override all(): Iterable<readonly [tenant: string, host: VirtualHost]> {
+    return this.groups.all().flatMap((hosts) => [...hosts.all()])
+  }
+
+  override open(tenant: string): Effect.Effect<VirtualHost> {
+    return Effect.suspend(() => this.groupOf(tenant)?.open(tenant) ?? this.detached(tenant))
+  }
+
+  /** For a client: undefined if it has left this node meanwhile. */
+  openLive(tenant: string): Effect.Effect<VirtualHost | undefined> {
+    return Effect.map(this.open(tenant), (host) => (this.get(tenant) === host ? host : undefined))
+  }
+
+  private groupOf(tenant: string): VirtualHosts | undefined {
+    const image = this.metadata?.image()
+    return image !== undefined && sharesPartitions(image) ? this.groups.get(hostGroupOf(image, tenant)) : this.groups.all()[0]
+  }
+}

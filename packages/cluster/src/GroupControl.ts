@@ -1,0 +1,132 @@
+/**
+ * What operators see of shard groups and do with them, through any node. A command only sets targets: the owners move the data.
+ */
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { groupsReducedWithout } from "@effectmq/metadata/core/decideGroups"
+import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
+import { holdingsOfGroups } from "@effectmq/metadata/core/Holdings"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { isInternalTopic } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { GroupMoves, GroupProgress, GroupStatus, RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
+import {
+  InvalidField,
+  InvalidMembership,
+  type MetadataError,
+  UnknownNode,
+  UpgradeNeeded
+} from "@effectmq/schemas/errors/MetadataError"
+import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
+import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import * as Effect from "effect/Effect"
+import { balance as balanced } from "./core/balance.js"
+import { isSameSet, Layout, withPreferred } from "./core/Layout.js"
+import { reconcile } from "./core/reconcile.js"
+
+export const stateOf = (image: Image, group: ShardGroup): GroupStatus["state"] => {
+  const { copies, inSync, isOpen, owner, replicas, target } = group
+  if (isOffline(image, group)) return "offline"
+  if (!isOpen || !isAlive(image, owner)) return "recovering"
+  if (!isSameSet(replicas, target) || (owner !== target[0] && isAlive(image, target[0] as number))) return "moving"
+  return inSync.filter((nodeId) => isAlive(image, nodeId)).length < copies ? "degraded" : "online"
+}
+
+export const statusOf = (image: Image, progress: ReadonlyArray<GroupProgress> = []): ReadonlyArray<GroupStatus> => {
+  const layout = new Layout(image)
+  const counts = new Map<number, number>()
+  for (const { name, owners = [] } of image.topicsByName.values()) {
+    if (!isInternalTopic(name)) for (const groupId of owners) counts.set(groupId, (counts.get(groupId) ?? 0) + 1)
+  }
+  return groupsOf(image).map((group) => {
+    const { copies, epoch, groupId, owner, replicas, target } = group
+    return {
+      groupId,
+      state: stateOf(image, group),
+      owner,
+      epoch,
+      replicas,
+      inSync: group.inSync.filter((nodeId) => isAlive(image, nodeId)),
+      target,
+      copies,
+      sharesHost: replicas.some((nodeId) => layout.overlap(nodeId, replicas)[0] > 0),
+      partitions: counts.get(groupId) ?? 0,
+      followers: [],
+      ...progress.find((one) => one.groupId === groupId)
+    }
+  })
+}
+
+/** `sharedEngines`: their partitions outlive every node. */
+export const lossOf = (image: Image, nodeId: number, sharedEngines: ReadonlyArray<string>): RemovalLoss => {
+  const lostGroups = groupsOf(image).flatMap(({ groupId, replicas }) => (isSameSet(replicas, [nodeId]) ? [groupId] : []))
+  // Of two replicas each has all that was acknowledged.
+  const reduced = groupsReducedWithout(image, nodeId).filter(({ groupId }) => (groupOf(image, groupId)?.replicas.length ?? 0) > 2)
+  const holdings = holdingsOfGroups(image, lostGroups, ({ engine }) => !sharedEngines.includes(engine))
+  return { lostGroups, ...holdings, reducedGroups: reduced.map(({ groupId }) => groupId) }
+}
+
+interface Change {
+  readonly groups: ReadonlyArray<ShardGroup>
+  readonly locations: ReadonlyArray<NodeLocation>
+}
+
+const withChange = (image: Image, { groups, locations }: Change): Image => ({
+  ...image,
+  groupsById: groups.reduce((table, one) => table.set(String(one.groupId), one), image.groupsById),
+  locationsByNode: locations.reduce((table, one) => table.set(String(one.nodeId), one), image.locationsByNode)
+})
+
+/** Answers the moves that follow from the change. It is decided again if an owner has changed a group meanwhile. */
+const change = (
+  decide: (layout: Layout) => Change | MetadataError,
+  isDryRun = false
+): Effect.Effect<GroupMoves, MetadataError, Metadata | Controller> =>
+  Effect.gen(function* () {
+    const image = yield* (yield* Metadata).sync
+    const old = [...image.nodesById.values()].find(({ version }) => !isAtLeast(version, shardGroupsSince))
+    if (old !== undefined)
+      return yield* new UpgradeNeeded({ release: shardGroupsSince, nodeId: old.nodeId, version: old.version })
+    const fixed = groupsOf(image).find(isImplicit)
+    if (fixed !== undefined) {
+      const reason =
+        image.nodesById.size < 2
+          ? "it is the only node: add others first"
+          : "it has not registered its shard group yet: try again when it serves"
+      return yield* new InvalidMembership({ nodeId: fixed.owner, reason })
+    }
+    const decided = decide(new Layout(image))
+    if ("_tag" in decided) return yield* Effect.fail(decided)
+    if (!isDryRun) yield* (yield* Controller).submit({ _tag: "ChangeGroups", ...(yield* stamp), ...decided })
+    const after = withChange(image, decided)
+    const moves = groupsOf(withChange(after, { groups: reconcile(after), locations: [] })).flatMap(
+      ({ groupId, owner, replicas, target }) => {
+        const before = groupOf(image, groupId)?.target ?? target
+        return String(before) === String(target) ? [] : [{ groupId, from: withPreferred(replicas, owner), to: target }]
+      }
+    )
+    return { moves }
+  }).pipe(Effect.retry({ times: 10, while: (error) => error._tag === "InvalidField" && error.field === "revision" }))
+
+export const drain = (nodeId: number, isDraining = true) =>
+  change((layout) => {
+    const location = layout.locationOf(nodeId)
+    if (location === undefined) return new UnknownNode({ nodeId })
+    if (location.processOf !== undefined)
+      return new InvalidMembership({ nodeId, reason: `it is a process of node ${location.processOf}: drain that` })
+    if (isDraining && layout.available.every((other) => other === nodeId))
+      return new InvalidMembership({ nodeId, reason: "no other node can take its groups" })
+    return { groups: [], locations: [{ ...location, isDraining }] }
+  })
+
+export const balance = (isDryRun: boolean) => change(({ image }) => ({ groups: balanced(image), locations: [] }), isDryRun)
+
+export const replicate = (copies: number) =>
+  change(({ available, groups }) =>
+    copies > available.length
+      ? new InvalidField({
+          field: "replicas",
+          value: String(copies),
+          reason: `only ${available.length} nodes are alive and not draining`
+        })
+      : { groups: groups.map((group) => changed(group, { copies })), locations: [] }
+  )

@@ -1,0 +1,248 @@
+/**
+ * `ShardGroups` for a node of a cluster: groups are replicated, fail over, and move on command.
+ *
+ * Provide `layer` below the protocols, and put `started` above them: groups are activated once all controllers are registered.
+ */
+import { acceptOwner } from "@effectmq/journal/acceptOwner"
+import { Replica } from "@effectmq/journal/Replica"
+import { Controller, randomId } from "@effectmq/metadata/Controller"
+import { groupOf, groupsOf, isAlive, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
+import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { Meters } from "@effectmq/metrics/Meters"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { Relay } from "@effectmq/network/Relay"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
+import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
+import { groupLinkChannel } from "@effectmq/schemas/rpc/GroupLink"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Runtime from "effect/Runtime"
+import * as Schedule from "effect/Schedule"
+import { isSettled } from "./core/Layout.js"
+import type { Registration } from "./internal/Activation.js"
+import { claimStored } from "./internal/claimStored.js"
+import { GroupLinks } from "./internal/GroupLinks.js"
+import { groupMeters, registerGroupMeters } from "./internal/GroupMeters.js"
+import { joinGroups } from "./internal/joinGroups.js"
+import { LocalGroup, storesOn } from "./internal/LocalGroup.js"
+import { namespace } from "./internal/namespace.js"
+import { placePartitions, reconcileGroups } from "./internal/Reconciler.js"
+import type { TenureHost } from "./internal/Tenure.js"
+import { onPlacementChange } from "./internal/Wakeup.js"
+import { type GroupController, ShardGroups, type ShardGroupsService } from "./ShardGroups.js"
+import type { SharedStores } from "./SharedStores.js"
+
+export interface MovingGroupsOptions {
+  readonly nodeId: number
+  /** Replicas are spread over hosts, then racks. */
+  readonly host: string
+  readonly rack?: string | undefined
+  /** The node whose disk this process shares. */
+  readonly processOf?: number | undefined
+  /** Of each group, if this node founds a cluster without data; 3. With more than one it waits for a second node. */
+  readonly replicas?: number | undefined
+  /** How many groups the cluster has for this node; 2. */
+  readonly groups?: number | undefined
+  /** How long a node is fenced before its replicas are rebuilt on a spare one; 5 minutes. */
+  readonly rebuildAfterMs?: number | undefined
+  /** The engines whose store all nodes use. */
+  readonly stores?: SharedStores | undefined
+}
+
+const againMs = 50
+/** How long the start waits for other nodes, and the stop for its groups to be handed over. */
+const settleMsMax = 10_000
+
+const make = (options: MovingGroupsOptions) =>
+  Effect.gen(function* () {
+    const { groups = 2, nodeId, processOf, rack, rebuildAfterMs = 300_000, replicas = 3, stores } = options
+    const metadata = yield* Metadata
+    const engines = yield* ShardEngines
+    const logEngine = yield* engines.engine("file")
+    const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
+    const relay = Option.getOrUndefined(yield* Effect.serviceOption(Relay))
+    const runtime = yield* Effect.runtime<never>()
+    const services = yield* Effect.context<Metadata | Controller | ShardEngines>()
+    const run = <A, E>(effect: Effect.Effect<A, E>): Promise<A> =>
+      Runtime.runPromiseExit(runtime)(effect).then((exit) =>
+        exit._tag === "Success" ? exit.value : Promise.reject(Cause.squash(exit.cause))
+      )
+
+    const incarnation = randomId()
+    const registrations: Array<Registration> = []
+    const locals = new Map<number, LocalGroup>()
+    const running = yield* FiberSet.make<void>()
+    const fork = yield* FiberSet.runtime(running)<never>()
+    let phase: "starting" | "running" | "stopping" = "starting"
+    const host: TenureHost = {
+      nodeId,
+      metadata,
+      controller: yield* Controller,
+      meters: groupMeters(yield* Meters),
+      links: new GroupLinks(nodeId, metadata, transport),
+      stores,
+      registrations,
+      active: [],
+      isStopping: () => phase === "stopping",
+      connect: async (other, acceptor) => {
+        const address = metadata.image().nodesById.get(String(other))?.rpcAddress
+        if (address === undefined || transport === undefined || !isAlive(metadata.image(), other))
+          throw new Error(`node ${other} is offline`)
+        return run(transport.connect({ nodeId: other, address }, journalChannel, acceptor))
+      }
+    }
+
+    const replicaOf = (groupId: number): Replica => {
+      const inGroup = (engine: ShardEngineService) => namespace(engine, groupId, nodeId)
+      const local = engines.all.filter(({ isShared }) => isShared !== true).map(inGroup)
+      let said = ""
+      const warn = (message: string) => {
+        if (message !== said) void run(Effect.annotateLogs(Effect.logWarning(message), { group: groupId }))
+        said = message
+      }
+      const volatileEngines = local.filter(({ name }) => name === "memory")
+      return new Replica({
+        engines: local.filter((one) => !volatileEngines.includes(one)),
+        volatileEngines,
+        logEngine: inGroup(logEngine),
+        run,
+        warn
+      })
+    }
+
+    const follow = (image: Image): void => {
+      for (const local of locals.values()) local.follow()
+      host.links.closeStale()
+      relay?.retain?.((other) => isAlive(image, other))
+      for (const { groupId } of phase === "running" ? groupsOf(image) : []) {
+        if (locals.has(groupId)) continue
+        const local = new LocalGroup(groupId, replicaOf(groupId), host, incarnation)
+        locals.set(groupId, local)
+        fork(Effect.annotateLogs(Effect.interruptible(local.run), { group: groupId }))
+      }
+    }
+
+    const replicaFor = async (groupId: number, epoch: number, owner: number) => {
+      const isNamed = (image: Image) => {
+        const group = groupOf(image, groupId)
+        return group?.epoch === epoch && group.owner === owner && storesOn(group, nodeId)
+      }
+      if (phase === "starting") return undefined
+      return isNamed(metadata.image()) || isNamed(await run(metadata.sync)) ? locals.get(groupId)?.replica : undefined
+    }
+
+    yield* Effect.addFinalizer(() =>
+      Effect.promise(() => Promise.all(Array.from(locals.values(), ({ replica }) => replica.close())))
+    )
+    yield* onPlacementChange(metadata, follow)
+    yield* reconcileGroups(rebuildAfterMs)
+    yield* placePartitions(stores === undefined ? [] : yield* stores.enginesOf(nodeId))
+    if (transport !== undefined) {
+      yield* transport.accept(groupLinkChannel, host.links.accept)
+      yield* transport.accept(journalChannel, (link) => acceptOwner({ replicaFor, canOwn: () => phase === "running" }, link))
+    }
+
+    const until = (holds: (image: Image) => boolean) =>
+      Effect.gen(function* () {
+        while (!holds(metadata.image())) yield* Effect.sleep(againMs)
+      })
+    const persist = <A, R>(effect: Effect.Effect<A, { readonly message: string }, R>) =>
+      Effect.retry(
+        Effect.tapError(effect, ({ message }) => Effect.logDebug(`shard groups wait: ${message}`)),
+        Schedule.spaced(4 * againMs)
+      )
+    const begin = Effect.sync(() => {
+      if (phase === "starting") phase = "running"
+      follow(metadata.image())
+    })
+    const canJoin = (image: Image) => sharesPartitions(image) && isEveryNodeAtLeast(image, shardGroupsSince)
+    const location = {
+      nodeId,
+      host: options.host,
+      groups,
+      ...(rack === undefined ? {} : { rack }),
+      ...(processOf === undefined ? {} : { processOf })
+    }
+
+    const takePart = Effect.gen(function* () {
+      // Old metadata could name this node as the owner of a group that has left it.
+      yield* persist(metadata.sync)
+      const hasShards = (yield* persist(namespace(logEngine, nodeId, nodeId).list)).length > 0
+      yield* until((image) => image.nodesById.has(String(nodeId)) && (hasShards || replicas === 1 || sharesPartitions(image)))
+      const hasData = hasShards || !canJoin(metadata.image())
+      if (hasData) yield* begin
+      yield* until(sharesPartitions)
+      if (!metadata.image().groupsById.has(String(nodeId))) yield* persist(claimStored(nodeId, hasData))
+      // A node that is removed and added again while it runs joins again.
+      for (;;) {
+        if (!canJoin(metadata.image())) yield* begin
+        yield* until(canJoin)
+        yield* persist(joinGroups({ location, incarnation, replicas, hasData: phase !== "starting" }))
+        yield* begin
+        const isAddedAgain = ({ locationsByNode, nodesById }: Image) =>
+          nodesById.has(String(nodeId)) && !locationsByNode.has(String(nodeId))
+        while (!isAddedAgain(metadata.image())) yield* Effect.sleep(20 * againMs)
+      }
+    })
+
+    const isReady = (image: Image): boolean =>
+      phase === "running" &&
+      (!sharesPartitions(image) || hostGroupOf(image, defaultTenant) !== undefined) &&
+      groupsOf(image).every((group) => {
+        if (isOffline(image, group) || !storesOn(group, nodeId)) return true
+        if (isImplicit(group) && canJoin(image)) return false
+        if (group.owner === nodeId && locals.get(group.groupId)?.tenure?.activation.isServing !== true) return false
+        return group.inSync.includes(nodeId) && (isSettled(group) || !isAlive(image, group.target[0] as number))
+      })
+
+    const stop = Effect.suspend(() => {
+      phase = "stopping"
+      follow(metadata.image())
+      const handedOver = Effect.timeoutOption(Effect.interruptible(FiberSet.awaitEmpty(running)), settleMsMax)
+      return Effect.zipRight(handedOver, FiberSet.clear(running))
+    })
+
+    const service: ShardGroupsService = {
+      register: <A, E, R>(controller: GroupController<A, E, R>) =>
+        Effect.map(Effect.context<R>(), (context) => {
+          if (phase !== "starting") throw new Error("a controller must be registered below MovingGroups.started")
+          const registration = { controller, context } as unknown as Registration
+          registrations.push(registration)
+          return {
+            get: (groupId) => host.active.find((one) => one.groupId === groupId)?.values.get(registration) as A | undefined,
+            all: () => host.active.map(({ values }) => values.get(registration) as A)
+          }
+        }),
+      start: Effect.gen(function* () {
+        yield* Effect.addFinalizer(() => stop)
+        yield* Effect.forkScoped(Effect.interruptible(Effect.provide(takePart, services)))
+        const untilMs = performance.now() + settleMsMax
+        const isLoading = () => [...locals.values()].some(({ tenure }) => tenure?.isLoading === true)
+        yield* Effect.interruptible(
+          until((image) => isReady(image) || metadata.isStale() || (performance.now() > untilMs && !isLoading()))
+        )
+      }),
+      progress: () => [...locals.values()].flatMap(({ progress }) => progress ?? [])
+    }
+    registerGroupMeters(yield* Meters, () => metadata.image(), service.progress)
+    return service
+  })
+
+/** Needs the engine `file`, which stores the journals. */
+export const layer = (
+  options: MovingGroupsOptions
+): Layer.Layer<ShardGroups, StorageError, Metadata | Controller | ShardEngines | Meters> =>
+  Layer.scoped(ShardGroups, make(options))
+
+export const started: Layer.Layer<never, never, ShardGroups> = Layer.scopedDiscard(
+  Effect.flatMap(ShardGroups, ({ start }) => start)
+)

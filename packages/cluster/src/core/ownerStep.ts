@@ -1,0 +1,44 @@
+/**
+ * What the owner of an open, replicated group does next to bring it to its target.
+ */
+import type { ReplicaProgress } from "@effectmq/journal/Owner"
+import { quorumOf } from "@effectmq/metadata/core/Groups"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import { isSameSet } from "./Layout.js"
+
+export type OwnerStep =
+  | { readonly is: "handOver"; readonly to: number; readonly replicas: ReadonlyArray<number> }
+  | { readonly is: "changeReplicas"; readonly replicas: ReadonlyArray<number> }
+  | { readonly is: "report"; readonly inSync: ReadonlyArray<number> }
+
+/** Clients pause while a new replica syncs what it still lacks. */
+const lagBytesMax = 32 * 1024 * 1024
+
+/** Its shards are written without a journal. */
+export const isDirect = ({ copies, replicas, target }: ShardGroup): boolean =>
+  copies === 1 && replicas.length === 1 && isSameSet(replicas, target)
+
+/** `mustLeave`: the node stops, or its disk takes no writes. */
+export const ownerStep = (
+  group: ShardGroup,
+  progressOf: (nodeId: number) => ReplicaProgress,
+  mustLeave: boolean
+): OwnerStep | undefined => {
+  const { owner, replicas, target } = group
+  const isClose = (nodeId: number) => progressOf(nodeId).isInSync && (progressOf(nodeId).lagBytes ?? 0) < lagBytesMax
+  const canTake = (nodeId: number) => nodeId !== owner && isClose(nodeId) && progressOf(nodeId).canOwn
+  if (mustLeave) {
+    const able = [...new Set([...target, ...replicas])].filter((nodeId) => replicas.includes(nodeId) && canTake(nodeId))
+    return able.length < quorumOf(replicas) ? undefined : { is: "handOver", to: able[0] as number, replicas }
+  }
+  const preferred = target[0] as number
+  const isTargetReady =
+    target.filter(isClose).length >= quorumOf(target) && target.every((nodeId) => replicas.includes(nodeId) || isClose(nodeId))
+  if (isTargetReady) {
+    const to = (target.includes(owner) ? [preferred] : target).find(canTake)
+    if (to !== undefined) return { is: "handOver", to, replicas: target }
+    if (target.includes(owner) && !isSameSet(replicas, target)) return { is: "changeReplicas", replicas: target }
+  }
+  const inSync = replicas.filter((nodeId) => progressOf(nodeId).isInSync)
+  return group.isOpen && isSameSet(inSync, group.inSync) ? undefined : { is: "report", inSync }
+}

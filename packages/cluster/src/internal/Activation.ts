@@ -1,0 +1,134 @@
+/**
+ * The controllers of one group while this node owns it, with the services that they see.
+ */
+import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import { Meters, type MetersService } from "@effectmq/metrics/Meters"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Scope from "effect/Scope"
+import type { ActiveGroup, GroupController } from "../ShardGroups.js"
+import type { SharedStores } from "../SharedStores.js"
+import type { GroupLinks, LinkOwner } from "./GroupLinks.js"
+import { followOwners } from "./sharedPartitions.js"
+import { WriteGate } from "./WriteGate.js"
+
+export interface Registration {
+  readonly controller: GroupController<unknown, unknown, never>
+  /** Of the layer that registered it. */
+  readonly context: Context.Context<never>
+}
+
+export interface ActivationHost {
+  readonly metadata: MetadataService
+  readonly controller: ControllerService
+  readonly meters: Effect.Effect<MetersService, never, Scope.Scope>
+  readonly links: GroupLinks
+  readonly stores: SharedStores | undefined
+  readonly registrations: ReadonlyArray<Registration>
+  /** The first group first. */
+  readonly active: Array<Activation>
+  readonly nodeId: number
+}
+
+const lost = new MetadataUnavailable({ reason: "closed", message: "the shard group has moved to another node" })
+const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+
+const deletes = (command: MetadataCommand): boolean =>
+  command._tag === "DeleteTopic" || (command._tag === "ChangeAmqp" && command.deleted.length > 0)
+
+export class Activation implements ActiveGroup, LinkOwner {
+  readonly values = new Map<Registration, unknown>()
+  readonly gate = new WriteGate()
+  isServing = false
+  isLeaving = false
+  /** Lost, or closed. */
+  isOver = false
+  private services = Context.empty()
+  private readonly leaveListeners: Array<() => void> = []
+  private readonly deferred: Array<Effect.Effect<void, never, Scope.Scope>> = []
+
+  constructor(
+    readonly groupId: number,
+    readonly epoch: number,
+    private readonly host: ActivationHost
+  ) {}
+
+  isLost(): boolean {
+    return this.isOver
+  }
+
+  isFirst(): boolean {
+    return this.host.active[0] === this
+  }
+
+  onLeave(listener: () => void): void {
+    this.leaveListeners.push(listener)
+  }
+
+  afterActivation(effect: Effect.Effect<void, never, Scope.Scope>): Effect.Effect<void, never, Scope.Scope> {
+    return Effect.map(Effect.context<Scope.Scope>(), (context) => void this.deferred.push(Effect.provide(effect, context)))
+  }
+
+  provide<I, S>(tag: Context.Tag<I, S>, service: S): void {
+    this.services = Context.add(this.services, tag, service)
+  }
+
+  /** Serves until it is interrupted. */
+  run(local: ReadonlyArray<ShardEngineService>): Effect.Effect<never, unknown> {
+    const { gate, groupId, host } = this
+    return Effect.gen(this, function* () {
+      // Writers append at the end of the tick in which their finalizers ran.
+      yield* Effect.addFinalizer(() => Effect.andThen(Effect.repeatN(nextTurn, 1), () => this.end()))
+      const shared = host.stores === undefined ? [] : yield* host.stores.enginesOf(groupId)
+      const engines = [...local, ...shared.map(({ service }) => service)].map((engine) => gate.guard(engine))
+      this.provide(ShardEngines.ShardEngines, ShardEngines.make(engines, yield* FiberSet.makeRuntime<never>()))
+      this.provide(NodeTransport, host.links.transportOf(this))
+      this.provide(Meters, yield* host.meters)
+      this.provide(Scope.Scope, yield* Effect.scope)
+      this.provideMetadata()
+      const own = this.services as Context.Context<Metadata | ShardEngines.ShardEngines>
+      for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId), own)
+      for (const one of host.registrations) {
+        this.values.set(one, yield* Effect.provide(one.controller(this), Context.merge(one.context, this.services)))
+      }
+      if (!this.isLeaving) host.active.splice(groupId === host.nodeId ? 0 : host.active.length, 0, this)
+      for (const effect of this.deferred.splice(0)) yield* effect
+      this.isServing = true
+      return yield* Effect.never
+    }).pipe(Effect.ensuring(Effect.sync(() => this.leave())), Effect.scoped)
+  }
+
+  /** At once: no client, peer or engine hears of this activation again. */
+  end(): void {
+    if (this.isOver) return
+    this.isOver = true
+    this.gate.close()
+    this.host.links.closeStale()
+    this.leave()
+  }
+
+  private leave(): void {
+    const { active } = this.host
+    this.isLeaving = true
+    if (active.includes(this)) active.splice(active.indexOf(this), 1)
+    for (const listener of this.leaveListeners.splice(0).reverse()) listener()
+  }
+
+  /** An owner that was paused may find a queue expired that clients use elsewhere. So it asks the leader before it deletes anything. */
+  private provideMetadata(): void {
+    const { controller, metadata } = this.host
+    const whileOwned = Effect.suspend(() => (this.isOver ? Effect.fail(lost) : Effect.void))
+    const sync = Effect.zipLeft(metadata.sync, whileOwned)
+    this.provide(Metadata, { ...metadata, sync, isStale: () => this.isOver || metadata.isStale() })
+    this.provide(Controller, {
+      submit: (command) => Effect.zipRight(deletes(command) ? sync : whileOwned, controller.submit(command))
+    })
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * Gives each active group a `NodeTransport` whose peers are groups, wherever they are now.
+ *
+ * Invariant: a link ends with the activation on this side, and as soon as the metadata show a later epoch of the other side.
+ * Two implicit groups use the plain channel between their nodes, as release 0.5 does.
+ */
+import { groupOf, isImplicit, ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import {
+  type NodeLink,
+  type NodeLinkAcceptor,
+  type NodeLinkHandler,
+  type NodeTarget,
+  type NodeTransportService,
+  NodeUnreachable
+} from "@effectmq/network/NodeTransport"
+import { type GroupLinkHello, groupLinkChannel } from "@effectmq/schemas/rpc/GroupLink"
+import * as Effect from "effect/Effect"
+import { LocalLink } from "./LocalLink.js"
+
+/** One activation. */
+export interface LinkOwner {
+  readonly groupId: number
+  readonly epoch: number
+  readonly isLeaving: boolean
+  readonly isOver: boolean
+}
+
+interface OpenLink {
+  readonly link: NodeLink
+  readonly own: LinkOwner
+  readonly peerEpoch: number
+}
+
+const ignoring: NodeLinkHandler = { onFrame: () => {}, onClose: () => {} }
+
+export class GroupLinks {
+  private readonly hosts = new Map<string, { readonly own: LinkOwner; readonly acceptor: NodeLinkAcceptor }>()
+  private readonly open = new Set<OpenLink>()
+
+  constructor(
+    private readonly nodeId: number,
+    private readonly metadata: MetadataService,
+    /** Absent on a node alone. */
+    private readonly nodes: NodeTransportService | undefined
+  ) {}
+
+  /** For `groupLinkChannel`. */
+  readonly accept: NodeLinkAcceptor = (link) => {
+    let handler: NodeLinkHandler | undefined
+    return {
+      onFrame: (frame) => {
+        if (handler === undefined) handler = this.host(link, JSON.parse(Buffer.from(frame).toString()))
+        else handler.onFrame(frame)
+      },
+      onDrain: () => handler?.onDrain?.(),
+      onClose: (reason) => handler?.onClose(reason)
+    }
+  }
+
+  closeStale(): void {
+    for (const { link, own, peerEpoch } of this.open) {
+      if (own.isOver || this.isPast(link.peerNodeId, peerEpoch)) link.close("a shard group has a new owner")
+    }
+  }
+
+  transportOf(own: LinkOwner): NodeTransportService {
+    const { hosts, nodeId, nodes } = this
+    const { groupId } = own
+    return {
+      nodeId: groupId,
+      host: nodes?.host ?? "",
+      port: nodes?.port ?? 0,
+      accept: (channel, acceptor) =>
+        Effect.gen(this, function* () {
+          const key = `${groupId}/${channel}`
+          hosts.set(key, { own, acceptor })
+          yield* Effect.addFinalizer(() => Effect.sync(() => hosts.delete(key)))
+          if (nodes === undefined || groupId !== nodeId) return
+          yield* nodes.accept(channel, (link) => this.host(link, { channel, from: link.peerNodeId, epoch: 0, to: groupId }))
+        }),
+      connect: (target, channel, acceptor) => Effect.suspend(() => this.connect(own, target, channel, acceptor))
+    }
+  }
+
+  private connect(
+    own: LinkOwner,
+    target: NodeTarget,
+    channel: string,
+    acceptor: NodeLinkAcceptor
+  ): Effect.Effect<NodeLink, NodeUnreachable> {
+    const image = this.metadata.image()
+    const peer = groupOf(image, target.nodeId)
+    const unreachable = () =>
+      Effect.fail(new NodeUnreachable({ target, message: `shard group ${target.nodeId} has no owner to call` }))
+    if (peer === undefined || own.isOver) return unreachable()
+    const isPlain = isImplicit(peer) && own.groupId === this.nodeId && own.epoch === 0
+    let made: NodeLink | undefined
+    const greet: NodeLinkAcceptor = (link) => {
+      const hello: GroupLinkHello = { channel, from: own.groupId, epoch: own.epoch, to: peer.groupId }
+      if (!isPlain) link.send(Buffer.from(JSON.stringify(hello)))
+      return this.track(link, own, peer.groupId, peer.epoch, (between) => acceptor((made = between)))
+    }
+    if (peer.owner === this.nodeId) {
+      const link = new LocalLink(this.nodeId)
+      link.other.handler = this.accept(link.other)
+      link.handler = greet(link)
+      return Effect.succeed(made as NodeLink)
+    }
+    const address = ownerNodeOf(image, peer.groupId)?.rpcAddress
+    if (address === undefined || this.nodes === undefined) return unreachable()
+    return Effect.map(
+      this.nodes.connect({ nodeId: peer.owner, address }, isPlain ? channel : groupLinkChannel, greet),
+      () => made as NodeLink
+    )
+  }
+
+  private host(link: NodeLink, { channel, epoch, from, to }: GroupLinkHello): NodeLinkHandler {
+    const host = this.hosts.get(`${to}/${channel}`)
+    if (host !== undefined && !host.own.isLeaving && !this.isPast(from, epoch))
+      return this.track(link, host.own, from, epoch, host.acceptor)
+    link.close(`shard group ${to} is not active here, or ${from} has a new owner`)
+    return ignoring
+  }
+
+  private isPast(groupId: number, epoch: number): boolean {
+    return (this.metadata.image().groupsById.get(String(groupId))?.epoch ?? 0) > epoch
+  }
+
+  private track(
+    carrier: NodeLink,
+    own: LinkOwner,
+    peerId: number,
+    peerEpoch: number,
+    acceptor: NodeLinkAcceptor
+  ): NodeLinkHandler {
+    // A carrier to a node that hangs takes a while to close. The handler does not wait for that.
+    const close = (reason: string) => {
+      if (!this.open.delete(open)) return
+      carrier.close(reason)
+      setImmediate(() => handler.onClose(reason))
+    }
+    const link: NodeLink = {
+      peerNodeId: peerId,
+      peerAddress: carrier.peerAddress,
+      send: (frame) => carrier.send(frame),
+      get saturated() {
+        return carrier.saturated
+      },
+      close
+    }
+    const open = { link, own, peerEpoch }
+    this.open.add(open)
+    const handler = acceptor(link)
+    if (own.isOver || this.isPast(peerId, peerEpoch)) close("a shard group has a new owner")
+    return {
+      onFrame: (frame) => {
+        if (this.open.has(open)) handler.onFrame(frame)
+      },
+      onDrain: () => handler.onDrain?.(),
+      onClose: (reason) => {
+        if (this.open.delete(open)) handler.onClose(reason)
+      }
+    }
+  }
+}

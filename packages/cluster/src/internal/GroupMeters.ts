@@ -1,0 +1,72 @@
+/**
+ * Each group registers its gauges and counters as if it were alone. The node reports their sums, and a counter keeps what a group added before it left.
+ */
+import { groupOf, groupsOf, isOffline } from "@effectmq/metadata/core/Groups"
+import type { GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
+import type { Image } from "@effectmq/metadata/core/Image"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import type { MetersService } from "@effectmq/metrics/Meters"
+import * as Effect from "effect/Effect"
+import type { Scope } from "effect/Scope"
+
+interface Sum {
+  readonly readers: Map<object, () => number>
+  readonly isCounter: boolean
+  past: number
+}
+
+export const groupMeters = (meters: MetersService): Effect.Effect<MetersService, never, Scope> => {
+  const sums = new Map<string, Sum>()
+  const make = (): MetersService => {
+    const summed =
+      (kind: "gauge" | "observableCounter"): MetersService["gauge"] =>
+      (name, help, read, labels) => {
+        const key = JSON.stringify([name, labels])
+        const sum: Sum = sums.get(key) ?? { readers: new Map(), isCounter: kind !== "gauge", past: 0 }
+        sums.set(key, sum)
+        sum.readers.set(own, read)
+        meters[kind](name, help, totalOf(sum), labels)
+      }
+    const own: MetersService = Object.assign(Object.create(meters), {
+      gauge: summed("gauge"),
+      observableCounter: summed("observableCounter")
+    })
+    return own
+  }
+  return Effect.acquireRelease(Effect.sync(make), (own) =>
+    Effect.sync(() => {
+      for (const sum of sums.values()) {
+        if (sum.isCounter) sum.past += sum.readers.get(own)?.() ?? 0
+        sum.readers.delete(own)
+      }
+    })
+  )
+}
+
+const totalOf = (sum: Sum) => () => [...sum.readers.values()].reduce((total, read) => total + read(), sum.past)
+
+/** Of the groups that this node owns, and the number that nobody can serve. */
+export const registerGroupMeters = (
+  meters: MetersService,
+  image: () => Image,
+  progress: () => ReadonlyArray<GroupProgress>
+): void => {
+  const each = (name: string, help: string, read: (group: ShardGroup, progress: GroupProgress) => number) =>
+    meters.gauges?.(`effectmq_shard_group_${name}`, help, () =>
+      progress().flatMap((one) => {
+        const group = groupOf(image(), one.groupId)
+        return group === undefined ? [] : [{ labels: { group: String(one.groupId) }, value: read(group, one) }]
+      })
+    )
+  each("epoch", "Epoch of each shard group that this node owns", ({ epoch }) => epoch)
+  each("replicas", "Its replicas", ({ replicas }) => replicas.length)
+  each("replicas_in_sync", "Its replicas that keep up", ({ inSync }) => inSync.length)
+  each("lag_bytes", "What its slowest connected replica has not synced", (_, { followers }) =>
+    Math.max(0, ...followers.map(({ lagBytes = 0 }) => lagBytes))
+  )
+  meters.gauge(
+    "effectmq_shard_groups_offline",
+    "Shard groups without a living majority of replicas",
+    () => groupsOf(image()).filter((group) => isOffline(image(), group)).length
+  )
+}

@@ -1,0 +1,59 @@
+/**
+ * Retention, compaction and the tier also act on partitions that no client uses.
+ *
+ * An engine learns how a shard is kept when it is opened. So this opens all that are stored: at the start, and when their topic is changed.
+ */
+import { nameKey } from "@effectmq/metadata/core/Image"
+import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { shardOptionsOf } from "@effectmq/storage/TopicShard"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+
+const retryMs = 10_000
+
+const isKeptAlike = (one: Topic, other: Topic): boolean =>
+  JSON.stringify(shardOptionsOf(one)) === JSON.stringify(shardOptionsOf(other))
+
+/** Waits for a store that is away. */
+const openStored = (engine: ShardEngineService, groupId: number, names: ReadonlySet<string>, metadata: MetadataService) =>
+  Effect.gen(function* () {
+    // A retention may have been raised while this node was down.
+    yield* metadata.sync
+    for (const id of yield* engine.list) {
+      const name = nameKey(id.tenant, id.topic)
+      // As it is by now: it may have been changed or deleted since.
+      const topic = names.has(name) ? metadata.image().topicsByName.get(name) : undefined
+      if (topic?.engine !== engine.name || !has(metadata.image(), groupId, topic, id.partition)) continue
+      yield* Effect.catchIf(
+        engine.open(id, shardOptionsOf(topic)),
+        ({ reason }) => reason !== "io",
+        ({ message }) => Effect.annotateLogs(Effect.logWarning(`a partition cannot be opened: ${message}`), { ...id })
+      )
+    }
+  }).pipe(
+    Effect.tapError(({ message }) => Effect.logWarning(`retention of idle partitions waits: ${message}`)),
+    Effect.retry(Schedule.spaced(retryMs))
+  )
+
+export const layer = (groupId: number): Layer.Layer<never, never, Metadata | ShardEngines> =>
+  Layer.scopedDiscard(
+    Effect.gen(function* () {
+      const metadata = yield* Metadata
+      for (const engine of (yield* ShardEngines).all) {
+        const follow = Stream.runForEach(Stream.zipWithIndex(metadata.changes), ([{ topics }, index]) => {
+          const changed = [...topics.changed.values()].filter(({ after, before }) => !isKeptAlike(after, before))
+          const names = (index === 0 ? [...topics.added.values()] : changed.map(({ after }) => after))
+            .filter((topic) => topic.engine === engine.name && !isInternalTopic(topic.name))
+            .map(({ name, tenant }) => nameKey(tenant, name))
+          return names.length === 0 ? Effect.void : openStored(engine, groupId, new Set(names), metadata)
+        })
+        yield* Effect.forkScoped(follow)
+      }
+    })
+  )

@@ -1,0 +1,96 @@
+/**
+ * Runs on every node and acts on the metadata leader: applies `reconcile`, and gives partitions without a group to one. Its commands end with its term.
+ */
+import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controller"
+import { groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
+import { type Image, nameKey } from "@effectmq/metadata/core/Image"
+import { isOnLostNode, isUndecided } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import * as Effect from "effect/Effect"
+import { reconcile } from "../core/reconcile.js"
+import type { SharedEngine } from "../SharedEngine.js"
+import { onPlacementChange, Wakeup } from "./Wakeup.js"
+
+const lookMs = 250
+/** How long nodes have to claim what they stored before they shared partitions. Those that register a group say when they are done. */
+const claimMs = 5_000
+const registerMsMax = 30_000
+
+/** A stream stays with its virtual host. A topic with the name of a queue may be one. */
+const isStream = (image: Image, { name, settings, tenant }: Topic): boolean =>
+  settings?.some(({ key }) => key === "effectmq.amqp.stream") === true || image.amqpByKey.has(nameKey(tenant, `queue/${name}`))
+
+/** Runs the step whenever this node leads. */
+const asLeader = (step: (leader: Leadership, image: Image) => Effect.Effect<void, { readonly message: string }>) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const controller = yield* Controller
+    const wakeup = new Wakeup()
+    yield* onPlacementChange(metadata, wakeup.wake)
+    yield* Effect.suspend(() => {
+      const leader = controller.leadership?.()
+      return leader === undefined ? Effect.void : step(leader, metadata.image())
+    }).pipe(
+      Effect.catchAll(({ message }) => Effect.logDebug(`placement waits: ${message}`)),
+      Effect.zipRight(wakeup.sleep(lookMs)),
+      Effect.forever,
+      Effect.interruptible,
+      Effect.forkScoped
+    )
+  })
+
+export const reconcileGroups = (rebuildAfterMs: number) => {
+  /** By node and fencing, on this node's clock. */
+  let fencedSince = new Map<string, number>()
+  return asLeader((leader, image) =>
+    Effect.gen(function* () {
+      const nowMs = performance.now()
+      const fenced = [...image.nodesById.values()].flatMap(({ fencedAtMs, nodeId }) => {
+        const key = `${nodeId}/${fencedAtMs}`
+        return fencedAtMs === undefined ? [] : [{ key, nodeId, sinceMs: fencedSince.get(key) ?? nowMs }]
+      })
+      fencedSince = new Map(fenced.map(({ key, sinceMs }) => [key, sinceMs]))
+      const groups = reconcile(
+        image,
+        new Set(fenced.flatMap(({ nodeId, sinceMs }) => (nowMs - sinceMs > rebuildAfterMs ? [nodeId] : [])))
+      )
+      if (groups.length > 0) yield* leader.submit({ _tag: "ChangeGroups", ...(yield* stamp), groups, locations: [] })
+    })
+  )
+}
+
+/** A loop of its own, since it may wait for an object store and failover must not. */
+export const placePartitions = (shared: ReadonlyArray<SharedEngine>) => {
+  let settled: Image | undefined
+  let nodes = { names: "", sinceMs: 0 }
+  const haveAllClaimed = ({ memberIds, term }: Leadership, image: Image): boolean => {
+    const names = String([term, ...Array.from(image.nodesById.values(), ({ nodeId, version }) => `${nodeId}@${version}`)])
+    if (names !== nodes.names) nodes = { names, sinceMs: performance.now() }
+    if (performance.now() - nodes.sinceMs > (image.groupsById.size === 0 ? claimMs : registerMsMax)) return true
+    const isRegistered = (nodeId: number) => image.nodesById.has(String(nodeId))
+    return memberIds.every(isRegistered) && !groupsOf(image).some(isImplicit) && reconcile(image).length === 0
+  }
+  return asLeader((leader, image) =>
+    Effect.gen(function* () {
+      if ((["topicsByName", "groupsById", "nodesById"] as const).every((table) => image[table] === settled?.[table])) return
+      const mayPlace = haveAllClaimed(leader, image)
+      const isAnyOffline = groupsOf(image).some((group) => isOffline(image, group))
+      let isWaiting = false
+      for (const topic of image.topicsByName.values()) {
+        const place = { _tag: "PlaceTopic", tenant: topic.tenant, name: topic.name } as const
+        if (isUndecided(image, topic)) {
+          if (mayPlace) yield* leader.submit({ ...place, ...(yield* stamp) })
+          else isWaiting = true
+        }
+        // Partitions in a shared store do not wait for a group that is offline.
+        const engine = isAnyOffline ? shared.find(({ service }) => service.name === topic.engine) : undefined
+        if (engine === undefined || isStream(image, topic)) continue
+        const lost = (topic.owners ?? []).flatMap((_, index) => (isOnLostNode(image, topic, index) ? [index] : []))
+        const partitions = yield* engine.whole(topic, lost)
+        if (partitions.length > 0) yield* leader.submit({ ...place, ...(yield* stamp), partitions, sharedEngine: topic.engine })
+      }
+      if (!isWaiting) settled = image
+    })
+  )
+}

@@ -1,0 +1,97 @@
+/**
+ * Stands between one activation of a group and its engines. Once it is closed, nothing that is left of the activation can change a shard.
+ */
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+
+const closed = new StorageError({ reason: "not-owner", message: "the shard group is no longer active on this node" })
+
+class GatedShard extends ForwardingShard {
+  constructor(
+    shard: Shard,
+    id: ShardId,
+    private readonly gate: WriteGate,
+    private readonly writes: { open: number }
+  ) {
+    super(shard, id)
+  }
+
+  override append(batch: Uint8Array, done: AppendCallback): number {
+    return this.gate.isClosed ? refused(done) : super.append(batch, this.counted(done))
+  }
+
+  override appendStored(batch: Uint8Array, done: AppendCallback): number {
+    return this.gate.isClosed ? refused(done) : super.appendStored(batch, this.counted(done))
+  }
+
+  override trim(offset: number): Effect.Effect<void, StorageError> {
+    return this.gate.whileOpen(super.trim(offset))
+  }
+
+  override drop(from: number, to: number): void {
+    if (!this.gate.isClosed) super.drop(from, to)
+  }
+
+  override onCommitted(listener: (committedOffset: number) => void): () => void {
+    if (this.gate.isClosed) return () => {}
+    const stop = super.onCommitted(listener)
+    this.gate.listening.add(stop)
+    return () => {
+      if (this.gate.listening.delete(stop)) stop()
+    }
+  }
+
+  private counted(done: AppendCallback): AppendCallback {
+    this.writes.open++
+    return (error, baseOffset) => {
+      this.writes.open--
+      done(error, baseOffset)
+    }
+  }
+}
+
+const refused = (done: AppendCallback): number => {
+  queueMicrotask(() => done(closed, -1))
+  return -1
+}
+
+export class WriteGate {
+  isClosed = false
+  readonly listening = new Set<() => void>()
+  private readonly localWrites = { open: 0 }
+  private readonly gated = new WeakMap<Shard, Shard>()
+
+  /** Whether an append to a local engine is unfinished. A shared store fences its former writers by itself. */
+  get isWriting(): boolean {
+    return this.localWrites.open > 0
+  }
+
+  guard(engine: ShardEngineService): ShardEngineService {
+    const writes = engine.isShared === true ? { open: 0 } : this.localWrites
+    return {
+      ...engine,
+      open: (id, options) =>
+        Effect.map(this.whileOpen(engine.open(id, options)), (shard) => {
+          const gated = this.gated.get(shard) ?? new GatedShard(shard, id, this, writes)
+          this.gated.set(shard, gated)
+          return gated
+        }),
+      remove: (id) => this.whileOpen(engine.remove(id)),
+      fenced: () => (this.isClosed ? closed : engine.fenced())
+    }
+  }
+
+  whileOpen<A>(effect: Effect.Effect<A, StorageError>): Effect.Effect<A, StorageError> {
+    return Effect.suspend(() => (this.isClosed ? Effect.fail(closed) : effect))
+  }
+
+  close(): void {
+    this.isClosed = true
+    for (const stop of this.listening) stop()
+    this.listening.clear()
+  }
+}

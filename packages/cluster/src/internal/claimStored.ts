@@ -1,0 +1,97 @@
+/**
+ * When nodes begin to share partitions, each claims for its group what it stored on its own: partitions with records, and the slots of its virtual hosts
+ * and consumer groups. Of two nodes that claim the same, the first gets it.
+ */
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { groupOf } from "@effectmq/metadata/core/Groups"
+import { nameKey, topicOf } from "@effectmq/metadata/core/Image"
+import {
+  amqpHomesTopic,
+  consumerSlot,
+  hostSlot,
+  isInternalTopic,
+  isUndecided,
+  offsetsTopic,
+  ownerOf,
+  slotCount
+} from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import { replayShard } from "@effectmq/storage/replayShard"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { shardOptionsOf } from "@effectmq/storage/TopicShard"
+import * as Effect from "effect/Effect"
+
+const createSlots = (name: string) =>
+  Effect.gen(function* () {
+    if (topicOf((yield* Metadata).image(), defaultTenant, name) !== undefined) return
+    const slots = { tenant: defaultTenant, name, partitions: slotCount, owners: Array.from({ length: slotCount }, () => 0) }
+    const create = (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), ...slots, cleanup: "compact" })
+    yield* Effect.catchTag(create, "TopicExists", () => Effect.void)
+  })
+
+/** The partitions of the topic that the shard has data of. */
+const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
+  Effect.gen(function* () {
+    if (topic.name === amqpHomesTopic) return [hostSlot(id.tenant, topic.partitions)]
+    if (topic.name !== offsetsTopic) {
+      if (engine.name !== topic.engine) return topic.formerEngines?.includes(engine.name) === true ? [id.partition] : []
+      const shard = yield* engine.open(id, { ...shardOptionsOf(topic), formerEngines: undefined })
+      return shard.committedOffset() > 0 ? [id.partition] : []
+    }
+    const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
+    const slots = new Set<number>()
+    yield* replayShard(shard, shard.startOffset(), (batch) =>
+      forEachRecord(batch, ({ key }) => {
+        // Kafka's keys begin with a version and the group's id.
+        if (key !== undefined)
+          slots.add(consumerSlot(id.tenant, key.toString("utf8", 4, 4 + key.readUInt16BE(2)), topic.partitions))
+      })
+    )
+    return [...slots]
+  })
+
+const topicKeyOf = ({ tenant, topic }: ShardId): string => {
+  if (topic.startsWith("__amqp.")) return nameKey(defaultTenant, amqpHomesTopic)
+  return nameKey(topic === offsetsTopic ? defaultTenant : tenant, topic)
+}
+
+export const claimStored = (nodeId: number, hasData = true) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    yield* Effect.forEach([offsetsTopic, amqpHomesTopic], createSlots)
+    const image = metadata.image()
+    if (!hasData || groupOf(image, nodeId) === undefined) return
+    const isAnyUndecided = [...image.topicsByName.values()].some((topic) => isUndecided(image, topic))
+    const held = new Map<Topic, Set<number>>()
+    for (const engine of (yield* ShardEngines).all) {
+      // A store that is down must not hold up a node that has nothing to claim.
+      for (const id of engine.isShared === true && !isAnyUndecided ? [] : yield* engine.list) {
+        const topic = image.topicsByName.get(topicKeyOf(id))
+        if (topic === undefined) continue
+        if (isInternalTopic(topic.name) ? !isUndecided(image, topic) : ownerOf(image, topic, id.partition) === nodeId) continue
+        for (const partition of yield* heldBy(engine, id, topic))
+          held.set(topic, (held.get(topic) ?? new Set<number>()).add(partition))
+      }
+    }
+    const strays: Array<string> = []
+    for (const [{ name, tenant }, partitions] of held) {
+      yield* (yield* Controller).submit({
+        _tag: "PlaceTopic",
+        ...(yield* stamp),
+        tenant,
+        name,
+        nodeId,
+        partitions: [...partitions]
+      })
+      const owners = topicOf(metadata.image(), tenant, name)?.owners
+      for (const partition of partitions) if (owners?.[partition] !== nodeId) strays.push(`${name}/${partition}`)
+    }
+    if (strays.length === 0) return
+    const line = Effect.logWarning("this node keeps records of partitions that another node has: clients do not get them")
+    yield* Effect.annotateLogs(line, { count: strays.length, partitions: strays.slice(0, 20).join(", ") })
+  })

@@ -1,0 +1,25 @@
+/**
+ * A group's part of a node's engine. The group with the node's number has the plain names, so data of earlier releases stay in place.
+ * Every other group has its number after the tenant: `default~1001/orders/0`.
+ */
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import * as Effect from "effect/Effect"
+
+export const namespace = (engine: ShardEngineService, groupId: number, nodeId: number): ShardEngineService => {
+  const suffix = groupId === nodeId ? undefined : String(groupId)
+  const stored = (id: ShardId): ShardId => (suffix === undefined ? id : { ...id, tenant: `${id.tenant}~${suffix}` })
+  return {
+    ...engine,
+    // Moves between engines are made above the journal, so that all replicas see them.
+    open: (id, options) =>
+      engine.open(stored(id), options.formerEngines === undefined ? options : { ...options, formerEngines: undefined }),
+    remove: (id) => engine.remove(stored(id)),
+    list: Effect.map(engine.list, (ids) =>
+      ids.flatMap((id) => {
+        const [tenant = "", of] = id.tenant.split("~")
+        return of === suffix ? [{ ...id, tenant }] : []
+      })
+    )
+  }
+}

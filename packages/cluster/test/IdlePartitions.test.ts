@@ -1,0 +1,30 @@
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { expect, it } from "vitest"
+import * as IdlePartitions from "../src/internal/IdlePartitions.js"
+
+const hourMs = 3_600_000
+
+it("retention acts on a partition that no client opens: from the start, and when it is changed", () =>
+  Effect.gen(function* () {
+    const controller = yield* Controller
+    const engine = yield* (yield* ShardEngines.ShardEngines).engine("memory")
+    const topic = { tenant: "default", name: "idle" }
+    yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...topic, engine: "memory", retentionMs: 3 * hourMs })
+    const shard = yield* engine.open({ tenant: "default", topic: "idle", partition: 0 }, { durability: "os", cleanup: "delete" })
+    for (const hours of [4, 2]) {
+      const batch = new RecordBatchBuilder()
+      batch.append(Date.now() - hours * hourMs, "k", Buffer.from("v"))
+      yield* Effect.promise(() => new Promise((resolve) => shard.append(batch.finish(), resolve)))
+    }
+    const startsAt = (offset: number) =>
+      Effect.promise(() => expect.poll(() => shard.startOffset(), { timeout: 20_000 }).toBe(offset))
+    yield* Layer.build(IdlePartitions.layer(1))
+    yield* startsAt(1)
+    yield* controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), ...topic, retentionMs: hourMs })
+    yield* startsAt(2)
+  }).pipe(Effect.scoped, Effect.provide(Layer.merge(MetadataStore.layerMemory(), ShardEngines.layer({}))), Effect.runPromise))

@@ -1,0 +1,270 @@
+/**
+ * The owner of a journal in one epoch: recovers it, numbers entries, sends them to the replicas, and reports what is committed.
+ *
+ * Invariants
+ * - Nothing is appended before enough replicas have refused older epochs and none of those is ahead (`recoveryOf`).
+ * - An operation succeeds when a majority of every set in `voters` has synced it, and it is applied here.
+ * - An operation that was taken and then fails has an unknown outcome. Nothing is taken after it in this epoch, so no offset is given twice.
+ */
+import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
+import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { StorageError } from "@effectmq/storage/StorageError"
+import { committedIndex, type Recovery, recoveryOf } from "./core/Quorum.js"
+import { asStorageError } from "./internal/calls.js"
+import { Follower } from "./internal/Follower.js"
+import type { Done, JournalWriter } from "./internal/JournalShard.js"
+import { journalEngine } from "./internal/journalEngine.js"
+import type { Replica, ReplicaWriter } from "./Replica.js"
+
+export interface OwnerOptions {
+  readonly nodeId: number
+  readonly groupId: number
+  readonly epoch: number
+  /** As the metadata name them when the epoch begins. */
+  readonly replicas: ReadonlyArray<number>
+  readonly replica: Replica
+  readonly connect: (nodeId: number, acceptor: NodeLinkAcceptor) => Promise<unknown>
+  /** `recovery`, `isOpen` or `failure` has changed. */
+  readonly changed: () => void
+}
+
+export interface ReplicaProgress {
+  readonly isInSync: boolean
+  readonly canOwn: boolean
+  /** It has every entry. */
+  readonly hasAll: boolean
+  /** undefined while it is not connected, or is being copied. */
+  readonly lagBytes: number | undefined
+  readonly copiedBytes: number
+}
+
+interface Pending {
+  readonly index: number
+  readonly callbacks: ReadonlyArray<Done>
+}
+
+const mebibyte = 1024 * 1024
+const entryBytes = mebibyte
+const congestedBytes = 16 * mebibyte
+const pendingBytesMax = 64 * mebibyte
+const tickMs = 250
+/** Operations fail when nothing was committed for so many ticks. Ticks stop while the process is paused. */
+const stalledTicksMax = 60
+/** After so many, writers are slowed down until the copy has caught up. */
+const lateCopiesMax = 3
+
+export class Owner implements ReplicaWriter, JournalWriter {
+  readonly epoch: number
+  readonly replica: Replica
+  /** The engines through which the group is used, once it is open. */
+  readonly engines: ReadonlyArray<ShardEngineService>
+  recovery: Recovery = { is: "waiting" }
+  /** The shards have all that earlier epochs committed. */
+  isOpen = false
+  /** Why nothing more can be written in this epoch. Reads go on. */
+  failure: StorageError | undefined
+  private voters: ReadonlyArray<ReadonlyArray<number>>
+  private readonly followers = new Map<number, Follower>()
+  private isAdmitted = false
+  private epochStart = Number.POSITIVE_INFINITY
+  private operations: Array<Operation> = []
+  private callbacks: Array<Done> = []
+  private gatheredBytes = 0
+  private readonly pending: Array<Pending> = []
+  private readonly afterRound = new Set<() => void>()
+  private stalledTicks = 0
+  private readonly timer = setInterval(() => this.tick(), tickMs)
+  private open = () => {}
+  private readonly opened = new Promise<void>((resolve) => (this.open = resolve))
+
+  constructor(private readonly options: OwnerOptions) {
+    this.epoch = options.epoch
+    this.replica = options.replica
+    this.voters = [options.replicas]
+    this.engines = this.replica.options.engines.map((engine) => journalEngine(engine, this.replica.shards, this))
+    this.configure(this.voters, [])
+    this.replica.admit(this).then(
+      () => {
+        this.isAdmitted = true
+        this.progressed()
+      },
+      (cause) => this.fail(asStorageError(cause))
+    )
+  }
+
+  /**
+   * `voters`: the replicas that the metadata name. While a change of them may or may not have been made: both sets.
+   * `learners` get all entries and do not count.
+   */
+  configure(voters: ReadonlyArray<ReadonlyArray<number>>, learners: ReadonlyArray<number>): void {
+    if (this.failure !== undefined) return
+    this.voters = voters
+    const wanted = new Set([...voters.flat(), ...learners].filter((nodeId) => nodeId !== this.options.nodeId))
+    for (const [nodeId, follower] of this.followers) {
+      if (wanted.delete(nodeId)) continue
+      follower.close()
+      this.followers.delete(nodeId)
+    }
+    const parts = {
+      ...this.options,
+      opened: this.opened,
+      progressed: () => this.progressed(),
+      damaged: (key: string) => this.damaged(key)
+    }
+    for (const nodeId of wanted) this.followers.set(nodeId, new Follower(nodeId, parts))
+    this.progressed()
+  }
+
+  progressOf(nodeId: number): ReplicaProgress {
+    const { fault, tail } = this.replica
+    const follower = this.followers.get(nodeId)
+    const isOwn = nodeId === this.options.nodeId
+    const synced = this.syncedBy(nodeId)
+    return {
+      isInSync: isOwn || follower?.isInSync === true,
+      canOwn: isOwn ? fault === undefined : follower?.canOwn === true,
+      hasAll: synced === tail.last && this.callbacks.length === 0,
+      lagBytes: synced < 0 ? undefined : tail.bytesBetween(synced, tail.last),
+      copiedBytes: follower?.copiedBytes ?? 0
+    }
+  }
+
+  /** Resolves when all operations so far, and a new entry, are committed by the current voters; with false if the epoch ends first. */
+  barrier(): Promise<boolean> {
+    return new Promise((resolve) => this.submit(undefined, (error) => resolve(error === undefined)))
+  }
+
+  /** For the next owner, when the group is no longer in use. */
+  async sendVolatile(nodeId: number): Promise<void> {
+    await this.followers.get(nodeId)?.sendVolatile()
+  }
+
+  close(): void {
+    this.fail(new StorageError({ reason: "not-owner", message: `this node no longer owns shard group ${this.options.groupId}` }))
+  }
+
+  evicted(): void {
+    this.close()
+  }
+
+  refusal(): StorageError | undefined {
+    const error = this.failure ?? this.replica.options.logEngine.fenced()
+    if (error !== undefined || this.pendingBytes < pendingBytesMax) return error
+    return new StorageError({ reason: "full", message: `${pendingBytesMax} bytes wait for a quorum of replicas already` })
+  }
+
+  isCongested(): boolean {
+    if (this.pendingBytes > congestedBytes) return true
+    const { tail } = this.replica
+    for (const { isLinked, lateCopies, needsAfter } of this.followers.values()) {
+      if (isLinked && lateCopies >= lateCopiesMax && tail.bytesBetween(needsAfter, tail.last) > congestedBytes) return true
+    }
+    return false
+  }
+
+  submit(operation: Operation | undefined, done: Done): void {
+    const { failure } = this
+    if (failure !== undefined) return queueMicrotask(() => done(failure))
+    if (this.callbacks.push(done) === 1) setImmediate(this.flush)
+    if (operation === undefined) return
+    this.operations.push(operation)
+    this.gatheredBytes += operation.key.length + operation.payload.length
+    if (this.gatheredBytes >= entryBytes) this.flush()
+  }
+
+  afterCallbacks(task: () => void): void {
+    this.afterRound.add(task)
+  }
+
+  /** Gives up this copy of the shard, if the other replicas can go on without it. The next owner copies it back. */
+  damaged(key: string): void {
+    const [replicas = []] = this.voters
+    const others = replicas.filter((nodeId) => this.followers.get(nodeId)?.isInSync === true)
+    if (this.failure !== undefined || others.length * 2 < replicas.length) return
+    const { warn } = this.replica.options
+    warn(`shard ${key} is damaged on this node, and is repaired from another replica`)
+    this.replica.damaged(key).catch((cause) => warn(`the repair cannot begin: ${asStorageError(cause).message}`))
+  }
+
+  progressed(): void {
+    if (this.failure !== undefined || !this.isAdmitted) return
+    if (this.recovery.is !== "open") return this.recover()
+    const { pending, replica } = this
+    replica.commit(committedIndex(this.voters, this.syncedBy, this.epochStart), this.floor)
+    while (pending[0] !== undefined && pending[0].index <= replica.applied) {
+      this.stalledTicks = 0
+      for (const done of (pending.shift() as Pending).callbacks) done(undefined)
+    }
+    for (const task of this.afterRound) task()
+    this.afterRound.clear()
+  }
+
+  private readonly syncedBy = (nodeId: number): number =>
+    nodeId === this.options.nodeId ? this.replica.synced : (this.followers.get(nodeId)?.synced ?? -1)
+
+  private get pendingBytes(): number {
+    const { applied, tail } = this.replica
+    return this.gatheredBytes + tail.bytesBetween(applied, tail.last)
+  }
+
+  private get floor(): number {
+    let floor = this.replica.committed
+    for (const { needsAfter } of this.followers.values()) floor = Math.min(floor, needsAfter)
+    // Replicas that have not answered yet may need what an earlier owner has sent only to this one.
+    return this.replica.applied <= this.epochStart ? 0 : floor
+  }
+
+  private recover(): void {
+    const { changed, nodeId, replica, replicas } = this.options
+    const before = this.recovery.is
+    this.recovery = recoveryOf(nodeId, replicas, (id) => (id === nodeId ? replica.position : this.followers.get(id)?.position))
+    if (this.recovery.is !== before) changed()
+    if (this.recovery.is !== "open") return
+    this.epochStart = replica.tail.last + 1
+    this.submit(undefined, (error) => {
+      this.isOpen = error === undefined
+      changed()
+    })
+    this.flush()
+    this.open()
+  }
+
+  private readonly flush = (): void => {
+    const { callbacks, floor, operations, replica } = this
+    if (callbacks.length === 0) return
+    this.callbacks = []
+    this.operations = []
+    this.gatheredBytes = 0
+    const index = replica.tail.last + 1
+    this.pending.push({ index, callbacks })
+    replica.append(encodeEntry(index, this.epoch, operations))
+    for (const follower of this.followers.values()) {
+      follower.sendEntries()
+      follower.sendCommit(replica.committed, floor)
+    }
+  }
+
+  private tick(): void {
+    for (const follower of this.followers.values()) {
+      follower.tick()
+      follower.sendEntries()
+      follower.sendCommit(this.replica.committed, this.floor)
+    }
+    // Recovery may have to copy much before there is a quorum, and no client waits for it.
+    if (!this.isOpen || this.pending.length === 0 || ++this.stalledTicks < stalledTicksMax) return
+    const message = `no majority of the replicas of shard group ${this.options.groupId} stores writes: whether this one was stored is not known`
+    this.fail(this.replica.fault ?? new StorageError({ reason: "io", message }))
+  }
+
+  private fail(error: StorageError): void {
+    if (this.failure !== undefined) return
+    this.failure = error
+    clearInterval(this.timer)
+    this.replica.leave(this)
+    for (const follower of this.followers.values()) follower.close()
+    this.options.changed()
+    const waiting = [...this.pending.splice(0).flatMap(({ callbacks }) => callbacks), ...this.callbacks.splice(0)]
+    for (const done of waiting) done(error)
+  }
+}

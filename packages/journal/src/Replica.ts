@@ -1,0 +1,346 @@
+/**
+ * One node's copy of a shard group. Entries are synced to its log, and applied to its shards once they are committed. The owner has one like any other node.
+ *
+ * Invariants
+ * - One writer at a time. A newer epoch evicts an older one, and sees the replica only when nothing of the older is being written.
+ * - The promised epoch is not stored. After a start the caller reads the epoch from the metadata leader before it admits a writer.
+ * - A replica that is not whole acknowledges nothing and cannot become the owner. One whose disk was lost does not say where it ended.
+ * - A write that fails is tried again: an entry is never skipped.
+ */
+import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
+import type { LogEnd, Position, ShardState } from "@effectmq/schemas/journal/JournalMessage"
+import type { ShardOptions } from "@effectmq/storage/Shard"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { EntryTail } from "./core/EntryTail.js"
+import { asStorageError, type Run } from "./internal/calls.js"
+import { type Checkpoint, JournalStore } from "./internal/JournalStore.js"
+import { Rounds } from "./internal/Rounds.js"
+import { ShardDamaged, ShardSet } from "./internal/ShardSet.js"
+
+export { journalTopic } from "./internal/JournalStore.js"
+
+export interface ReplicaOptions {
+  /** The group's namespace in the engines that are replicated. */
+  readonly engines: ReadonlyArray<ShardEngineService>
+  /** The one of them that stores the log. A sync of one shard must sync all earlier appends to the others. */
+  readonly logEngine: ShardEngineService
+  /** Not replicated, but handed to the next owner in a planned move. */
+  readonly volatileEngines: ReadonlyArray<ShardEngineService>
+  readonly run: Run
+  readonly warn: (message: string) => void
+  /** Applied entries that stay in memory for replicas that lag; 64 MiB. */
+  readonly tailBytesMax?: number | undefined
+}
+
+export interface ReplicaWriter {
+  readonly epoch: number
+  /** More is synced or applied, or the fault has changed. */
+  progressed(): void
+  evicted(): void
+}
+
+const mebibyte = 1024 * 1024
+const roundBytesMax = 4 * mebibyte
+/** The log takes no more while so much is committed and not applied. */
+const unappliedBytesMax = 32 * mebibyte
+const checkpointBytes = 4 * mebibyte
+const checkpointMs = 1_000
+const noCopy: Checkpoint = { lineage: -1, applied: { epoch: -1, index: 0 }, offset: 0, isWhole: false, atMs: 0 }
+
+export class Replica {
+  readonly shards: ShardSet
+  readonly volatile: ShardSet
+  /** The only epoch in which the volatile shards are valid. */
+  volatileEpoch = -1
+  tail = new EntryTail(noCopy.applied)
+  synced = 0
+  committed = 0
+  applied = 0
+  private floor = 0
+  private state = noCopy
+  private appliedOffset = 0
+  private unsavedBytes = 0
+  private wholeAt = Number.POSITIVE_INFINITY
+  private promised = 0
+  private writer: ReplicaWriter | undefined
+  private isLoaded = false
+  private turns: Promise<unknown> = Promise.resolve()
+  private readonly rounds: Rounds
+
+  constructor(readonly options: ReplicaOptions) {
+    this.shards = new ShardSet(options.engines, options.logEngine.name, options.run)
+    this.volatile = new ShardSet(options.volatileEngines, "", options.run)
+    const steps = [() => this.writeRound(), () => this.applyRound(), () => this.saveRound()]
+    this.rounds = new Rounds(steps, () => this.writer?.progressed(), options.warn)
+  }
+
+  get isWhole(): boolean {
+    return this.state.isWhole
+  }
+
+  /** Why its disk takes no writes now. */
+  get fault(): StorageError | undefined {
+    return this.options.logEngine.fenced() ?? this.rounds.fault
+  }
+
+  get position(): Position {
+    const { formerEnd, isWhole, lineage } = this.state
+    return { lineage, isWhole, end: isWhole ? this.tail.endAt(this.synced) : formerEnd, epochs: this.tail.epochs }
+  }
+
+  /** Resolves when `position` is final for all earlier writers. Rejects if a newer epoch has been here. */
+  async admit(writer: ReplicaWriter): Promise<void> {
+    if (writer.epoch < this.promised) throw new Error(`epoch ${writer.epoch} is older than ${this.promised}`)
+    this.promised = writer.epoch
+    this.evict()
+    this.writer = writer
+    await this.exclusively(writer, async () => {
+      this.tail.cutAfter(this.synced)
+      this.committed = Math.min(this.committed, this.synced)
+      this.wholeAt = Number.POSITIVE_INFINITY
+    })
+  }
+
+  leave(writer: ReplicaWriter): void {
+    if (this.writer === writer) this.writer = undefined
+  }
+
+  append(entry: Buffer): void {
+    this.tail.push(entry)
+    this.rounds.wake()
+  }
+
+  commit(index: number, floor: number): void {
+    this.committed = Math.max(this.committed, index)
+    this.floor = floor
+    this.forget()
+    this.rounds.wake()
+  }
+
+  /** What follows differs from the owner's log, so it was never committed. */
+  cutAfter(index: number): void {
+    if (index < this.applied) throw new Error(`entry ${this.applied} is applied, and the owner's log parts at ${index}`)
+    this.tail.cutAfter(index)
+    this.synced = Math.min(this.synced, index)
+  }
+
+  /** Returns where its copy of each shard ends. It is not whole from here on. */
+  beginCopy(
+    writer: ReplicaWriter,
+    lineage: number,
+    shards: ReadonlyArray<ShardState<ShardOptions>>
+  ): Promise<ReadonlyArray<number>> {
+    return this.exclusively(writer, async () => {
+      await this.openStore()
+      await this.giveUpWhole()
+      if (this.state.lineage !== lineage) {
+        await this.shards.clear()
+        await this.save({ ...this.state, lineage, atMs: Date.now() })
+      }
+      return this.shards.prepareCopy(shards, Math.abs(Date.now() - this.state.atMs))
+    })
+  }
+
+  storeCopied(writer: ReplicaWriter, into: ShardSet, piece: Buffer): Promise<void> {
+    return this.exclusively(writer, () =>
+      into.apply([piece]).catch(async (error) => {
+        if (error instanceof ShardDamaged) await into.markDamaged(error.key)
+        throw error
+      })
+    )
+  }
+
+  /** The shards are as the owner's were at `applied`, at the time `atMs`. */
+  endCopy(writer: ReplicaWriter, applied: LogEnd, wholeAt: number, atMs: number): Promise<void> {
+    return this.exclusively(writer, async () => {
+      await this.save({ ...this.state, applied, offset: this.store.endOffset, atMs })
+      this.resetToCheckpoint()
+      this.wholeAt = wholeAt
+    })
+  }
+
+  /** The shard cannot be read. The replica is not whole until an owner has copied it. */
+  damaged(key: string): Promise<void> {
+    return this.withoutWriter(async () => {
+      await this.giveUpWhole()
+      await this.shards.markDamaged(key)
+    })
+  }
+
+  /** For a group's only replica, where all that is stored counts. Applies the log and removes it, so that the shards may be written directly. */
+  dissolve(): Promise<void> {
+    return this.withoutWriter(async () => {
+      const entries = this.tail.slice(this.applied, this.synced, Number.POSITIVE_INFINITY)
+      for (const { bytes } of entries) await this.shards.apply([bytes])
+      await this.removeStore()
+    })
+  }
+
+  /** After `dissolve`: begins a journal with the shards as they are. */
+  found(epoch: number): Promise<void> {
+    return this.withoutWriter(async () => {
+      await this.openStore()
+      await this.shards.adopt()
+      await this.save({
+        lineage: epoch,
+        applied: { epoch, index: 0 },
+        offset: this.store.endOffset,
+        isWhole: true,
+        atMs: Date.now()
+      })
+      this.resetToCheckpoint()
+    })
+  }
+
+  /** Removes the copy if `isUnneeded`, which is asked when no owner can count on it any more. Shards that no journal has replicated are never removed. */
+  discard(isUnneeded: () => Promise<boolean>): Promise<boolean> {
+    return this.withoutWriter(async () => {
+      if (this.shards.store === undefined) return true
+      if (!(await isUnneeded())) return false
+      await this.save(noCopy)
+      this.resetToCheckpoint()
+      await this.shards.clear()
+      await this.removeStore()
+      return true
+    })
+  }
+
+  async close(): Promise<void> {
+    this.evict()
+    await this.rounds.pause()
+  }
+
+  /** Runs the task while nothing else writes, unless the writer was evicted first. */
+  exclusively<A>(writer: ReplicaWriter | undefined, task: () => Promise<A>): Promise<A> {
+    const paused = this.rounds.pause()
+    const result = Promise.all([this.turns, paused])
+      .then(async () => {
+        if (!this.isLoaded) await this.load()
+        if (writer !== undefined && writer !== this.writer) throw new Error("another owner has taken the replica")
+        return task()
+      })
+      .finally(() => this.rounds.resume())
+    this.turns = result.catch(() => undefined)
+    return result
+  }
+
+  private withoutWriter<A>(task: () => Promise<A>): Promise<A> {
+    this.evict()
+    return this.exclusively(undefined, task)
+  }
+
+  private evict(): void {
+    const { writer } = this
+    this.writer = undefined
+    writer?.evicted()
+  }
+
+  private get store(): JournalStore {
+    return this.shards.store as JournalStore
+  }
+
+  private async openStore(): Promise<void> {
+    this.shards.store ??= await JournalStore.open(this.options.logEngine, this.options.run)
+  }
+
+  private async removeStore(): Promise<void> {
+    await this.shards.store?.remove()
+    this.shards.store = undefined
+    this.state = noCopy
+    this.resetToCheckpoint()
+  }
+
+  private async load(): Promise<void> {
+    try {
+      if (await JournalStore.exists(this.options.logEngine, this.options.run)) await this.replay()
+    } catch (error) {
+      if (asStorageError(error).reason !== "corrupt") throw error
+      this.options.warn(`its journal is damaged, so this replica counts as lost: ${asStorageError(error).message}`)
+      await this.removeStore()
+    }
+    this.isLoaded = true
+  }
+
+  private async replay(): Promise<void> {
+    await this.openStore()
+    const { catalog, checkpoint = noCopy } = await this.store.readState()
+    this.state = checkpoint
+    this.resetToCheckpoint()
+    await this.shards.load(catalog)
+    if (!checkpoint.isWhole) return
+    await this.store.readEntries(checkpoint.offset, (entry, nextOffset) => {
+      this.tail.cutAfter(entryIndex(entry) - 1)
+      this.tail.push(entry, nextOffset)
+    })
+    this.synced = this.tail.last
+  }
+
+  private resetToCheckpoint(): void {
+    const { applied, offset } = this.state
+    this.tail = new EntryTail(applied)
+    this.synced = this.committed = this.applied = this.floor = applied.index
+    this.appliedOffset = offset
+    this.unsavedBytes = 0
+    this.wholeAt = Number.POSITIVE_INFINITY
+  }
+
+  private async giveUpWhole(): Promise<void> {
+    await this.save({ ...this.state, isWhole: false, formerEnd: this.position.end })
+    this.resetToCheckpoint()
+  }
+
+  private async save(state: Checkpoint): Promise<void> {
+    await this.store.save(state)
+    this.state = state
+  }
+
+  private forget(): void {
+    const { applied, floor, tail } = this
+    const { tailBytesMax = 64 * mebibyte } = this.options
+    while (tail.base < applied && (tail.base < floor || tail.bytesBetween(tail.base, applied) > tailBytesMax)) tail.forgetOldest()
+  }
+
+  private writeRound(): Promise<void> | undefined {
+    const { applied, committed, synced, tail } = this
+    if (synced === tail.last || tail.bytesBetween(applied, Math.min(committed, synced)) > unappliedBytesMax) return undefined
+    const entries = tail.slice(synced, tail.last, roundBytesMax)
+    return this.store.write(entries).then(() => {
+      this.synced += entries.length
+    })
+  }
+
+  private applyRound(): Promise<void> | undefined {
+    const entries = this.tail.slice(this.applied, Math.min(this.committed, this.synced), roundBytesMax)
+    const last = entries.at(-1)
+    if (last === undefined) return undefined
+    return this.shards.apply(entries.map(({ bytes }) => bytes)).then(
+      () => {
+        this.unsavedBytes += this.tail.bytesBetween(this.applied, last.index)
+        this.applied = last.index
+        this.appliedOffset = last.nextOffset
+        this.forget()
+      },
+      (error) => {
+        // If this fails too, the next round finds the gap again.
+        if (error instanceof ShardDamaged) this.damaged(error.key).catch(() => undefined)
+        throw error
+      }
+    )
+  }
+
+  private saveRound(): Promise<void> | undefined {
+    const { state, unsavedBytes } = this
+    const atMs = Date.now()
+    const isDue = unsavedBytes > checkpointBytes || (unsavedBytes > 0 && Math.abs(atMs - state.atMs) > checkpointMs)
+    if (state.isWhole ? !isDue : this.synced < this.wholeAt) return undefined
+    this.unsavedBytes = 0
+    return this.save({
+      lineage: state.lineage,
+      applied: this.tail.endAt(this.applied),
+      offset: this.appliedOffset,
+      isWhole: true,
+      atMs
+    })
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * A replica's side of `journal/1`: takes an owner's messages one after the other, and reports what is synced.
+ */
+import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
+import type { OwnerMessage, ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
+import type { ShardOptions } from "@effectmq/storage/Shard"
+import { asStorageError } from "./internal/calls.js"
+import { MessageLink } from "./internal/MessageLink.js"
+import type { Replica, ReplicaWriter } from "./Replica.js"
+
+export interface ReplicaHost {
+  /** undefined unless the metadata name that owner in that epoch, and this node as a replica. They must be no older than this process. */
+  replicaFor(groupId: number, epoch: number, ownerNodeId: number): Promise<Replica | undefined>
+  canOwn(): boolean
+}
+
+type Message = OwnerMessage<ShardOptions> | Buffer
+type Link = MessageLink<ReplicaMessage, Message>
+
+class RemoteOwner implements ReplicaWriter {
+  private isFollowing = false
+  private copyBeganMs = 0
+  private reported = ""
+
+  constructor(
+    readonly epoch: number,
+    readonly replica: Replica,
+    private readonly link: Link,
+    private readonly host: ReplicaHost
+  ) {}
+
+  progressed(): void {
+    if (!this.isFollowing) return
+    const { fault, isWhole, synced: index } = this.replica
+    const canOwn = fault === undefined && this.host.canOwn()
+    const report = `${index} ${isWhole} ${canOwn}`
+    if (report !== this.reported) this.link.send({ is: "synced", index, isWhole, canOwn })
+    this.reported = report
+  }
+
+  evicted(): void {
+    this.link.close("the replica has another writer")
+  }
+
+  async take(message: Message): Promise<void> {
+    const { link, replica } = this
+    if (Buffer.isBuffer(message)) {
+      if (entryIndex(message) > 0) return replica.append(message)
+      await replica.storeCopied(this, this.isFollowing ? replica.volatile : replica.shards, message)
+      return link.send({ is: "stored" })
+    }
+    switch (message.is) {
+      case "commit":
+        replica.commit(message.index, message.floor)
+        return this.progressed()
+      case "copy":
+        this.copyBeganMs = Date.now()
+        return link.send({ is: "have", ends: await replica.beginCopy(this, message.lineage, message.shards) })
+      case "follow":
+        if (message.wholeAt === undefined) replica.cutAfter(message.after.index)
+        else await replica.endCopy(this, message.after, message.wholeAt, this.copyBeganMs)
+        this.isFollowing = true
+        return this.progressed()
+      case "volatile":
+        return replica.exclusively(this, async () => {
+          replica.volatileEpoch = this.epoch + 1
+          await replica.volatile.clear()
+          link.send({ is: "have", ends: await replica.volatile.prepareCopy(message.shards, 0) })
+        })
+      default:
+        throw new Error(`the owner sent "${message.is}" out of turn`)
+    }
+  }
+}
+
+export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHandler => {
+  let owner: RemoteOwner | undefined
+  let turns = Promise.resolve()
+  const greet = async (hello: Message): Promise<void> => {
+    if (Buffer.isBuffer(hello) || hello.is !== "hello") return link.close("the owner must name its group first")
+    const replica = await host.replicaFor(hello.groupId, hello.epoch, nodeLink.peerNodeId)
+    if (replica === undefined || link.isClosed) return link.close("this node is no replica of that epoch")
+    owner = new RemoteOwner(hello.epoch, replica, link, host)
+    await replica.admit(owner)
+    link.send({ is: "position", position: replica.position })
+  }
+  const failed = (cause: unknown): void => {
+    const { message } = asStorageError(cause)
+    if (!link.isClosed) owner?.replica.options.warn(`a replica cannot follow its owner: ${message}`)
+    link.close(message)
+  }
+  const link: Link = new MessageLink(
+    nodeLink,
+    (message) => {
+      turns = turns.then(() => (link.isClosed ? undefined : (owner?.take(message) ?? greet(message)))).catch(failed)
+    },
+    () => owner?.replica.leave(owner)
+  )
+  return link
+}

@@ -1,0 +1,80 @@
+/**
+ * The newest entries of a journal, in memory: those after `base`, without gaps.
+ */
+import { entryEpoch, entryIndex } from "@effectmq/schemas/journal/JournalEntry"
+import type { EpochStarts, LogEnd } from "@effectmq/schemas/journal/JournalMessage"
+import { epochAt } from "./Quorum.js"
+
+export interface TailEntry {
+  readonly index: number
+  readonly bytes: Buffer
+  /** Bytes of all entries up to this one. */
+  readonly throughBytes: number
+  /** Where the stored log goes on after it; -1 until it is stored. */
+  nextOffset: number
+}
+
+/** What an entry costs besides its bytes. */
+const overheadBytes = 256
+/** Before the base. A replica that has missed more epochs is copied. */
+const olderEpochsMax = 8
+
+export class EntryTail {
+  base: number
+  epochs: EpochStarts
+  private baseBytes = 0
+  private readonly entries = new Map<number, TailEntry>()
+
+  constructor(after: LogEnd) {
+    this.base = after.index
+    this.epochs = [after]
+  }
+
+  get last(): number {
+    return this.base + this.entries.size
+  }
+
+  at(index: number): TailEntry | undefined {
+    return this.entries.get(index)
+  }
+
+  endAt(index: number): LogEnd {
+    return { epoch: epochAt(this.epochs, index), index }
+  }
+
+  /** Of the entries after `from`, up to `to`. */
+  bytesBetween(from: number, to: number): number {
+    return (this.at(to)?.throughBytes ?? this.baseBytes) - (this.at(from)?.throughBytes ?? this.baseBytes)
+  }
+
+  /** The entries after `from`, up to `to` or until they have `bytesMax`. */
+  slice(from: number, to: number, bytesMax: number): ReadonlyArray<TailEntry> {
+    const entries: Array<TailEntry> = []
+    for (let index = from; index < to && this.bytesBetween(from, index) < bytesMax; ) entries.push(this.at(++index) as TailEntry)
+    return entries
+  }
+
+  push(bytes: Buffer, nextOffset = -1): void {
+    const index = entryIndex(bytes)
+    const epoch = entryEpoch(bytes)
+    if (index !== this.last + 1) throw new Error(`journal entry ${index} does not follow ${this.last}`)
+    if (epoch !== this.epochs.at(-1)?.epoch) {
+      const oldest = this.epochs.findLastIndex((start) => start.index <= this.base) - olderEpochsMax
+      this.epochs = [...this.epochs.slice(Math.max(0, oldest)), { epoch, index }]
+    }
+    const throughBytes = (this.at(index - 1)?.throughBytes ?? this.baseBytes) + bytes.length + overheadBytes
+    this.entries.set(index, { index, bytes, throughBytes, nextOffset })
+  }
+
+  cutAfter(index: number): void {
+    if (index < this.base) throw new Error(`journal entries up to ${this.base} are committed and cannot be cut at ${index}`)
+    if (index >= this.last) return
+    while (this.last > index) this.entries.delete(this.last)
+    this.epochs = this.epochs.filter((start) => start.index <= index)
+  }
+
+  forgetOldest(): void {
+    this.baseBytes = (this.at(++this.base) as TailEntry).throughBytes
+    this.entries.delete(this.base)
+  }
+}

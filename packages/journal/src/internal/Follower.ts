@@ -1,0 +1,195 @@
+/**
+ * Another replica, as the owner sees it: keeps a link to it, brings it up to date, and streams entries within a window of credit.
+ */
+import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
+import type { OwnerMessage, Position, ReplicaMessage, ShardState } from "@effectmq/schemas/journal/JournalMessage"
+import type { ShardOptions } from "@effectmq/storage/Shard"
+import type { TailEntry } from "../core/EntryTail.js"
+import { commonIndex } from "../core/Quorum.js"
+import type { Replica } from "../Replica.js"
+import { asStorageError } from "./calls.js"
+import { copyPieces } from "./copyPieces.js"
+import { MessageLink } from "./MessageLink.js"
+import { ShardDamaged, type ShardSet } from "./ShardSet.js"
+
+export interface FollowerParts {
+  readonly groupId: number
+  readonly epoch: number
+  readonly replica: Replica
+  readonly connect: (nodeId: number, acceptor: NodeLinkAcceptor) => Promise<unknown>
+  /** Resolves when the owner has opened its epoch. */
+  readonly opened: Promise<void>
+  readonly progressed: () => void
+  readonly damaged: (key: string) => void
+}
+
+type Message = OwnerMessage<ShardOptions>
+type Link = MessageLink<Message, ReplicaMessage>
+
+/** Sent and not synced. */
+const windowBytes = 16 * 1024 * 1024
+const redialMs = 200
+/** A replica that is further behind is not in sync. */
+const lagMsMax = 3_000
+
+export class Follower {
+  /** Its answer in this epoch. */
+  position: Position | undefined
+  /** What it has acknowledged on the current link while it was whole. */
+  synced = -1
+  canOwn = false
+  /** It needs the entries after this one. */
+  needsAfter = Number.POSITIVE_INFINITY
+  /** Copies after which the log had already moved on too far. */
+  lateCopies = 0
+  /** Of the copy that is under way. */
+  copiedBytes = 0
+  private link: Link | undefined
+  private sent: number | undefined
+  private answer: ((message: ReplicaMessage | undefined) => void) | undefined
+  private redial: ReturnType<typeof setTimeout> | undefined
+  private isClosed = false
+  private mark = { index: 0, atMs: performance.now() }
+
+  constructor(
+    readonly nodeId: number,
+    private readonly parts: FollowerParts
+  ) {
+    this.dial()
+  }
+
+  get isLinked(): boolean {
+    return this.link !== undefined
+  }
+
+  get isInSync(): boolean {
+    return this.synced >= this.mark.index || (this.synced >= 0 && performance.now() - this.mark.atMs < lagMsMax)
+  }
+
+  /** Called a few times a second. */
+  tick(): void {
+    if (this.synced >= this.mark.index) this.mark = { index: this.parts.replica.tail.last, atMs: performance.now() }
+  }
+
+  sendEntries(): void {
+    const { link } = this
+    const { tail } = this.parts.replica
+    if (link === undefined || this.sent === undefined) return
+    if (this.sent < tail.base) return link.close("the replica is too far behind for the log")
+    while (this.sent < tail.last && this.needsAfter >= tail.base && tail.bytesBetween(this.needsAfter, this.sent) < windowBytes) {
+      link.send((tail.at(++this.sent) as TailEntry).bytes)
+    }
+  }
+
+  sendCommit(index: number, floor: number): void {
+    if (this.sent !== undefined) this.link?.send({ is: "commit", index: Math.min(index, this.sent), floor })
+  }
+
+  async sendVolatile(): Promise<void> {
+    const { volatile } = this.parts.replica
+    await volatile.adopt()
+    const shards = volatile.states()
+    if (this.link === undefined || this.sent === undefined) throw new Error("the replica is not connected")
+    await this.copy(this.link, volatile, { is: "volatile", shards })
+  }
+
+  close(): void {
+    this.isClosed = true
+    clearTimeout(this.redial)
+    this.link?.close("the owner needs the link no more")
+  }
+
+  private dial(): void {
+    let made: Link | undefined
+    const accept: NodeLinkAcceptor = (link) =>
+      (made = new MessageLink(
+        link,
+        (message) => this.received(message as ReplicaMessage),
+        () => this.unlinked()
+      ))
+    this.parts.connect(this.nodeId, accept).then(
+      () => this.lead(made as Link),
+      () => (made === undefined ? this.unlinked() : made.close("it was not connected"))
+    )
+  }
+
+  private unlinked(): void {
+    this.link = undefined
+    this.sent = undefined
+    this.synced = -1
+    this.canOwn = false
+    this.needsAfter = Number.POSITIVE_INFINITY
+    this.answer?.(undefined)
+    if (!this.isClosed) this.redial = setTimeout(() => this.dial(), redialMs)
+  }
+
+  private async lead(link: Link): Promise<void> {
+    if (this.isClosed || link.isClosed) return link.close("the owner needs the link no more")
+    const { epoch, groupId, opened, progressed, replica } = this.parts
+    this.link = link
+    try {
+      const { position } = await this.ask(link, { is: "hello", groupId, epoch }, "position")
+      this.position = position
+      progressed()
+      await opened
+      if (!link.isClosed) await this.catchUp(link, position)
+    } catch (cause) {
+      const { message } = asStorageError(cause)
+      if (!link.isClosed) replica.options.warn(`node ${this.nodeId} cannot be brought up to date: ${message}`)
+      link.close(message)
+      if (cause instanceof ShardDamaged) this.parts.damaged(cause.key)
+    }
+  }
+
+  private async catchUp(link: Link, position: Position): Promise<void> {
+    const { replica } = this.parts
+    const { shards, tail } = replica
+    const common = commonIndex({ ...replica.position, end: tail.endAt(tail.last) }, position)
+    const isCopied = common < tail.base
+    const after = tail.endAt(isCopied ? replica.applied : common)
+    this.needsAfter = after.index
+    if (isCopied) await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage, shards: shards.states() })
+    if (link.isClosed) return
+    this.lateCopies = after.index < tail.base ? this.lateCopies + 1 : 0
+    link.send({ is: "follow", after, ...(isCopied ? { wholeAt: tail.last } : {}) })
+    this.sent = after.index
+    this.sendEntries()
+  }
+
+  private async copy(
+    link: Link,
+    set: ShardSet,
+    begin: Message & { readonly shards: ReadonlyArray<ShardState<ShardOptions>> }
+  ): Promise<void> {
+    const { ends } = await this.ask(link, begin, "have")
+    for await (const piece of copyPieces(set, begin.shards, ends, this.parts.replica.options.run)) {
+      await this.ask(link, piece, "stored")
+      this.copiedBytes += piece.length
+    }
+  }
+
+  private ask<Is extends ReplicaMessage["is"]>(
+    link: Link,
+    message: Message | Buffer,
+    is: Is
+  ): Promise<Extract<ReplicaMessage, { is: Is }>> {
+    return new Promise((resolve, reject) => {
+      if (link.isClosed) return reject(new Error("the link has ended"))
+      this.answer = (answer) =>
+        answer?.is === is
+          ? resolve(answer as Extract<ReplicaMessage, { is: Is }>)
+          : reject(new Error(`the replica did not answer "${is}"`))
+      link.send(message)
+    })
+  }
+
+  private received(message: ReplicaMessage): void {
+    if (message.is !== "synced") return this.answer?.(message)
+    this.needsAfter = message.index
+    this.synced = message.isWhole ? message.index : -1
+    this.canOwn = message.canOwn
+    if (message.isWhole) this.copiedBytes = 0
+    this.sendEntries()
+    this.parts.progressed()
+  }
+}

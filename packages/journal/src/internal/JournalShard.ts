@@ -1,0 +1,149 @@
+/**
+ * A replicated shard, as the owner uses it: writes go through the journal, reads to the local copy.
+ */
+import type { Operation } from "@effectmq/schemas/journal/JournalEntry"
+import { batchBaseOffset, batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import { giveBack } from "@effectmq/storage/LentBatch"
+import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
+import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import { placeOf, toJson } from "./calls.js"
+
+export type Done = (error: StorageError | undefined) => void
+
+export interface JournalWriter {
+  readonly failure: StorageError | undefined
+  /** Why no append is taken now. */
+  refusal(): StorageError | undefined
+  isCongested(): boolean
+  /** Callbacks come in order, and never within the call. */
+  submit(operation: Operation, done: Done): void
+  /** Runs the task once, after the callbacks of all operations that were committed together. */
+  afterCallbacks(task: () => void): void
+  damaged(key: string): void
+}
+
+export const submitted = (writer: JournalWriter, operation: Operation): Effect.Effect<void, StorageError> =>
+  Effect.async((resume) => writer.submit(operation, (error) => resume(error === undefined ? Effect.void : Effect.fail(error))))
+
+export class JournalShard extends ForwardingShard {
+  isRemoved = false
+  private start = 0
+  /** The local copy is ahead of it until the callbacks have run. */
+  private committed: number
+  private end: number
+  private listeners: ReadonlyArray<(committedOffset: number) => void> = []
+
+  constructor(
+    private readonly key: string,
+    local: Shard,
+    private readonly writer: JournalWriter,
+    private readonly batchBytesMax: number
+  ) {
+    super(local, placeOf(key).id)
+    this.committed = this.end = local.committedOffset()
+  }
+
+  override startOffset(): number {
+    return Math.min(Math.max(this.start, super.startOffset()), this.committed)
+  }
+
+  override committedOffset(): number {
+    return this.committed
+  }
+
+  override endOffset(): number {
+    return this.end
+  }
+
+  override isCongested(): boolean {
+    return this.writer.isCongested()
+  }
+
+  override append(batch: Uint8Array, done: AppendCallback): number {
+    return this.take(batch, done, "fresh")
+  }
+
+  override appendStored(batch: Uint8Array, done: AppendCallback): number {
+    return this.take(batch, done, "stored")
+  }
+
+  override read(offset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+    return Effect.suspend(() => {
+      if (offset < this.start || offset > this.committed) {
+        return Effect.fail(new OffsetOutOfRange({ offset, startOffset: this.startOffset(), committedOffset: this.committed }))
+      }
+      return Effect.mapBoth(super.read(offset, options), {
+        onSuccess: (result) =>
+          result.nextOffset <= this.committed
+            ? result
+            : { batches: result.batches.filter((batch) => batchBaseOffset(batch) < this.committed), nextOffset: this.committed },
+        onFailure: (error) => {
+          if (error._tag === "StorageError" && error.reason === "corrupt") this.writer.damaged(this.key)
+          return error
+        }
+      })
+    })
+  }
+
+  override offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
+    return Effect.map(super.offsetForTimestamp(timestampMs), (offset) => Math.min(Math.max(offset, this.start), this.committed))
+  }
+
+  override onCommitted(listener: (committedOffset: number) => void): () => void {
+    this.listeners = [...this.listeners, listener]
+    return () => {
+      this.listeners = this.listeners.filter((one) => one !== listener)
+    }
+  }
+
+  override trim(offset: number): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => {
+      const to = Math.min(offset, this.committed)
+      if (this.isRemoved || to <= this.start) return Effect.void
+      this.start = to
+      return submitted(this.writer, { kind: "trim", key: this.key, payload: toJson(to) })
+    })
+  }
+
+  override drop(from: number, to: number): void {
+    if (!this.isRemoved) this.writer.submit({ kind: "drop", key: this.key, payload: toJson([from, to]) }, () => {})
+  }
+
+  private take(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
+    const refusal = this.writer.refusal() ?? this.problemOf(batch, kind)
+    if (refusal !== undefined) {
+      queueMicrotask(() => done(refusal, -1))
+      return -1
+    }
+    const baseOffset = this.end
+    setBaseOffset(batch, baseOffset)
+    const endOffset = (this.end = batchEndOffset(batch))
+    this.writer.submit({ kind: "append", key: this.key, payload: batch }, (error) => {
+      if (error !== undefined) {
+        this.end = this.committed
+        return done(error, -1)
+      }
+      this.committed = endOffset
+      this.writer.afterCallbacks(this.notify)
+      done(undefined, baseOffset)
+      giveBack(batch)
+    })
+    return baseOffset
+  }
+
+  /** A committed batch that the engine refuses would stop the whole group. */
+  private problemOf(batch: Uint8Array, kind: "fresh" | "stored"): StorageError | undefined {
+    if (this.isRemoved) return new StorageError({ reason: "closed", message: "the shard was removed" })
+    if (batch.length > this.batchBytesMax) {
+      return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
+    }
+    const problem = validateBatch(batch, 0, batch.length, kind)
+    return problem && new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
+  }
+
+  private readonly notify = (): void => {
+    for (const listener of this.listeners) listener(this.committed)
+  }
+}

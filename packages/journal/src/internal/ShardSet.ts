@@ -1,0 +1,198 @@
+/**
+ * The shards of one replica, to which committed entries are applied.
+ *
+ * Invariants
+ * - Shards hold only what is committed, so they are never cut back, and a copy that is behind is a prefix of the others.
+ * - Applying entries again changes nothing. That is how a crash, or a write that failed, is recovered from.
+ */
+import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
+import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
+import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { noEngine } from "@effectmq/storage/ShardEngines"
+import { fromJson, keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
+import { type Catalogued, type JournalStore, journalTopic } from "./JournalStore.js"
+
+export interface HeldShard extends Catalogued {
+  readonly shard: Shard
+}
+
+export class ShardDamaged extends Error {
+  constructor(readonly key: string) {
+    super(`shard ${key} lacks records that were applied to it`)
+  }
+}
+
+/** Until the owner opens the shard. */
+const keepAll: ShardOptions = { durability: "fsync", cleanup: "delete" }
+/** The shortest that an engine has by default. */
+const tombstoneRetentionMs = 5 * 60_000
+/** Matches no shard of the owner, so the next copy replaces it. */
+const neverBorn = -1
+
+export class ShardSet {
+  readonly held = new Map<string, HeldShard>()
+  /** Absent for shards that end with the process. */
+  store: JournalStore | undefined
+
+  constructor(
+    private readonly engines: ReadonlyArray<ShardEngineService>,
+    /** The name of the engine that has the store. */
+    private readonly storeEngine: string,
+    private readonly run: Run
+  ) {}
+
+  states(): ReadonlyArray<ShardState<ShardOptions>> {
+    return Array.from(this.held, ([key, { born, options, shard }]) => ({ key, born, options, end: shard.committedOffset() }))
+  }
+
+  async load(catalog: ReadonlyMap<string, Catalogued>): Promise<void> {
+    for (const [key, { born, options }] of catalog) this.held.set(key, { born, options, shard: await this.open(key, options) })
+  }
+
+  /** Takes in all that the engines have, as it is. */
+  async adopt(): Promise<void> {
+    const known = new Map(this.held)
+    this.held.clear()
+    const writes = new Writes()
+    for (const key of await this.storedKeys()) {
+      const options = known.get(key)?.options ?? keepAll
+      this.held.set(key, { born: 0, options, shard: await this.open(key, options) })
+      this.store?.catalogue(writes, key, { born: 0, options })
+    }
+    await writes.settled()
+  }
+
+  async clear(): Promise<void> {
+    await this.removeAll([...new Set([...this.held.keys(), ...(await this.storedKeys())])])
+  }
+
+  /** An empty shard. A crash during a removal may have left one of that name. */
+  async create(key: string, options: ShardOptions): Promise<Shard> {
+    const shard = await this.open(key, options)
+    if (shard.endOffset() === 0) return shard
+    await this.run(this.engineOf(key).remove(placeOf(key).id))
+    return this.open(key, options)
+  }
+
+  /**
+   * Keeps what can be continued to these shards, and returns where each ends. `behindMs`: how old this copy is. If the owner may have compacted away
+   * tombstones since, continuing would keep deleted keys.
+   */
+  async prepareCopy(wanted: ReadonlyArray<ShardState<ShardOptions>>, behindMs: number): Promise<ReadonlyArray<number>> {
+    const kept = new Set<string>()
+    for (const { born, end, key, options } of wanted) {
+      const held = this.held.get(key)
+      const isOld = compacts(options.cleanup) && behindMs > (options.tombstoneRetentionMs ?? tombstoneRetentionMs) / 2
+      if (held?.born === born && !(isOld && held.shard.endOffset() < end)) kept.add(key)
+    }
+    await this.removeAll((await this.storedKeys()).filter((key) => !kept.has(key)))
+    const writes = new Writes()
+    for (const { born, key, options } of wanted) {
+      const held = this.held.get(key)
+      if (held === undefined || !toJson(held.options).equals(toJson(options))) await this.put(writes, key, born, options)
+    }
+    await writes.settled().catch((error) => {
+      // The catalog may lack them.
+      for (const { key } of wanted) if (!kept.has(key)) this.held.delete(key)
+      throw error
+    })
+    return wanted.map(({ key }) => (this.held.get(key) as HeldShard).shard.endOffset())
+  }
+
+  async markDamaged(key: string): Promise<void> {
+    const held = this.held.get(key)
+    if (held === undefined) return
+    const writes = new Writes()
+    await this.put(writes, key, neverBorn, held.options)
+    await writes.settled()
+  }
+
+  /** Index 0 is a piece of a copy, for the shards as they are now. */
+  async apply(entries: ReadonlyArray<Buffer>): Promise<void> {
+    const writes = new Writes()
+    try {
+      for (const entry of entries) {
+        const index = entryIndex(entry) || Number.POSITIVE_INFINITY
+        for (const operation of entryOperations(entry)) {
+          const { key, kind, payload } = operation
+          const held = this.held.get(key)
+          // A later entry has created it anew.
+          if (held !== undefined && held.born > index) continue
+          if (kind !== "append") await this.change(writes, index, operation, held)
+          else if (held !== undefined && batchEndOffset(payload) > held.shard.endOffset()) {
+            if (batchBaseOffset(payload) !== held.shard.endOffset()) throw new ShardDamaged(key)
+            if (!writes.append(held.shard, payload)) return
+          }
+        }
+      }
+    } finally {
+      // A failed write explains a gap after it, so its error wins.
+      await writes.settled()
+    }
+  }
+
+  private async change(
+    writes: Writes,
+    index: number,
+    { key, kind, payload }: Operation,
+    held: HeldShard | undefined
+  ): Promise<void> {
+    if (kind === "open") return this.put(writes, key, held?.born ?? index, fromJson(payload))
+    if (kind === "remove") {
+      await writes.settled()
+      return this.removeAll([key])
+    }
+    if (held === undefined) return
+    if (kind === "drop") return held.shard.drop?.(...fromJson<[number, number]>(payload))
+    const offset = fromJson<number>(payload)
+    if (offset > held.shard.committedOffset()) await writes.settled()
+    writes.add(this.run(held.shard.trim(offset)))
+  }
+
+  /** The catalog names a shard before it has records. */
+  private async put(writes: Writes, key: string, born: number, options: ShardOptions): Promise<void> {
+    const shard = await (this.held.has(key) ? this.open(key, options) : this.create(key, options))
+    this.held.set(key, { born, options, shard })
+    if (this.store?.catalogue(writes, key, { born, options }) === false || placeOf(key).engine !== this.storeEngine)
+      await writes.settled()
+  }
+
+  /** The catalog forgets a shard before its records go. */
+  private async removeAll(keys: ReadonlyArray<string>): Promise<void> {
+    const writes = new Writes()
+    for (const key of keys) this.store?.catalogue(writes, key, undefined)
+    await writes.settled()
+    for (const key of keys) {
+      this.held.delete(key)
+      writes.add(this.run(this.engineOf(key).remove(placeOf(key).id)))
+    }
+    await writes.settled()
+  }
+
+  /** The log keeps an entry until the next checkpoint, which syncs the store's engine and no other. */
+  private open(key: string, options: ShardOptions): Promise<Shard> {
+    const { engine, id } = placeOf(key)
+    return this.run(this.engineOf(key).open(id, { ...options, durability: engine === this.storeEngine ? "os" : "fsync" }))
+  }
+
+  private engineOf(key: string): ShardEngineService {
+    const { engine: name } = placeOf(key)
+    const engine = this.engines.find((one) => one.name === name)
+    if (engine === undefined)
+      throw noEngine(
+        name,
+        this.engines.map((one) => one.name)
+      )
+    return engine
+  }
+
+  private async storedKeys(): Promise<ReadonlyArray<string>> {
+    const keys: Array<string> = []
+    for (const engine of this.engines) {
+      for (const id of await this.run(engine.list)) if (id.topic !== journalTopic) keys.push(keyOf(engine.name, id))
+    }
+    return keys
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * How the journal calls storage. It works in promises, one for each round of entries.
+ */
+import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
+import { StorageError } from "@effectmq/storage/StorageError"
+import type * as Effect from "effect/Effect"
+
+/** Rejects with the effect's own error. */
+export type Run = <A, E>(effect: Effect.Effect<A, E>) => Promise<A>
+
+export const asStorageError = (cause: unknown): StorageError =>
+  cause instanceof StorageError ? cause : new StorageError({ reason: "io", message: String(cause), cause })
+
+export const keyOf = (engine: string, id: ShardId): string => `${engine}/${shardIdToString(id)}`
+
+export const placeOf = (key: string): { readonly engine: string; readonly id: ShardId } => {
+  const at = key.indexOf("/")
+  const id = shardIdFromString(key.slice(at + 1))
+  if (id === undefined) throw new StorageError({ reason: "malformed", message: `${key} is no shard's name` })
+  return { engine: key.slice(0, at), id }
+}
+
+/** Options use Infinity for "no limit", which JSON lacks. */
+export const toJson = (value: unknown): Buffer =>
+  Buffer.from(JSON.stringify(value, (_, one) => (one === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : one)))
+
+export const fromJson = <A>(bytes: Uint8Array): A =>
+  JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())
+
+/** Writes that are started together and awaited together. */
+export class Writes {
+  private open = 0
+  private error: unknown
+  private wake: (() => void) | undefined
+
+  /** False if it was refused: nothing may be appended after it. */
+  append(shard: Shard, batch: Uint8Array): boolean {
+    this.open++
+    const done: AppendCallback = this.done
+    return (shard.appendStored === undefined ? shard.append(batch, done) : shard.appendStored(batch, done)) >= 0
+  }
+
+  add(write: Promise<void>): void {
+    this.open++
+    write.then(() => this.done(undefined), this.done)
+  }
+
+  /** Waits for all of them, and rejects with the first failure. */
+  async settled(): Promise<void> {
+    if (this.open > 0) await new Promise<void>((resolve) => (this.wake = resolve))
+    if (this.error !== undefined) throw this.error
+  }
+
+  private readonly done = (error: unknown): void => {
+    this.error ??= error
+    if (--this.open === 0) this.wake?.()
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Kafka's controller for partitions: the engines of one shard group, and what its partitions know of their producers.
+ */
+import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import { systemTime } from "@effectmq/messaging/Time"
+import type { EngineName } from "@effectmq/schemas/Ids"
+import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import * as Random from "effect/Random"
+import { ProducerStore } from "../producers/ProducerStore.js"
+
+export interface PartitionGroup {
+  readonly engines: ShardEnginesService
+  /** Those that are open. */
+  readonly producersByTenant: ReadonlyMap<string, ProducerStore>
+  producers(tenant: string): Effect.Effect<ProducerStore, StorageError | OffsetOutOfRange>
+}
+
+/** Producer ids that one group can give: those of other groups lie beyond. */
+const producerIdsPerGroup = 2 ** 32
+
+export const activatePartitions = ({ groupId }: ActiveGroup, engineName: EngineName) =>
+  Effect.gen(function* () {
+    const engines = yield* ShardEngines
+    const producersByTenant = new Map<string, ProducerStore>()
+    const opening = yield* Effect.makeSemaphore(1)
+    const producers = (tenant: string) =>
+      Effect.gen(function* () {
+        const known = producersByTenant.get(tenant)
+        if (known !== undefined) return known
+        const engine = yield* engines.engine(engineName)
+        const shard = yield* engine.open(
+          { tenant, topic: "__producers", partition: 0 },
+          { durability: "fsync", cleanup: "compact" }
+        )
+        // Records in a shared store outlive this disk: a node that begins anew must not give the ids of their producers again.
+        const skipped = engines.all.some(({ isShared }) => isShared)
+          ? yield* Random.nextIntBetween(0, producerIdsPerGroup / 4)
+          : 0
+        const store = yield* ProducerStore.open(shard, systemTime, {
+          firstProducerId: (groupId % 2 ** 20) * producerIdsPerGroup + skipped
+        })
+        producersByTenant.set(tenant, store)
+        return store
+      }).pipe(opening.withPermits(1))
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        for (const store of producersByTenant.values()) store.flush()
+      })
+    )
+    const group: PartitionGroup = { engines, producersByTenant, producers }
+    return group
+  })

@@ -1,0 +1,65 @@
+/**
+ * Appends the batches that another group forwards, each once, however often it is sent.
+ *
+ * A sender numbers its batches as an idempotent producer does, and has one call under way. When it does not know the outcome it sends the call again, and
+ * says from where on the partition may have it. The partition itself is the record, so this holds over a change of owner.
+ */
+import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import { replayShard } from "@effectmq/storage/replayShard"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
+import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+
+/** A try can arrive after a later one only for as long as a broken link is still read. */
+const sendersMax = 10_000
+const overtaken = new StorageError({ reason: "io", message: "a later try of this append has arrived first" })
+
+/** Answers their base offsets. Nothing is appended behind a batch that is refused. */
+const appendAll = (shard: Shard, batches: ReadonlyArray<Uint8Array>): Effect.Effect<ReadonlyArray<number>, StorageError> =>
+  Effect.async((resume) => {
+    const baseOffsets: Array<number> = []
+    const done: AppendCallback = (error, baseOffset) => {
+      if (error !== undefined) resume(Effect.fail(error))
+      else if (baseOffsets.push(baseOffset) === batches.length) resume(Effect.succeed(baseOffsets))
+    }
+    for (const batch of batches) if (shard.append(batch, done) < 0) break
+    if (batches.length === 0) resume(Effect.succeed(baseOffsets))
+  })
+
+export interface Forwarded {
+  readonly batches: ReadonlyArray<Uint8Array>
+  readonly attempt?: number | undefined
+  readonly repeatedFrom?: number | undefined
+}
+
+export class ForwardedAppends {
+  private readonly attemptsBySender = new Map<number, number>()
+
+  append(
+    shard: Shard,
+    { attempt, batches, repeatedFrom }: Forwarded
+  ): Effect.Effect<ReadonlyArray<number>, StorageError | OffsetOutOfRange> {
+    const [first] = batches
+    if (attempt === undefined || first === undefined) return appendAll(shard, batches)
+    const { attemptsBySender } = this
+    const { producerId } = readBatchHeader(first)
+    return Effect.gen(function* () {
+      const newest = Math.max(attempt, attemptsBySender.get(producerId) ?? 0)
+      attemptsBySender.delete(producerId)
+      attemptsBySender.set(producerId, newest)
+      if (attemptsBySender.size > sendersMax) attemptsBySender.delete(attemptsBySender.keys().next().value as number)
+      const stored: Array<number> = []
+      if (repeatedFrom !== undefined) {
+        const end = shard.endOffset()
+        while (shard.committedOffset() < Math.min(end, shard.endOffset())) yield* Effect.sleep(5)
+        const sequences = batches.map((batch) => readBatchHeader(batch).baseSequence)
+        yield* replayShard(shard, Math.max(repeatedFrom, shard.startOffset()), (batch) => {
+          const header = readBatchHeader(batch)
+          if (header.producerId === producerId && header.baseSequence === sequences[stored.length]) stored.push(header.baseOffset)
+        })
+      }
+      if ((attemptsBySender.get(producerId) ?? 0) > attempt) return yield* Effect.fail(overtaken)
+      return [...stored, ...(yield* appendAll(shard, batches.slice(stored.length)))]
+    })
+  }
+}

@@ -1,0 +1,45 @@
+/**
+ * Commands on shard groups. Whoever changes a group names its next revision, so a decision that was made on old metadata is refused.
+ */
+import { LimitReached, UnknownNode } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import { quorumOf, reducedTo } from "./Groups.js"
+import type { Image } from "./Image.js"
+import { limits } from "./limits.js"
+import { type DecideOne, defined, done, refuse } from "./Outcome.js"
+import { checkInt, checkText, invalid } from "./validate.js"
+
+const checkGroup = (image: Image, { copies, epoch, groupId, owner, replicas, revision }: ShardGroup) => {
+  const known = image.groupsById.get(String(groupId))
+  if (revision !== (known?.revision ?? 0) + 1) return invalid("revision", revision, `group ${groupId} has changed meanwhile`)
+  if (replicas.length > 0 && !replicas.includes(owner)) return invalid("owner", owner, "one of the replicas")
+  const stranger = replicas.find((nodeId) => !image.nodesById.has(String(nodeId)) && known?.replicas.includes(nodeId) !== true)
+  if (stranger !== undefined) return new UnknownNode({ nodeId: stranger })
+  const epochMin = known === undefined ? 0 : known.epoch + (known.owner === owner ? 0 : 1)
+  return checkInt("epoch", epoch, epochMin) ?? checkInt("copies", copies, 1, limits.replicasMax)
+}
+
+const checkLocation = (image: Image, { host, nodeId, rack = "" }: NodeLocation) =>
+  image.nodesById.has(String(nodeId)) ? (checkText("host", host, 1) ?? checkText("rack", rack, 0)) : new UnknownNode({ nodeId })
+
+export const changeGroups: DecideOne<"ChangeGroups"> = (image, { groups, locations }) => {
+  const problems = [...groups.map((one) => checkGroup(image, one)), ...locations.map((one) => checkLocation(image, one))]
+  const wrong = problems.find((problem) => problem !== undefined)
+  if (wrong !== undefined) return refuse(wrong)
+  if (image.groupsById.size + groups.filter(({ revision }) => revision === 1).length > limits.groupsMax) {
+    return refuse(new LimitReached({ what: "shard groups", max: limits.groupsMax }))
+  }
+  return done(
+    ...locations.map((location): MetadataEvent => ({ _tag: "NodeLocated", ...defined(location) })),
+    ...groups.map((group): MetadataEvent => ({ _tag: "GroupPut", ...group }))
+  )
+}
+
+/** The groups that could never reach a quorum again without the node, as its removal leaves them. The others replace it by themselves. */
+export const groupsReducedWithout = (image: Image, nodeId: number): ReadonlyArray<ShardGroup> => {
+  const remains = (other: number) => other !== nodeId && image.nodesById.has(String(other))
+  return [...image.groupsById.values()]
+    .filter(({ replicas }) => replicas.includes(nodeId) && replicas.filter(remains).length < quorumOf(replicas))
+    .map((group) => reducedTo(group, remains))
+}

@@ -1,0 +1,35 @@
+/**
+ * Commands that only the leader gives, bound to the term in which it decided them.
+ */
+import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import type { Member } from "@effectmq/schemas/raft/Membership"
+import * as Effect from "effect/Effect"
+import type { Leadership } from "../Controller.js"
+import type { MetadataMachine } from "../MetadataMachine.js"
+import { uptimeMs } from "./uptime.js"
+
+const submitMsMax = 5_000
+const termOver = new MetadataUnavailable({ reason: "unknown", message: "this node no longer leads" })
+
+export const leadershipOf = (machine: MetadataMachine, members: ReadonlyArray<Member>): Leadership | undefined => {
+  const term = machine.leadsInTerm
+  if (term === 0) return undefined
+  return {
+    term,
+    memberIds: members.map(({ nodeId }) => nodeId),
+    submit: (command) =>
+      Effect.flatMap(uptimeMs, (nowMs) =>
+        Effect.async<void, MetadataError>((resume) => {
+          const takeBack = machine.offer(term, {
+            command,
+            basisVersion: machine.view.image().version,
+            attempt: 1,
+            deadlineMs: nowMs + submitMsMax,
+            answer: (outcome) =>
+              resume(outcome._tag === "Done" ? Effect.void : Effect.fail("error" in outcome ? outcome.error : termOver))
+          })
+          return Effect.sync(takeBack)
+        })
+      )
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * Finds the shard group that serves a client: the one that has its session, or else this node's first. A node without a group passes clients to another.
+ *
+ * Invariant: a client that asks for its session gets a new one only when every group has said that it has none. Until then it waits, and is then refused.
+ */
+import type { Activations } from "@effectmq/cluster/ShardGroups"
+import type { BrokerGroups } from "@effectmq/messaging/BrokerNodes"
+import { systemTime } from "@effectmq/messaging/Time"
+import * as Effect from "effect/Effect"
+import type { ClientClaims } from "../cluster/ClientClaims.js"
+import type { ClientIds, ClientPlace, PlaceRequest } from "../core/ConnectionContext.js"
+import type { TenantTable } from "../TenantTable.js"
+
+export interface RoutedGroup {
+  readonly tenants: TenantTable
+  readonly claims: ClientClaims | undefined
+  /** It knows the routes of the other groups, and its wills are published. */
+  readonly isServing: boolean
+}
+
+/** Longer than a failover, shorter than clients wait for CONNACK. */
+const waitMsMax = 7_000
+const againMs = 25
+const againMsMax = 500
+
+export const clientRouter = (
+  local: Activations<RoutedGroup>,
+  groups: BrokerGroups,
+  run: (effect: Effect.Effect<void>) => void
+): ClientIds => ({
+  place: (request: PlaceRequest, done: (place: ClientPlace, settled: () => void) => void) => {
+    const { clientId, isClean, relayed } = request
+    const nodeId = groups.nodeId
+    const beganMs = performance.now()
+    const refuse = (why: string) => done({ is: "unavailable", why }, () => {})
+    const again = (why: string, isWorthTrying = () => true): void => {
+      const waitedMs = performance.now() - beganMs
+      if (waitedMs > waitMsMax || !request.isWaiting()) return refuse(why)
+      systemTime.after(Math.min(againMs + waitedMs / 8, againMsMax), () =>
+        isWorthTrying() ? attempt() : again(why, isWorthTrying)
+      )
+    }
+    const enter = ({ tenants }: RoutedGroup, settled = () => {}): void =>
+      run(
+        Effect.match(tenants.open(request.tenant), {
+          onSuccess: (tenant) => done({ is: "here", tenant }, settled),
+          onFailure: ({ message }) => done({ is: "unavailable", why: message }, settled)
+        })
+      )
+    const goTo = (groupId: number, settled = () => {}): void => {
+      const group = local.get(groupId)
+      const home = groups.ownerOf(groupId)
+      if (group?.isServing === true) return enter(group, settled)
+      if (home !== undefined) return done({ is: "there", home, groupId }, settled)
+      settled()
+      again(`shard group ${groupId}, which has the session, is not available`)
+    }
+    const attempt = (): void => {
+      if (relayed !== undefined && relayed.groupId !== 0) {
+        const group = local.get(relayed.groupId ?? nodeId)
+        if (group === undefined) return refuse("the session has just moved")
+        return group.isServing ? enter(group) : again("the session is being restored")
+      }
+      const first = local.all().find(({ isServing }) => isServing)
+      if (first === undefined) {
+        const home = relayed === undefined ? groups.standIn(clientId) : undefined
+        return home === undefined
+          ? again("this node has no shard group to serve clients")
+          : done({ is: "there", home, groupId: 0 }, () => {})
+      }
+      if (request.isAssigned || first.claims === undefined) return enter(first)
+      first.claims.claim(request.tenant, clientId, isClean, (home, settled) => {
+        if (home !== undefined) return goTo(home, settled)
+        settled()
+        const lost = groups.lost().length
+        again("a shard group that may have the session is not available", () => lost === 0 || groups.lost().length < lost)
+      })
+    }
+    attempt()
+  }
+})

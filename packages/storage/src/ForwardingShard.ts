@@ -1,0 +1,70 @@
+/**
+ * A shard that passes every call on to another: the base of those that change only some.
+ */
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import * as Effect from "effect/Effect"
+import type { AppendCallback, ReadOptions, ReadResult, Shard } from "./Shard.js"
+import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
+
+export class ForwardingShard implements Shard {
+  constructor(
+    protected shard: Shard,
+    readonly id: ShardId
+  ) {}
+
+  startOffset(): number {
+    return this.shard.startOffset()
+  }
+
+  committedOffset(): number {
+    return this.shard.committedOffset()
+  }
+
+  endOffset(): number {
+    return this.shard.endOffset()
+  }
+
+  localStartOffset(): number {
+    return this.shard.localStartOffset?.() ?? this.shard.startOffset()
+  }
+
+  tieredEndOffset(): number {
+    return this.shard.tieredEndOffset?.() ?? 0
+  }
+
+  sizeBytes(): number {
+    return this.shard.sizeBytes()
+  }
+
+  isCongested(): boolean {
+    return this.shard.isCongested?.() === true
+  }
+
+  append(batch: Uint8Array, done: AppendCallback): number {
+    return this.shard.append(batch, done)
+  }
+
+  appendStored(batch: Uint8Array, done: AppendCallback): number {
+    return this.shard.appendStored === undefined ? this.shard.append(batch, done) : this.shard.appendStored(batch, done)
+  }
+
+  read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+    return this.shard.read(fromOffset, options)
+  }
+
+  onCommitted(listener: (committedOffset: number) => void): () => void {
+    return this.shard.onCommitted(listener)
+  }
+
+  trim(offset: number): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => this.shard.trim(offset))
+  }
+
+  drop(from: number, to: number): void {
+    this.shard.drop?.(from, to)
+  }
+
+  offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
+    return this.shard.offsetForTimestamp(timestampMs)
+  }
+}

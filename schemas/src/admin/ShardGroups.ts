@@ -1,0 +1,73 @@
+/**
+ * `/api/v1/cluster`: shard groups, and the commands that move them.
+ */
+import * as Schema from "effect/Schema"
+
+const nodeIds = Schema.Array(Schema.Int)
+
+const progressFields = {
+  /** Of its shards on the owner's disk; absent for a group with one replica that is not moving. */
+  sizeBytes: Schema.optional(Schema.Int),
+  /** Why its owner cannot serve it. */
+  problem: Schema.optional(Schema.String),
+  /** The other replicas, and the nodes that are to become one. */
+  followers: Schema.Array(
+    Schema.Struct({
+      nodeId: Schema.Int,
+      /** Absent while it is not connected, or is being copied. */
+      lagBytes: Schema.optional(Schema.Int),
+      /** Of the copy that is under way. */
+      copiedBytes: Schema.Int
+    })
+  )
+}
+
+/** What only the owner knows. */
+export const GroupProgress = Schema.Struct({ groupId: Schema.Int, ...progressFields })
+export type GroupProgress = typeof GroupProgress.Type
+
+export const GroupStatus = Schema.Struct({
+  groupId: Schema.Int,
+  /** `degraded`: fewer replicas are in sync than were asked for. `offline`: no majority of its replicas is alive. */
+  state: Schema.Literal("online", "moving", "degraded", "recovering", "offline"),
+  owner: Schema.Int,
+  epoch: Schema.Int,
+  replicas: nodeIds,
+  inSync: nodeIds,
+  /** The replicas that it is to have, the preferred owner first. */
+  target: nodeIds,
+  /** How many replicas were asked for. */
+  copies: Schema.Int,
+  /** Two of its replicas are on one host. */
+  sharesHost: Schema.Boolean,
+  /** Of users' topics. */
+  partitions: Schema.Int,
+  ...progressFields
+})
+export type GroupStatus = typeof GroupStatus.Type
+
+/** Body of `POST /cluster/drain`. `cancel`: the node may be given groups again. */
+export const DrainBody = Schema.Struct({ nodeId: Schema.Int, cancel: Schema.optional(Schema.Boolean) })
+
+/** Body of `POST /cluster/balance`. */
+export const BalanceBody = Schema.Struct({ dryRun: Schema.optional(Schema.Boolean) })
+
+/** Body of `POST /cluster/replicate`. */
+export const ReplicateBody = Schema.Struct({ replicas: Schema.Int.pipe(Schema.between(1, 7)) })
+
+/** Answer of the three: the moves that begin. Each list names the owner first. */
+export const GroupMoves = Schema.Struct({
+  moves: Schema.Array(Schema.Struct({ groupId: Schema.Int, from: nodeIds, to: nodeIds }))
+})
+export type GroupMoves = typeof GroupMoves.Type
+
+/** Answer of `GET /cluster/nodes/:nodeId/loss`: what the removal of a node would cost. */
+export const RemovalLoss = Schema.Struct({
+  /** It has their only replica. Their MQTT sessions, delayed messages and committed offsets would be lost, with the two lists below. */
+  lostGroups: nodeIds,
+  partitions: Schema.Array(Schema.String),
+  virtualHosts: Schema.Array(Schema.String),
+  /** They would go on from one other replica, which may lack their newest writes. */
+  reducedGroups: nodeIds
+})
+export type RemovalLoss = typeof RemovalLoss.Type

@@ -1,0 +1,121 @@
+/**
+ * `effectmq cluster drain|balance|replicate`, and what `status` and `remove` say of shard groups.
+ */
+import { GroupMoves, GroupStatus, type RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
+import { failed } from "../CliFailure.js"
+import { done, line, table } from "../Output.js"
+
+export const groupsOf = (target: AdminTarget) => call(target, { path: ["cluster", "groups"] }, Schema.Array(GroupStatus))
+
+const mebibytes = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
+const idsOf = (groups: ReadonlyArray<GroupStatus>): string => groups.map(({ groupId }) => groupId).join(", ")
+
+export const groupsText = (groups: ReadonlyArray<GroupStatus>): string => {
+  const rows = groups.map(({ epoch, followers, groupId, inSync, owner, partitions, replicas, state }) => {
+    const lag = followers.map(({ lagBytes = "?", nodeId }) => `${nodeId}:${lagBytes}`).join(" ")
+    return [groupId, state, owner, epoch, replicas.join(","), inSync.join(","), partitions, lag]
+  })
+  const remark = (which: (group: GroupStatus) => boolean, text: string) =>
+    groups.some(which) ? [`groups ${idsOf(groups.filter(which))}: ${text}`] : []
+  return [
+    table(["group", "state", "owner", "epoch", "replicas", "in sync", "partitions", "lag bytes"], rows),
+    ...remark(({ replicas }) => replicas.length === 1, "one copy only, see effectmq cluster replicate"),
+    ...remark(({ sharesHost }) => sharesHost, "replicas share a host"),
+    ...groups.flatMap(({ groupId, problem }) =>
+      problem === undefined ? [] : [`group ${groupId}: ${problem.replace(/\s+/g, " ")}`]
+    )
+  ].join("\n")
+}
+
+export const lossText = ({ lostGroups, partitions, reducedGroups, virtualHosts }: RemovalLoss): string => {
+  const listing = (names: ReadonlyArray<string | number>, text: string) =>
+    names.length === 0 ? [] : [`  ${text} ${names.join(", ")}`]
+  const lines = [
+    ...listing(lostGroups, "MQTT sessions, delayed messages and committed offsets of the shard groups"),
+    ...listing(partitions, "the records of the partitions"),
+    ...listing(virtualHosts, "the queued AMQP messages of the tenants"),
+    ...listing(reducedGroups, "perhaps the newest writes of the shard groups")
+  ]
+  return lines.length === 0 ? "No data is lost without it." : `Without it the cluster loses:\n${lines.join("\n")}`
+}
+
+const pollMs = 250
+/** A line of progress at most every so many polls. */
+const pollsPerLine = 4
+
+/** Until no group is pending. The moves go on if the command is interrupted. */
+const follow = (target: AdminTarget & { readonly json: boolean }, isPending: (group: GroupStatus) => boolean) =>
+  Effect.gen(function* () {
+    for (let polls = 0, said = ""; ; polls++) {
+      yield* Effect.sleep(pollMs)
+      const groups = yield* groupsOf(target)
+      const pending = groups.filter((group) => isPending(group) || group.state === "moving" || group.state === "recovering")
+      if (pending.length === 0) return groups
+      if (pending.every(({ state }) => state === "offline")) {
+        return yield* Effect.fail(failed(`groups ${idsOf(pending)} are offline: they move when their nodes are back`))
+      }
+      const parts = pending.map(({ followers, groupId, problem, sizeBytes, state }) => {
+        const copied = Math.max(0, ...followers.map(({ copiedBytes }) => copiedBytes))
+        return `group ${groupId} ${problem ?? (copied > 0 && sizeBytes !== undefined ? `${mebibytes(copied)} of ${mebibytes(sizeBytes)}` : state)}`
+      })
+      const text = `${pending.length} left: ${parts.join(", ")}`
+      if (!target.json && text !== said && polls % pollsPerLine === 0) yield* line((said = text))
+    }
+  })
+
+const begin = (target: AdminTarget & { readonly json: boolean }, command: string, body: object) =>
+  Effect.tap(call(target, { method: "POST", path: ["cluster", command], body }, GroupMoves), ({ moves }) => {
+    const rows = moves.map(({ from, groupId, to }) => [groupId, `${from[0]} -> ${to[0]}`, `${from} -> ${to}`])
+    return target.json || rows.length === 0 ? Effect.void : line(table(["group", "owner", "replicas"], rows))
+  })
+
+export const dryRun = Options.boolean("dry-run").pipe(Options.withDescription("only say what would happen"))
+
+export const drain = Command.make(
+  "drain",
+  {
+    nodeId: Args.integer({ name: "node" }).pipe(Args.withDescription("number of the node")),
+    cancel: Options.boolean("cancel").pipe(Options.withDescription("let the node be given groups again")),
+    ...nodeOptions
+  },
+  ({ cancel, nodeId, ...target }) =>
+    Effect.gen(function* () {
+      const moves = yield* begin(target, "drain", { nodeId, cancel })
+      if (cancel)
+        return yield* done(target.json, `Node ${nodeId} takes groups again. effectmq cluster balance gives it its share.`, moves)
+      const kept = (yield* follow(target, ({ owner }) => owner === nodeId)).filter(({ replicas }) => replicas.includes(nodeId))
+      const rest =
+        kept.length === 0
+          ? "is empty"
+          : `owns no group. It keeps replicas of the groups ${idsOf(kept)} until a spare node can take them`
+      yield* done(target.json, `Node ${nodeId} ${rest}.`, moves)
+    })
+).pipe(Command.withDescription("move all shard groups away from a node, under load"))
+
+export const balance = Command.make("balance", { dryRun, ...nodeOptions }, ({ dryRun, ...target }) =>
+  Effect.gen(function* () {
+    const moves = yield* begin(target, "balance", { dryRun })
+    if (!dryRun) yield* follow(target, () => false)
+    yield* done(target.json, dryRun && moves.moves.length > 0 ? "Nothing was moved." : "The cluster is balanced.", moves)
+  })
+).pipe(Command.withDescription("spread shard groups evenly, for instance over a new node"))
+
+export const replicate = Command.make(
+  "replicate",
+  {
+    replicas: Options.integer("replicas").pipe(Options.withDescription("copies of all data"), Options.withDefault(3)),
+    ...nodeOptions
+  },
+  ({ replicas, ...target }) =>
+    Effect.gen(function* () {
+      const moves = yield* begin(target, "replicate", { replicas })
+      yield* follow(target, (group) => group.replicas.length !== group.copies)
+      yield* done(target.json, `Every shard group has ${replicas === 1 ? "one replica" : `${replicas} replicas`}.`, moves)
+    })
+).pipe(Command.withDescription("change how many nodes keep a copy of the data, under load"))

@@ -1,0 +1,44 @@
+/**
+ * Shard groups as the settings say. A node that has always been alone has one that never moves, and loads nothing for it.
+ */
+import { hostname } from "node:os"
+import { ShardGroups } from "@effectmq/cluster/ShardGroups"
+import type { SharedStores } from "@effectmq/cluster/SharedStores"
+import type { Controller } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { Meters } from "@effectmq/metrics/Meters"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import { processStep } from "./ProcessPart.js"
+
+export const layer = (
+  settings: Settings,
+  stores: SharedStores
+): Layer.Layer<never, StorageError, Metadata | Controller | ShardEngines | Meters> =>
+  Layer.unwrapEffect(
+    Effect.gen(function* () {
+      if (settings["cluster.nodes"].length === 0 && (yield* Metadata).image().groupsById.size === 0) return Layer.empty
+      const MovingGroups = yield* Effect.promise(() => import("@effectmq/cluster/MovingGroups"))
+      const nodeId = settings["node.id"]
+      const isProcess = settings["cluster.observer"] && nodeId > processStep
+      const isFounder = !settings["cluster.join"] && settings["cluster.nodes"].length >= 3
+      return MovingGroups.layer({
+        nodeId,
+        host: settings["node.host"] ?? hostname(),
+        rack: settings["node.rack"],
+        processOf: isProcess ? nodeId % processStep : undefined,
+        replicas: isFounder ? settings["cluster.replicas"] : 1,
+        groups: isProcess ? 1 : settings["cluster.groupsPerNode"],
+        rebuildAfterMs: settings["cluster.rebuildAfterSeconds"] * 1000,
+        stores
+      })
+    })
+  )
+
+export const started = Layer.scopedDiscard(
+  Effect.flatMap(Effect.serviceOption(ShardGroups), (groups) => (Option.isSome(groups) ? groups.value.start : Effect.void))
+)
