@@ -1,6 +1,7 @@
 /**
  * The simulations, each a function from a seed to what happened.
  */
+import { simulateJournal } from "./journal/JournalSimulation.js"
 import process from "node:process"
 import { planOf as planOfCluster } from "./cluster/ClusterPlan.js"
 import { simulateCluster } from "./cluster/ClusterSimulation.js"
@@ -34,6 +35,8 @@ export const suites = {
   node: simulate,
   /** The same with Kafka clients. */
   kafka: simulateKafka,
+  /** A replicated shard group. */
+  journal: simulateJournal,
   /** A Raft group. */
   cluster: simulateCluster,
   /** The metadata of a cluster, as nodes compose them. */
@@ -49,7 +52,7 @@ export type SuiteName = keyof typeof suites
 /** Whether a seed's cluster has that many nodes from beginning to end, with nobody who only follows. */
 export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean => {
   if (suite === "node" || suite === "kafka" || suite === "queue") return count === 1
-  if (suite === "broker") return count === 3
+  if (suite === "broker" || suite === "journal") return count === 3
   const { nodes, nodesMax, observers } = suite === "cluster" ? { ...planOfCluster(seed), observers: 0 } : planOfMetadata(seed)
   return nodes === count && nodesMax === count && observers === 0
 }

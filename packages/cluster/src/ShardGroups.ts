@@ -18,6 +18,8 @@ import type { Scope } from "effect/Scope"
 /** One activation of a group on this node. */
 export interface ActiveGroup {
   readonly groupId: number
+  /** Higher than that of every other node that has owned it. */
+  readonly epoch: number
   /** Another node may own it by now: nothing more can be stored, so finalizers need not try. */
   isLost(): boolean
   /** Whether it is the first of this node's groups, which serves the clients that need no particular one. */
@@ -67,6 +69,7 @@ export const register = <A, E, R>(
     const groupId = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))?.nodeId ?? nodeId
     const only = yield* controller({
       groupId,
+      epoch: 0,
       isLost: () => false,
       isFirst: () => true,
       onLeave: () => {},
