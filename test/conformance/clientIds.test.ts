@@ -95,13 +95,13 @@ describe("a client id in a cluster", () => {
     expect((await cluster.call(2, "GET", `sessions/${clientId}`)).status).toBe(404)
   })
 
-  it("gets a new session at once when the node of the old one is lost, and keeps it when that node is back", async () => {
+  it("keeps its session when its node is lost, and when that node is back", async () => {
     const clientId = unique("c")
     const first = await come(3, clientId, lasting)
     await first.client.endAsync()
     await cluster.node(3).kill9()
     const second = await come(1, clientId, lasting)
-    expect(second.present).toBe(false)
+    expect(second.present).toBe(true)
     await second.client.subscribeAsync(unique("t"), { qos: 1 })
     await second.client.endAsync()
     await cluster.node(3).start()

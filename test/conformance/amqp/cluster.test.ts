@@ -37,7 +37,10 @@ describe("AMQP in a cluster", () => {
   }
 
   beforeAll(async () => {
-    cluster = await ClusterProcesses.start({ nodes: 3, settings: { "amqp.tcp.port": 0, "kafka.tcp.port": 0 } })
+    cluster = await ClusterProcesses.start({
+      nodes: 3,
+      settings: { "cluster.replicas": 1, "amqp.tcp.port": 0, "kafka.tcp.port": 0 }
+    })
     for (const nodeId of cluster.nodeIds) await look(nodeId)
   })
   afterAll(async () => {

@@ -55,7 +55,7 @@ describe("Kafka in a cluster", () => {
   }
 
   beforeAll(async () => {
-    const settings = { "kafka.tcp.port": 0, "kafka.groups.initialDelayMs": 0 }
+    const settings = { "kafka.tcp.port": 0, "cluster.replicas": 1, "kafka.groups.initialDelayMs": 0 }
     cluster = await ClusterProcesses.start({ nodes: 3, settings })
     for (const nodeId of cluster.nodeIds) await look(nodeId)
     const admin = client(2).admin()

@@ -1,3 +1,6 @@
+/**
+ * Partitions in a shared store go to another group while theirs is offline. A group opens what it is given, which fences the former owner in the store.
+ */
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { has, isOnLostNode, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"

@@ -10,7 +10,6 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string } from "../codec/Field.js"
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
-import { brokersNamed, ownerIn } from "../topics/assignment.js"
 import { managersOnly } from "../topics/rights.js"
 import { errorCodeOf, partitionsMax, TopicMaker } from "../topics/TopicMaker.js"
 

@@ -15,7 +15,6 @@ import { distinct, repeatsIn } from "../internal/repeats.js"
 import { showTopicConfigs } from "../topics/describeConfigs.js"
 import { mayCreate } from "../topics/rights.js"
 import { fieldsOf, mqttFilterName, withConfigs } from "../topics/topicConfigs.js"
-import { brokersNamed, ownerIn } from "../topics/assignment.js"
 import { errorCodeOf, partitionsMax, TopicMaker, type TopicWish, topicNameProblem } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({

@@ -1,3 +1,6 @@
+/**
+ * DescribeTopicPartitions: the partitions of topics, by pages.
+ */
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"

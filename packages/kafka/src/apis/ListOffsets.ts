@@ -1,3 +1,6 @@
+/**
+ * ListOffsets: where a partition begins and ends, and where the records of a time begin.
+ */
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

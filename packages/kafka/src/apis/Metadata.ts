@@ -1,3 +1,6 @@
+/**
+ * Metadata: which topics there are, and where. A topic that is asked for by name is made where client and broker allow that.
+ */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"

@@ -1,3 +1,6 @@
+/**
+ * OffsetForLeaderEpoch: where the records of an epoch end. A consumer asks when it doubts that what it read is still there.
+ */
 import * as Effect from "effect/Effect"
 import { type Call, type Handler, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"

@@ -138,7 +138,10 @@ export class TenantTopics {
     const used = new Set(topics.flatMap(enginesOf))
     return Effect.gen(this, function* () {
       const indexesByTopic = new Map<string, Set<number>>()
-      for (const engine of this.groups.all().flatMap(({ engines }) => engines.all).filter(({ name }) => used.has(name))) {
+      for (const engine of this.groups
+        .all()
+        .flatMap(({ engines }) => engines.all)
+        .filter(({ name }) => used.has(name))) {
         for (const { partition, tenant, topic: name } of yield* engine.list) {
           const topic = tenant === this.tenant ? this.get(name) : undefined
           if (topic === undefined || partition >= topic.partitions || !this.leads(topic, partition)) continue

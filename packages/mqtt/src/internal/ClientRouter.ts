@@ -18,8 +18,8 @@ export interface RoutedGroup {
   readonly isServing: boolean
 }
 
-/** Longer than a failover, shorter than clients wait for CONNACK. */
-const waitMsMax = 7_000
+/** Longer than a failover or a restart takes. */
+const waitMsMax = 15_000
 const againMs = 25
 const againMsMax = 500
 
