@@ -5,6 +5,21 @@ import type { AmqpDefinition } from "../src/metadata/AmqpDefinition.js"
 import type { MetadataCommand } from "../src/metadata/MetadataCommand.js"
 import type { MetadataEvent } from "../src/metadata/MetadataEvent.js"
 
+const shardGroup = {
+  groupId: 1001,
+  revision: 4,
+  epoch: 2,
+  owner: 2,
+  incarnation: "a1",
+  isOpen: true,
+  replicas: [1, 2, 3],
+  inSync: [2, 3],
+  target: [2, 3, 4],
+  copies: 3,
+  history: "s1"
+}
+const location = { nodeId: 100002, host: "h", rack: "r", processOf: 2, groups: 1, isDraining: false }
+
 const atMs = 1_790_000_000_123
 const tenant = "default"
 const scram = {
@@ -138,7 +153,9 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
   { _tag: "TopicConfigured", tenant, name: "taken", ...config, owners: [2, 2, 2], leaderEpochs: [1, 0, 2] },
   { _tag: "AclPut", ...keyRule },
   { _tag: "TenantCreated", tenant, quota: {}, defaultQueueType: "quorum", createdAtMs: atMs },
-  { _tag: "TenantConfigured", tenant, quota: {}, defaultQueueType: "classic" }
+  { _tag: "TenantConfigured", tenant, quota: {}, defaultQueueType: "classic" },
+  { _tag: "NodeLocated", ...location },
+  { _tag: "GroupPut", ...shardGroup }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }
@@ -186,7 +203,8 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
   { _tag: "PutUser", ...stamp, tenant, name: "ann", passwordHash, superuser: false, role: "viewer" },
   { _tag: "PutAcl", ...stamp, ...keyRule },
   { _tag: "CreateTenant", ...stamp, tenant, quota: {}, defaultQueueType: "quorum" },
-  { _tag: "ConfigureTenant", ...stamp, tenant, quota: {}, defaultQueueType: "classic" }
+  { _tag: "ConfigureTenant", ...stamp, tenant, quota: {}, defaultQueueType: "classic" },
+  { _tag: "ChangeGroups", ...stamp, groups: [shardGroup], locations: [location] }
 ]
 
 export const errors: ReadonlyArray<MetadataError> = [

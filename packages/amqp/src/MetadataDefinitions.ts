@@ -1,6 +1,7 @@
 /**
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
+import { warnOfReplicas } from "./internal/warnOfReplicas.js"
 import { perGroup } from "@effectmq/cluster/ShardGroups"
 import type { DefinitionsService } from "./Definitions.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
@@ -124,6 +125,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
           .map(({ definition }) => amqpDefinitionKey(definition))
           .concat(equalBindings(metadata.image(), tenant, changes))
         yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put, deleted })
+        for (const change of changes) yield* warnOfReplicas(metadata.image(), tenant, change)
       }).pipe(Effect.mapError((error) => new DefinitionsError({ message: error.message }))),
     onChange: (listener) =>
       metadata.onChange(({ amqp, tenants }) => {

@@ -117,7 +117,7 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
             const groupId = ownerOf(image, topic, partition)
             const leader = leaderByGroup.get(groupId) ?? leaderOfGroup(image, groupOf(image, groupId), reached)
             leaderByGroup.set(groupId, leader)
-            return leader
+            return topic.engine === "memory" && leader.leaderId !== nobody ? leaderOf(leader.leaderId) : leader
           })
         },
         replicationFactor: () => replicationOf(metadata.image()),

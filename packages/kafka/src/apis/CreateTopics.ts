@@ -153,6 +153,9 @@ export const createTopics = api(
       const nodeIds = brokers(call.session.connection).map(({ nodeId }) => nodeId)
       const wish = partitionsOf(wanted, nodeIds, broker)
       if ("errorCode" in wish) return refuse(wish.errorCode, wish.message)
+      if (wanted.replicationFactor > 1 && (fieldsOf(texts, options.current).engine ?? options.current.engine) === "memory") {
+        return refuse(ErrorCode.invalidReplicationFactor, "topics of engine memory are not replicated")
+      }
       const filter = texts.get(mqttFilterName)
       if (!mayCreate(client, name, filter === "" ? undefined : filter)) {
         return refuse(ErrorCode.topicAuthorizationFailed, "the client may not make this topic")

@@ -180,6 +180,7 @@ class Production {
     const { acks } = this.request
     if (acks !== acksAll && acks !== acksLeader && acks !== acksNone) return ErrorCode.invalidRequiredAcks
     if (!client.topics.leads(topic, index)) return ErrorCode.notLeaderOrFollower
+    if (acks === acksAll && !client.topics.hasEnoughReplicas(topic, index)) return ErrorCode.notEnoughReplicas
     return client.topics.opened(topic.name, index) ?? ErrorCode.kafkaStorageError
   }
 

@@ -3,6 +3,8 @@
  *
  * Invariant: a partition that is open belongs to the topic that the metadata has now; one made anew under an old name gets new ones.
  */
+import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
+import { groupOf } from "@effectmq/metadata/core/Groups"
 import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
 import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { PartitionGroup } from "../internal/PartitionGroup.js"
@@ -69,6 +71,15 @@ export class TenantTopics {
   /** Whether this node leads the partition: else clients go to another. */
   leads(topic: Topic, index: number): boolean {
     return this.groupOf(topic, index) !== undefined
+  }
+
+  /** Whether a quorum of its replicas is as many as the topic asks for. */
+  hasEnoughReplicas(topic: Topic, index: number): boolean {
+    const wanted = inSyncMinOf(topic)
+    return (
+      wanted === 1 ||
+      wanted <= acknowledgingOf(topic.engine, groupOf(this.metadata.image(), topic.owners?.[index])?.replicas.length ?? 1)
+    )
   }
 
   leaderEpoch(topic: Topic, index: number): number {

@@ -1,6 +1,7 @@
 /**
  * Makes and changes topics for Kafka clients, with this server's defaults where they do not say.
  */
+import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { InvalidField, type MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -52,10 +53,15 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Broker | ShardEn
   TopicMaker,
   Effect.gen(function* () {
     const controller = yield* Controller
-    const { options } = yield* Broker
+    const { options, replicationFactor } = yield* Broker
     const engines = yield* ShardEngines.ShardEngines
     /** The engine must be here, and able to promise the rest. */
     const checked = (engine: string, fields: ConfigFields): Effect.Effect<void, MetadataError> => {
+      const most = acknowledgingOf(engine, replicationFactor())
+      if (inSyncMinOf(fields) > most) {
+        const reason = `a record is acknowledged by ${most} of the replicas here`
+        return Effect.fail(new InvalidField({ field: "min.insync.replicas", value: String(inSyncMinOf(fields)), reason }))
+      }
       const problem = ShardEngines.problemOf(engines, engine, shardOptionsOf({ ...fields, partitions: 1 }))
       return problem === undefined
         ? Effect.void

@@ -55,7 +55,13 @@ export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
     "Without effect: there are no followers."
   ),
   whole("index.interval.bytes", int, "4096", 0, "Without effect: the index has its own steps."),
-  constant("min.insync.replicas", int, "1", "Replicas that must have a record: each partition has one."),
+  whole(
+    "min.insync.replicas",
+    int,
+    "1",
+    1,
+    "Replicas that must have a record. A majority always does, so it can be no more than that."
+  ),
   truth("preallocate", "Without effect: the log's files are always made ahead."),
   constant("remote.log.copy.disable", boolean, "false", "Set remote.storage.enable to false to stop copying to the tier."),
   constant("remote.log.delete.on.disable", boolean, "false", "What is in the tier stays there until its retention is over."),

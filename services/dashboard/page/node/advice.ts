@@ -19,6 +19,8 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "metadata-fault": "See the log of this node; it takes part again after a new start, once its disk is mended.",
   "metadata-no-leader": "Most nodes must run and reach each other: look at those that are silent below.",
   "data-unreachable": "Start the lost nodes again: what lies on them is on no other node.",
+  "replicas-missing":
+    "Start the nodes that are down, or add one. Data with one copy is replicated with effectmq cluster replicate.",
   "nodes-silent":
     "Start these nodes, or mend the network between them. One that will not come back is taken out with effectmq cluster remove."
 }
