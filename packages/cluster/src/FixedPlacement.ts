@@ -3,9 +3,8 @@
  * The servers of Kafka and AMQP start it, since they need their slots placed.
  */
 import { Controller } from "@effectmq/metadata/Controller"
-import { sharesPartitions } from "@effectmq/metadata/core/Placement"
-import { Metadata } from "@effectmq/metadata/Metadata"
-import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { servesKafka, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -13,31 +12,39 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import { claimStored } from "./internal/claimStored.js"
-import { placePartitions } from "./internal/Reconciler.js"
+import { claimMsMax, placePartitions } from "./internal/Reconciler.js"
 import { areMoving } from "./ShardGroups.js"
 
 const againMs = 250
+/** A node that serves Kafka is running, and claims at once. */
+const servingClaimMs = 750
 
-export const start: Effect.Effect<void, never, Scope> = Effect.gen(function* () {
-  const { serviceOption } = Effect
-  const parts = Option.all(
-    yield* Effect.all([
-      serviceOption(NodeTransport),
-      serviceOption(Metadata),
-      serviceOption(Controller),
-      serviceOption(ShardEngines)
-    ])
-  )
-  if (Option.isNone(parts) || (yield* areMoving)) return
-  const [{ nodeId }, metadata, controller, engines] = parts.value
-  yield* Effect.gen(function* () {
-    while (!sharesPartitions(metadata.image())) yield* Effect.sleep(againMs)
-    yield* Effect.retry(claimStored(nodeId), Schedule.spaced(againMs))
-    yield* placePartitions([])
-  }).pipe(
-    Effect.provide(
-      Context.make(Metadata, metadata).pipe(Context.add(Controller, controller), Context.add(ShardEngines, engines))
-    ),
-    Effect.forkScoped
-  )
-})
+/** Waits until the node is one of several. */
+export const whenShared = (metadata: MetadataService): Effect.Effect<void> =>
+  Effect.async((resume) => {
+    if (sharesPartitions(metadata.image())) return resume(Effect.void)
+    const stop = metadata.onChange(({ after }) => {
+      if (!sharesPartitions(after)) return
+      stop()
+      resume(Effect.void)
+    })
+    return Effect.sync(stop)
+  })
+
+export const start = (nodeId: number): Effect.Effect<void, never, Scope> =>
+  Effect.gen(function* () {
+    const { serviceOption } = Effect
+    const parts = Option.all(yield* Effect.all([serviceOption(Metadata), serviceOption(Controller), serviceOption(ShardEngines)]))
+    if (Option.isNone(parts) || (yield* areMoving)) return
+    const [metadata, controller, engines] = parts.value
+    yield* Effect.gen(function* () {
+      yield* whenShared(metadata)
+      yield* Effect.retry(claimStored(nodeId), Schedule.spaced(againMs))
+      yield* placePartitions([], ({ nodesById }) => ([...nodesById.values()].every(servesKafka) ? servingClaimMs : claimMsMax))
+    }).pipe(
+      Effect.provide(
+        Context.make(Metadata, metadata).pipe(Context.add(Controller, controller), Context.add(ShardEngines, engines))
+      ),
+      Effect.forkScoped
+    )
+  })

@@ -37,7 +37,7 @@ import { LocalGroup, storesOn } from "./internal/LocalGroup.js"
 import { namespace } from "./internal/namespace.js"
 import { placePartitions, reconcileGroups } from "./internal/Reconciler.js"
 import type { TenureHost } from "./internal/Tenure.js"
-import { onPlacementChange } from "./internal/Wakeup.js"
+import { onPlacementChange, Wakeup } from "./internal/Wakeup.js"
 import { type GroupController, ShardGroups, type ShardGroupsService } from "./ShardGroups.js"
 import type { SharedStores } from "./SharedStores.js"
 
@@ -151,9 +151,10 @@ const make = (options: MovingGroupsOptions) =>
       yield* transport.accept(journalChannel, (link) => acceptOwner({ replicaFor, canOwn: () => phase === "running" }, link))
     }
 
+    // On the host's timers, as the groups are: a test clock must not hold up the start.
     const until = (holds: (image: Image) => boolean) =>
       Effect.gen(function* () {
-        while (!holds(metadata.image())) yield* Effect.sleep(againMs)
+        while (!holds(metadata.image())) yield* new Wakeup().sleep(againMs)
       })
     const persist = <A, R>(effect: Effect.Effect<A, { readonly message: string }, R>) =>
       Effect.retry(

@@ -138,6 +138,6 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
       if (bound !== undefined) listeners.push(bound)
     }
     yield* advertise(listeners)
-    yield* FixedPlacement.start
+    yield* FixedPlacement.start(options.current.nodeId)
     return { listeners, groups: (tenant: string) => groups.operations(tenant), clients: login.clients }
   })

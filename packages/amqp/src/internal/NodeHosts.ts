@@ -90,7 +90,7 @@ export class NodeHosts extends VirtualHosts {
       const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
       const nodeId = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))?.nodeId
       const groups = yield* register((group) => activate(group, common, metadata, leave))
-      yield* FixedPlacement.start
+      if (nodeId !== undefined) yield* FixedPlacement.start(nodeId)
       return new NodeHosts(yield* partsOf(common), groups, metadata, nodeId)
     })
   }

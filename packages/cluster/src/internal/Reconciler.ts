@@ -14,8 +14,7 @@ import { onPlacementChange, Wakeup } from "./Wakeup.js"
 
 const lookMs = 250
 /** How long nodes have to claim what they stored before they shared partitions. Those that register a group say when they are done. */
-const claimMs = 5_000
-const registerMsMax = 30_000
+export const claimMsMax = 30_000
 
 /** A stream stays with its virtual host. A topic with the name of a queue may be one. */
 const isStream = (image: Image, { name, settings, tenant }: Topic): boolean =>
@@ -61,13 +60,13 @@ export const reconcileGroups = (rebuildAfterMs: number) => {
 }
 
 /** A loop of its own, since it may wait for an object store and failover must not. */
-export const placePartitions = (shared: ReadonlyArray<SharedEngine>) => {
+export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf = (_: Image): number => claimMsMax) => {
   let settled: Image | undefined
   let nodes = { names: "", sinceMs: 0 }
   const haveAllClaimed = ({ memberIds, term }: Leadership, image: Image): boolean => {
     const names = String([term, ...Array.from(image.nodesById.values(), ({ nodeId, version }) => `${nodeId}@${version}`)])
     if (names !== nodes.names) nodes = { names, sinceMs: performance.now() }
-    if (performance.now() - nodes.sinceMs > (image.groupsById.size === 0 ? claimMs : registerMsMax)) return true
+    if (performance.now() - nodes.sinceMs > claimMsOf(image)) return true
     const isRegistered = (nodeId: number) => image.nodesById.has(String(nodeId))
     return memberIds.every(isRegistered) && !groupsOf(image).some(isImplicit) && reconcile(image).length === 0
   }

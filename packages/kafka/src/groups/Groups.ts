@@ -28,6 +28,7 @@ const maintainIntervalMs = 5000
 
 export interface GroupsOptions {
   readonly engine: EngineName
+  readonly nodeId?: number
   readonly groups: GroupCoordinatorLimits
 }
 
@@ -111,7 +112,7 @@ const make = (options: Live<GroupsOptions>) =>
     const topics = yield* Topics
     const run = yield* FiberSet.makeRuntime<never>()
     const tenants = new Set<string>()
-    const local = yield* register((group) => activate(group, options, tenants))
+    const local = yield* register((group) => activate(group, options, tenants), options.current.nodeId)
 
     const coordinatorsOf = (tenant: string) =>
       new Coordinators(

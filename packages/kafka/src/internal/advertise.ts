@@ -1,6 +1,7 @@
 /**
  * Keeps the addresses at which Kafka clients reach this node in the metadata, where the other nodes find them.
  */
+import { whenShared } from "@effectmq/cluster/FixedPlacement"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as Option from "effect/Option"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -48,14 +49,13 @@ export const advertise = (listeners: ReadonlyArray<BoundListener>) =>
     const { nodeId, options } = yield* Broker
     const tell = Effect.suspend(() => {
       const own = metadata.image().nodesById.get(String(nodeId))
-      if (own?.rpcAddress === undefined) return Effect.void
+      if (own === undefined) return Effect.void
       const { fencedAtMs, registeredAtMs, ...node } = own
       const others = own.addresses.filter(({ listener }) => !listener.startsWith(kafkaListener))
       const addresses = [...others, ...addressesOf(listeners, options.current.advertised, own.rpcAddress)]
       if (isSame(addresses, own.addresses)) return Effect.void
       return Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "RegisterNode", ...stamped, ...node, addresses }))
     }).pipe(Effect.ignoreLogged, Effect.interruptible)
-    if (Option.isNone(yield* Effect.serviceOption(NodeTransport))) return
-    yield* Effect.timeoutOption(tell, firstTryMsMax)
-    yield* Effect.forkScoped(Effect.forever(Effect.delay(tell, againMs)))
+    if (Option.isSome(yield* Effect.serviceOption(NodeTransport))) yield* Effect.timeoutOption(tell, firstTryMsMax)
+    yield* Effect.forkScoped(Effect.zipRight(whenShared(metadata), Effect.forever(Effect.delay(tell, againMs))))
   })
