@@ -2,7 +2,7 @@
  * A Kafka client that does what it is told and nothing else: requests by the broker's own tables, over TCP or TLS.
  */
 import { createConnection, type Socket } from "node:net"
-import { connect as connectTls } from "node:tls"
+import { type ConnectionOptions, connect as connectTls } from "node:tls"
 import { apis } from "@effectmq/kafka/Apis"
 import { WireReader } from "@effectmq/kafka/codec/WireReader"
 import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
@@ -36,9 +36,9 @@ export class RawKafkaClient {
     socket.on("error", () => {})
   }
 
-  static async open(port: number, isSecure = false): Promise<RawKafkaClient> {
+  static async open(port: number, isSecure = false, tls: ConnectionOptions = {}): Promise<RawKafkaClient> {
     const address = { port, host: "127.0.0.1", noDelay: true }
-    const socket = isSecure ? connectTls({ ...address, rejectUnauthorized: false }) : createConnection(address)
+    const socket = isSecure ? connectTls({ ...address, ...tls, rejectUnauthorized: false }) : createConnection(address)
     await new Promise<void>((resolve, reject) => {
       socket.once(isSecure ? "secureConnect" : "connect", resolve).once("error", reject)
     })

@@ -15,7 +15,7 @@ export interface Certificates {
   readonly remove: () => void
 }
 
-export const makeCertificates = (): Certificates => {
+export const makeCertificates = (clientName = "client-one"): Certificates => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-certificates-"))
   const openssl = (...args: ReadonlyArray<string>) => {
     const result = spawnSync("openssl", args, { cwd: folder })
@@ -26,7 +26,7 @@ export const makeCertificates = (): Certificates => {
   openssl("req", "-x509", ...newKey, "-keyout", "ca.key", "-out", "ca.pem", "-subj", "/CN=Test Authority", "-days", "2")
   for (const [name, subject] of [
     ["server", "/CN=localhost"],
-    ["client", "/CN=client-one"]
+    ["client", `/CN=${clientName}`]
   ] as const) {
     openssl("req", ...newKey, "-keyout", `${name}.key`, "-out", `${name}.csr`, "-subj", subject)
     const extension = name === "server" ? ["-extfile", "server.ext"] : []

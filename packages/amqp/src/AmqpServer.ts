@@ -187,7 +187,15 @@ const make = (given: AmqpServerOptions) =>
         const { clientId, opened, output, sinceMs, username } = connection
         if (opened === undefined || tenantOfHost(opened.host.name, defaultTenant) !== tenant) continue
         const end = () => connection.endByOperator()
-        yield { id: output.id, clientId, user: username, address: output.remoteAddress, sinceMs, end }
+        yield {
+          id: output.id,
+          clientId,
+          user: username,
+          address: output.remoteAddress,
+          sinceMs,
+          end,
+          usedRights: opened.usedRights
+        }
       }
     }
     return { listeners, hosts, home: homes.of, clients }

@@ -1,14 +1,10 @@
 /**
- * Lets AMQP clients in. They log in before they name a virtual host, so a login is good if one tenant has that user with that password;
+ * The shared login as AMQP needs it. Clients log in before they name a virtual host, so a login is good if one tenant has that user with that password;
  * `open` then asks the tenant of the host, and refuses who is not one of its users.
  */
-import type { AuthenticatorService, Principal } from "@effectmq/security/Authenticator"
-import type { AuthorizerService } from "@effectmq/security/Authorizer"
-import type { BansService } from "@effectmq/security/Bans"
+import type { Principal } from "@effectmq/security/Authenticator"
+import { type ClientLogin, Login, type LoginPorts, LoginRefused } from "@effectmq/security/Login"
 import type { RecentErrorsService } from "@effectmq/security/RecentErrors"
-import type { TenancyService } from "@effectmq/security/Tenancy"
-import type { TenantQuotasService } from "@effectmq/security/TenantQuotas"
-import { rightsOf } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
@@ -26,17 +22,11 @@ import { nameRights } from "./NameRights.js"
 import { hostOfTenant, tenantOfHost } from "./VirtualHostName.js"
 import type { HostHomes } from "./cluster/HostHomes.js"
 
-export interface LoginParts {
-  readonly authenticator: AuthenticatorService
-  readonly authorizer: AuthorizerService
-  readonly bans: BansService
-  readonly tenancy: TenancyService | undefined
+export interface LoginParts extends LoginPorts {
   readonly definitions: DefinitionsService
-  readonly quotas?: TenantQuotasService | undefined
   /** Remembers who was refused, for who asks why. */
   readonly errors?: RecentErrorsService | undefined
   readonly defaultTenant: () => string
-  readonly nowMs: () => number
   /** Where the virtual hosts are; all of them here where it is not given. */
   readonly homes?: Pick<HostHomes, "of">
   /** Opens the virtual host of a tenant; undefined: it cannot be opened. */
@@ -52,20 +42,23 @@ const againMs = 100
 
 export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) => {
   const run = Runtime.runFork(runtime)
-  const rights = rightsOf(parts)
-
-  const connectionsByTenant = new Map<string, number>()
-  const count = (tenant: string, difference: 1 | -1): void => {
-    connectionsByTenant.set(tenant, (connectionsByTenant.get(tenant) ?? 0) + difference)
-  }
+  const login = new Login(parts)
 
   const authenticate = (tenant: string, request: LoginRequest): Effect.Effect<Option.Option<Principal>> => {
     const { address, certificateCommonName, clientId, password, username } = request
-    if (parts.bans.banned({ tenant, clientId, address, user: username }, parts.nowMs()) !== undefined) return Effect.succeedNone
-    return Effect.option(
-      parts.authenticator.authenticate({ tenant, clientId, username, password, certificateCommonName, address })
-    )
+    const hasUser = certificateCommonName !== undefined && parts.definitions.tenantsOfUser(certificateCommonName).includes(tenant)
+    const credentials = { tenant: parts.defaultTenant(), clientId, username, password, certificateCommonName, address }
+    return Effect.option(login.authenticate(credentials, { tenant, hasUser }))
   }
+
+  const updateSecret = (client: ClientLogin, request: LoginRequest, password: Buffer): Effect.Effect<boolean> =>
+    Effect.gen(function* () {
+      const { tenant } = client.subject.principal
+      const principal = yield* authenticate(tenant, { ...request, password, certificateCommonName: undefined })
+      if (Option.isSome(principal) && client.renew(principal.value) === undefined) return true
+      noteRefused(tenant, request, "the new secret was refused")
+      return false
+    })
 
   /** Who the client is in the first tenant that knows it. */
   const find = (request: LoginRequest): Effect.Effect<Option.Option<Principal>> => {
@@ -95,37 +88,47 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       return Effect.delay(elsewhere(tenant, principal, waitedMs + againMs), againMs)
     })
 
-  const open = (request: LoginRequest, first: Principal, name: string): Effect.Effect<OpenedHost | OpenRefusal | HostElsewhere> =>
+  const open = (
+    request: LoginRequest,
+    first: Principal,
+    name: string,
+    onExpired = () => {}
+  ): Effect.Effect<OpenedHost | OpenRefusal | HostElsewhere> =>
     Effect.gen(function* () {
       const tenant = tenantOfHost(name, parts.defaultTenant())
       if (parts.definitions.of(tenant) === undefined) return { refused: `vhost ${name} not found` }
       const principal = first.tenant === tenant ? first : Option.getOrUndefined(yield* authenticate(tenant, request))
-      if (principal === undefined) return { refused: `access to vhost '${name}' refused for user '${request.username ?? ""}'` }
+      const refused = `access to vhost '${name}' refused for user '${request.username ?? ""}'`
+      if (principal?.tenant !== tenant) return { refused }
       const there = yield* elsewhere(tenant, principal)
       if (there !== undefined) return there
-      const max = parts.definitions.connectionsMax(tenant)
-      if (max !== undefined && (connectionsByTenant.get(tenant) ?? 0) >= max) {
-        return {
-          refused: `access to vhost '${name}' refused for user '${request.username ?? ""}': connection limit (${max}) is reached`
-        }
-      }
       const host = yield* parts.host(tenant)
       if (host === undefined) return { refused: `vhost '${name}' is down` }
-      count(tenant, 1)
       const subject = { principal, clientId: request.clientId, address: request.address, virtualHost: host.name }
+      const connectionsMax = parts.definitions.connectionsMax(tenant)
+      const client = login.connect(subject, { connectionsMax, onExpired })
+      if (client instanceof LoginRefused) {
+        return {
+          refused: client.reason === "quota-exceeded" ? `${refused}: connection limit (${connectionsMax}) is reached` : refused
+        }
+      }
       return {
         host,
-        rights: nameRights(parts.authorizer.permissions(subject), (topic) => host.rewritten(topic)),
-        rate: parts.quotas?.rate(tenant),
-        left: () => count(tenant, -1),
-        holds: () => rights.lossOf(subject, parts.nowMs()) === undefined
+        rights: nameRights(client.permissions, (topic) => host.rewritten(topic)),
+        tenant,
+        rate: client.rate,
+        usedRights: client.usedRights,
+        updateSecret: (secret: Buffer, done: (isAccepted: boolean) => void) =>
+          void run(Effect.map(updateSecret(client, request, secret), done)),
+        left: client.close,
+        holds: () => login.lossOf(client.subject) === undefined
       }
     })
 
   return {
-    onChange: rights.onChange,
+    onChange: login.onChange,
     relayed: ({ clientId, principal }: RelayedClient, address: string): LoggedIn => ({
-      open: (name, opened) => {
+      open: (name, opened, onExpired) => {
         const request = {
           username: principal.user,
           password: undefined,
@@ -134,7 +137,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
           address,
           clientId
         }
-        run(Effect.map(open(request, principal, name), opened))
+        run(Effect.map(open(request, login.adopt(principal), name, onExpired), opened))
       }
     }),
     login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined) => void): void => {
@@ -151,8 +154,8 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
           )
         }
         const loggedIn: LoggedIn = {
-          open: (name, opened) => {
-            const answered = Effect.tap(open(request, found.value, name), (answer) =>
+          open: (name, opened, onExpired) => {
+            const answered = Effect.tap(open(request, found.value, name, onExpired), (answer) =>
               Effect.sync(() => {
                 if ("refused" in answer) noteRefused(found.value.tenant, request, answer.refused)
               })

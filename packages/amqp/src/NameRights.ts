@@ -1,9 +1,10 @@
 /**
  * Rights by names and keys, and on the topics that `amq.topic` and streams share with other protocols.
  */
-import type { Permissions, Subject } from "@effectmq/security/Authorizer"
+import { deniesTopic, type Permissions, type Subject } from "@effectmq/security/Authorizer"
 import type { NameRights } from "./connection/ConnectionContext.js"
 import { sharedExchange } from "./exchanges/Route.js"
+import { streamTopicOf } from "./StreamTopics.js"
 import { filterOfKey, topicOfKey } from "./TopicMessage.js"
 
 /** Stands for the publisher of a dead letter, who is not stored with it. */
@@ -33,6 +34,11 @@ export const nameRights = (permissions: Permissions, rewritten: (topic: string) 
     readKey: (exchange, key) => permissions.key?.("subscribe", exchange, key) ?? true,
     writeStream: (topic) => permissions.publish(topic, false),
     readStream: (topic) => permissions.subscribe(topic),
+    writeOwnStream: (topic) => !deniesTopic(permissions, "publish", topic),
+    readOwnStream: (topic) => !deniesTopic(permissions, "subscribe", topic),
+    seeOwnStream: (queue) =>
+      !deniesTopic(permissions.quietly ?? permissions, "publish", streamTopicOf(queue)) ||
+      !deniesTopic(permissions, "subscribe", streamTopicOf(queue)),
     seeStream: ({ mqttFilter, name }) =>
       (mqttFilter === undefined && (permissions.quietly ?? permissions).publish(name, false)) ||
       permissions.subscribe(mqttFilter ?? name),

@@ -13,7 +13,7 @@ import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
+import { streamOfTopic, streamSetting, type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -30,21 +30,19 @@ export const streamTopicOf = (queue: string): string =>
     ? queue
     : `stream-${createHash("sha256").update(queue).digest("hex").slice(0, 32)}`
 
-/** The setting of a topic that was made for a stream: the stream's name. */
-const madeFor = "effectmq.amqp.stream"
-
-const isMadeFor = ({ settings }: Topic, queue: string): boolean =>
-  settings?.some(({ key, value }) => key === madeFor && value === queue) === true
+const isMadeFor = (topic: Topic, queue: string): boolean => streamOfTopic(topic) === queue
 
 /** Whether the topic was made for a stream, or has the name of a queue, which may be one. */
 export const isStreamTopic = (image: Image, { name, settings, tenant }: Topic): boolean =>
-  settings?.some(({ key }) => key === madeFor) === true || image.amqpByKey.has(nameKey(tenant, `queue/${name}`))
+  settings?.some(({ key }) => key === streamSetting) === true || image.amqpByKey.has(nameKey(tenant, `queue/${name}`))
 
 /** A stream's part of the world, open. */
 export interface OpenStream {
   readonly shard: Shard
   /** The name of the topic, unless it was made for this stream. */
   readonly foreignTopic?: string | undefined
+  /** The name of the topic, if it was made for this stream. */
+  readonly ownTopic?: string | undefined
   /** The filter whose MQTT messages come into the topic. */
   mqttFilter(): string | undefined
   /** Its arguments or policies say otherwise now. */
@@ -148,6 +146,7 @@ export class StreamTopics {
       return {
         shard,
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
+        ownTopic: isMadeFor(topic, queue) ? topic.name : undefined,
         mqttFilter: () => known.topic.mqttFilter,
         configure: (now) => {
           const change = retentionChange(last, now)
@@ -173,7 +172,7 @@ export class StreamTopics {
       ...(retentionMs === undefined ? {} : { retentionMs }),
       ...(retentionBytes === undefined ? {} : { retentionBytes }),
       settings: [
-        { key: madeFor, value: queue },
+        { key: streamSetting, value: queue },
         ...(segmentBytes === undefined ? [] : [{ key: topicSettingName.segmentBytes, value: String(segmentBytes) }])
       ]
     }

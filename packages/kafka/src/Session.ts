@@ -5,7 +5,8 @@ import type { Coordinators } from "./internal/Coordinators.js"
 import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
-import type { AuthenticationExchange, Principal } from "@effectmq/security/Authenticator"
+import type { LoginExchange } from "@effectmq/security/Login"
+import type { Principal } from "@effectmq/security/Authenticator"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import type { Connection } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
@@ -16,7 +17,7 @@ import type { TenantTopics } from "./topics/TenantTopics.js"
 export interface Client {
   readonly principal: Principal
   readonly permissions: Permissions
-  /** What all clients of its tenant may publish together. */
+  /** Its own limits and its tenant's. */
   readonly rate?: RateLimiter | undefined
   /** By which its records on bound topics reach subscribers. */
   readonly recordRules?: (() => PublishRules) | undefined
@@ -35,7 +36,7 @@ export interface SaslState {
   readonly mechanism: string
   /** Tokens come without a request around them, as after version 0 of SaslHandshake. */
   readonly isBare: boolean
-  exchange: AuthenticationExchange | undefined
+  exchange: LoginExchange | undefined
 }
 
 /** A reason to stop reading, beside those of `KafkaConnection`. */

@@ -1,6 +1,8 @@
 /**
  * A client that a protocol has let in, as those see it who look after the node.
  */
+import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
+
 export interface ConnectedClient {
   /** Of its connection: unique while the process lives. */
   readonly id: number
@@ -10,6 +12,8 @@ export interface ConnectedClient {
   readonly user: string | undefined
   readonly address: string
   readonly sinceMs: number
+  /** What it has recently read and written. */
+  readonly usedRights?: (() => Iterable<UsedRight>) | undefined
   /** Ends the connection in the protocol's way. The client may come back. */
   end(): void
 }

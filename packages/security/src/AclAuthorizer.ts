@@ -19,6 +19,7 @@ import {
   AclRules,
   deliveredFilter,
   judgeName,
+  judgeOtherSide,
   judgePublish,
   judgeSubscribe,
   publishedTopic,
@@ -127,16 +128,38 @@ class AclPermissions implements Permissions {
     return allowed
   }
 
+  deniesTopic(action: "publish" | "subscribe", topic: string): boolean {
+    return this.deniesOtherSide("topic", action, topic)
+  }
+
+  deniesName(action: "publish" | "subscribe", name: string): boolean {
+    return this.deniesOtherSide("name", action, name)
+  }
+
+  private deniesOtherSide(side: "topic" | "name", action: "publish" | "subscribe", target: string): boolean {
+    this.follow()
+    if (this.superuser || this.rules.length === 0) return false
+    const key = `${side} ${action} ${target}`
+    const known = this.names.get(key)
+    if (known !== undefined) return !known
+    const { allowed, rule } = judgeOtherSide(this.rules, side, action, target)
+    this.names.set(key, allowed)
+    if (!allowed) this.denied(action, target, rule)
+    return !allowed
+  }
+
   limitsKeys(): boolean {
     this.follow()
     return this.keyRules !== undefined
   }
 
   /** Made where somebody asks: most clients have no need of it. */
-  get quietly(): Pick<Permissions, "publish" | "subscribe"> {
+  get quietly(): NonNullable<Permissions["quietly"]> {
     this.follow()
     const { allowedByDefault, rules, superuser } = this
     return {
+      deniesTopic: (action, topic) => !superuser && !judgeOtherSide(rules, "topic", action, topic).allowed,
+      deniesName: (action, name) => !superuser && !judgeOtherSide(rules, "name", action, name).allowed,
       publish: (topic, retain) => superuser || judgePublish(rules, publishedTopic(topic), retain, allowedByDefault).allowed,
       subscribe: (filter) => superuser || judgeSubscribe(rules, deliveredFilter(filter), allowedByDefault).allowed
     }

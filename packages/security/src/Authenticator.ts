@@ -23,6 +23,8 @@ export interface Principal {
   /** undefined for an anonymous client. */
   readonly user: string | undefined
   readonly superuser: boolean
+  /** Wall-clock ms at which the client is disconnected, unless it has authenticated again. Absent: never. */
+  readonly expiresAtMs?: number | undefined
 }
 
 /** `bad-credentials`: unknown user or wrong password (never told apart). `not-authorized`: known, and not let in. */
@@ -50,6 +52,8 @@ export interface AuthenticatorService {
    * authenticator, only whether there is such a user. Absent: a login holds as long as its connection.
    */
   readonly holds?: (principal: Principal) => boolean
+  /** Ties a principal whose password was not checked here to its user, so that `holds` can tell when that changes. */
+  readonly adopt?: (principal: Principal) => Principal
   /** Tells for whom `holds` may answer otherwise now. */
   readonly onChange?: FollowRights
 }

@@ -27,14 +27,25 @@ export interface Permissions {
    * The same questions without a trace in audit log and metrics: of who lists what a client may see, nobody was refused anything.
    * Absent: `publish` and `subscribe` answer them.
    */
-  readonly quietly?: Pick<Permissions, "publish" | "subscribe">
+  readonly quietly?: Pick<Permissions, "publish" | "subscribe" | "deniesName" | "deniesTopic">
   /** Of an exchange or a queue, by its name: publish is to write to it, subscribe to read from it. Absent: all is allowed. */
   name?(action: "publish" | "subscribe" | "configure", name: string): boolean
   /** Of a topic exchange: publish is to use the routing key, subscribe to bind with the key. Absent: all is allowed. */
   key?(action: "publish" | "subscribe", exchange: string, key: string): boolean
   /** False: `key` allows all for now, so nobody has to look for the keys of a message. */
   limitsKeys?(): boolean
+  /**
+   * A stream is both a queue and a topic. A right to one opens it, unless the other is denied in particular: not merely by a default or a
+   * catch-all. Absent: every topic that `publish` or `subscribe` refuses is denied.
+   */
+  deniesTopic?(action: "publish" | "subscribe", topic: string): boolean
+  /** The same for the stream's queue. Absent: none is denied. */
+  deniesName?(action: "publish" | "subscribe", name: string): boolean
 }
+
+export const deniesTopic = (permissions: Permissions, action: "publish" | "subscribe", topic: string): boolean =>
+  permissions.deniesTopic?.(action, topic) ??
+  !(action === "publish" ? permissions.publish(topic, false) : permissions.subscribe(topic))
 
 export interface AuthorizerService {
   permissions(subject: Subject): Permissions

@@ -26,7 +26,7 @@ export type FollowRights = (listener: (change: RightsChange) => void) => () => v
 export type RightsLoss =
   /** `untilMs`: wall-clock ms; undefined: for ever. */
   | { readonly reason: "banned"; readonly untilMs: number | undefined }
-  /** The user is gone or has another password, or nobody is let in this way any more. */
+  /** The login has expired, the user is gone or has another password, or nobody is let in this way any more. */
   | { readonly reason: "login-ended" }
   | { readonly reason: "tenant-deleted" }
 
@@ -52,6 +52,7 @@ export const rightsOf = ({ authenticator, authorizer, bans, tenancy }: RightsPor
     if (tenancy?.exists?.(tenant) === false) return tenantDeleted
     const ban = bans.find?.({ tenant, user, clientId, address }, nowMs)
     if (ban !== undefined) return { reason: "banned", untilMs: ban.untilMs }
+    if (principal.expiresAtMs !== undefined && nowMs >= principal.expiresAtMs) return loginEnded
     return authenticator.holds?.(principal) === false ? loginEnded : undefined
   },
   onChange: (listener) => {

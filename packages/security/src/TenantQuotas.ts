@@ -14,6 +14,8 @@ export interface TenantQuotasService {
   quota(tenant: string): TenantQuota
   /** One for all clients of the tenant: the same object every time, which follows later changes by itself. */
   rate(tenant: string): RateLimiter
+  /** The current limits of each single client. MQTT takes them from its option `clientRate`. */
+  readonly clientLimits?: () => RateLimits
 }
 
 export class TenantQuotas extends Context.Tag("@effectmq/security/TenantQuotas")<TenantQuotas, TenantQuotasService>() {}
@@ -43,7 +45,10 @@ export const fixed = (defaults: RateLimits = {}): TenantQuotasService => ({
 })
 
 /** A quota's own rate holds where it has one, even above the default. */
-export const layer = (defaultRates: Options<RateLimits> = {}): Layer.Layer<TenantQuotas, never, Metadata> =>
+export const layer = (
+  defaultRates: Options<RateLimits> = {},
+  clientRates: Options<RateLimits> = {}
+): Layer.Layer<TenantQuotas, never, Metadata> =>
   Layer.scoped(
     TenantQuotas,
     Effect.gen(function* () {
@@ -71,6 +76,7 @@ export const layer = (defaultRates: Options<RateLimits> = {}): Layer.Layer<Tenan
           stopListening()
         })
       )
-      return { quota, rate }
+      const ofClients = liveOf(clientRates)
+      return { quota, rate, clientLimits: () => ofClients.current }
     })
   )

@@ -152,6 +152,8 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
     const isOpen = () => !everConfigured && nobodyExists()
 
     const proofs = new WeakMap<Principal, LoginProof>()
+    /** These hold only while their name is a user. */
+    const adoptedCertificates = new WeakSet<Principal>()
     const proven = (principal: Principal, proof: LoginProof): Principal => {
       proofs.set(principal, proof)
       return principal
@@ -160,8 +162,8 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
     const holds = (principal: Principal): boolean => {
       if (principal.user === undefined) return allowAnonymous || isOpen()
       const proof = proofs.get(principal)
-      if (proof === certificateProof) return useCertificates()
       const user = userOf(metadata.image(), principal.tenant, principal.user)
+      if (proof === certificateProof) return useCertificates() && (user !== undefined || !adoptedCertificates.has(principal))
       // Who has a certificate need not be a user here; and a node that is cut off does not know who is one.
       if (proof === undefined) return user !== undefined || useCertificates() || metadata.isStale()
       return user !== undefined && stillProves(proof, user)
@@ -303,6 +305,13 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
         ),
       open: isOpen,
       holds,
+      adopt: (principal) => {
+        const user = principal.user === undefined ? undefined : userOf(metadata.image(), principal.tenant, principal.user)
+        if (user === undefined) return principal
+        if (proofs.get(principal) === certificateProof) adoptedCertificates.add(principal)
+        else proofs.set(principal, passwordProof(user))
+        return principal
+      },
       onChange
     }
     return service

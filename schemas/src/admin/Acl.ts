@@ -72,6 +72,8 @@ export type TryRuleBody = typeof TryRuleBody.Type
 
 /** What a client has now and would lose. */
 export const ShutOutClient = Schema.Struct({
+  /** Absent for MQTT. */
+  protocol: Schema.optional(Schema.String),
   clientId: Schema.String,
   user: Schema.NullOr(Schema.String),
   connected: Schema.Boolean,

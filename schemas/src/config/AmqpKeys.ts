@@ -2,6 +2,7 @@
  * Keys of AMQP: listeners, who the broker says it is, and what a client may ask for. In brackets: RabbitMQ's own name of a setting.
  */
 import { flag, integer, oneOf, optionalText, port, text } from "./Key.js"
+import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
 const hostDoc =
   "Address to listen on. Unset: every IPv4 address and `::1` once a user is configured or `auth.allowAnonymous` is set, until then `127.0.0.1` and `::1`."
@@ -20,13 +21,8 @@ export const amqpKeys = {
   "amqp.tls.enabled": flag({ fallback: true, doc: "Whether AMQP is served over TLS; needs `amqp.tls.certFile`." }),
   "amqp.tls.host": optionalText({ doc: hostDoc }),
   "amqp.tls.port": port({ fallback: 5671, doc: "Port of AMQP over TLS; 0 lets the system choose." }),
-  "amqp.tls.certFile": optionalText({ doc: "PEM file of the certificate chain. With it, the TLS listener is on." }),
-  "amqp.tls.keyFile": optionalText({ doc: "PEM file of the certificate's private key." }),
-  "amqp.tls.caFile": optionalText({ doc: "PEM file of the authorities that client certificates must come from." }),
-  "amqp.tls.clientCertificate": oneOf(["none", "optional", "required"], {
-    fallback: "none",
-    doc: "Whether a client is asked for a certificate; with one it may log in by EXTERNAL, where `auth.certificateUsers` is set."
-  }),
+  ...tlsKeys("amqp"),
+  ...proxyKeys("amqp"),
   "amqp.product": text({
     fallback: "RabbitMQ",
     doc: "Product name that clients are told. Some clients refuse other names or disable features."

@@ -3,6 +3,7 @@
  */
 import { clusterContradictions } from "./ClusterContradictions.js"
 import type { ConfigProblem } from "./ConfigError.js"
+import { listenerProtocols } from "./ListenerKeys.js"
 import type { KeyName, Resolved } from "./Settings.js"
 
 /** Listeners that were told to use one port; one that was told nothing takes another or gives way. */
@@ -32,43 +33,28 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
   const problems: Array<ConfigProblem> = []
   const refuse = (key: KeyName, expected: string) =>
     problems.push({ key, source: sources[key], value: settings[key], expected, suggestion: undefined })
-  const certificate = settings["mqtt.tls.certFile"] !== undefined
-  if (certificate && settings["mqtt.tls.keyFile"] === undefined) {
-    refuse("mqtt.tls.certFile", "mqtt.tls.keyFile to be set as well")
-  }
-  if (!certificate && settings["mqtt.tls.keyFile"] !== undefined) {
-    refuse("mqtt.tls.keyFile", "mqtt.tls.certFile to be set as well")
+  for (const protocol of listenerProtocols) {
+    const [certFile, keyFile] = [`${protocol}.tls.certFile`, `${protocol}.tls.keyFile`] as const
+    if (settings[certFile] !== undefined && settings[keyFile] === undefined) refuse(certFile, `${keyFile} to be set as well`)
+    if (settings[certFile] === undefined && settings[keyFile] !== undefined) refuse(keyFile, `${certFile} to be set as well`)
+    const asks = `${protocol}.tls.clientCertificate` as const
+    if (settings[asks] !== "none" && settings[`${protocol}.tls.caFile`] === undefined) {
+      refuse(asks, `none, or ${protocol}.tls.caFile to be set as well`)
+    }
+    if (settings[`${protocol}.tls.crlFile`] !== undefined && settings[asks] === "none") {
+      refuse(`${protocol}.tls.crlFile`, `${asks} to be optional or required`)
+    }
+    if (settings[`${protocol}.proxy.mode`] !== "off" && settings[`${protocol}.proxy.trustedAddresses`].length === 0) {
+      refuse(`${protocol}.proxy.mode`, `off, or ${protocol}.proxy.trustedAddresses to name the proxies`)
+    }
   }
   if (settings["mqtt.unfinishedPackets.bytesMax"] < settings["mqtt.maxPacketSizeBytes"]) {
     refuse("mqtt.unfinishedPackets.bytesMax", "at least mqtt.maxPacketSizeBytes")
   }
-  if (settings["mqtt.tls.clientCertificate"] !== "none" && settings["mqtt.tls.caFile"] === undefined) {
-    refuse("mqtt.tls.clientCertificate", "none, or mqtt.tls.caFile to be set as well")
-  }
-  if (settings["mqtt.tls.crlFile"] !== undefined && settings["mqtt.tls.clientCertificate"] === "none") {
-    refuse("mqtt.tls.crlFile", "mqtt.tls.clientCertificate to be optional or required")
-  }
   if ((settings["admin.tls.certFile"] === undefined) !== (settings["admin.tls.keyFile"] === undefined)) {
     refuse("admin.tls.certFile", "to be set together with admin.tls.keyFile")
   }
-  if ((settings["kafka.tls.certFile"] === undefined) !== (settings["kafka.tls.keyFile"] === undefined)) {
-    refuse("kafka.tls.certFile", "to be set together with kafka.tls.keyFile")
-  }
-  if (settings["kafka.tls.clientCertificate"] !== "none" && settings["kafka.tls.caFile"] === undefined) {
-    refuse("kafka.tls.clientCertificate", "none, or kafka.tls.caFile to be set as well")
-  }
-  if ((settings["amqp.tls.certFile"] === undefined) !== (settings["amqp.tls.keyFile"] === undefined)) {
-    refuse("amqp.tls.certFile", "to be set together with amqp.tls.keyFile")
-  }
-  if (settings["amqp.tls.clientCertificate"] !== "none" && settings["amqp.tls.caFile"] === undefined) {
-    refuse("amqp.tls.clientCertificate", "none, or amqp.tls.caFile to be set as well")
-  }
-  if (settings["mqtt.proxy.mode"] !== "off" && settings["mqtt.proxy.trustedAddresses"].length === 0) {
-    refuse("mqtt.proxy.mode", "off, or mqtt.proxy.trustedAddresses to name the proxies")
-  }
-  const asksForCertificates = (["mqtt", "kafka", "amqp"] as const).some(
-    (protocol) => settings[`${protocol}.tls.clientCertificate`] !== "none"
-  )
+  const asksForCertificates = listenerProtocols.some((protocol) => settings[`${protocol}.tls.clientCertificate`] !== "none")
   if (settings["auth.certificateUsers"] && !asksForCertificates) {
     refuse("auth.certificateUsers", "false, or mqtt.tls.clientCertificate (or that of kafka or amqp) to be optional or required")
   }

@@ -2,6 +2,7 @@
  * Keys of Kafka: listeners, where clients are told to connect, and the topics that they make. In brackets: Kafka's own name of a setting.
  */
 import { flag, integer, oneOf, optionalText, port, text } from "./Key.js"
+import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
 const hostDoc =
   "Address to listen on. Unset: every IPv4 address and `::1` once a user is configured or `auth.allowAnonymous` is set, until then `127.0.0.1` and `::1`."
@@ -20,13 +21,8 @@ export const kafkaKeys = {
   "kafka.tls.enabled": flag({ fallback: true, doc: "Whether Kafka is served over TLS; needs `kafka.tls.certFile`." }),
   "kafka.tls.host": optionalText({ doc: hostDoc }),
   "kafka.tls.port": port({ fallback: 9093, doc: "Port of Kafka over TLS; 0 lets the system choose." }),
-  "kafka.tls.certFile": optionalText({ doc: "PEM file of the certificate chain. With it, the TLS listener is on." }),
-  "kafka.tls.keyFile": optionalText({ doc: "PEM file of the certificate's private key." }),
-  "kafka.tls.caFile": optionalText({ doc: "PEM file of the authorities that client certificates must come from." }),
-  "kafka.tls.clientCertificate": oneOf(["none", "optional", "required"], {
-    fallback: "none",
-    doc: "Whether a client is asked for a certificate."
-  }),
+  ...tlsKeys("kafka"),
+  ...proxyKeys("kafka"),
   "kafka.advertised.host": optionalText({
     doc: "Name or address that clients are told to connect to [advertised.listeners]. Unset: the address that each came to, which is right unless there is a proxy or a mapped port between."
   }),

@@ -1,8 +1,8 @@
 /**
  * Keys of MQTT: listeners, and what the protocol leaves to the server.
  */
-import { flag, integer, oneOf, oneOfNumbers, optionalText, port, text, textList } from "./Key.js"
-import { tlsFileKeys } from "./NodeKeys.js"
+import { flag, integer, oneOf, oneOfNumbers, optionalText, port, text } from "./Key.js"
+import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
 const hostDoc =
   "Address to listen on. Unset: every IPv4 address once a user is configured or `auth.allowAnonymous` is set, until then 127.0.0.1; and `::1`, so that `localhost` works by IPv6 too."
@@ -29,18 +29,11 @@ export const mqttKeys = {
     fallback: 1885,
     doc: "Port of MQTT over TLS; 0 lets the system choose. While it is not set, port 8883 is served too where it is free: `mqtts://host` stands for it."
   }),
-  ...tlsFileKeys,
+  ...tlsKeys("mqtt"),
   "mqtt.wss.enabled": flag({ fallback: true, doc: "Whether MQTT is served over secure WebSocket; needs `mqtt.tls.certFile`." }),
   "mqtt.wss.host": optionalText({ doc: hostDoc }),
   "mqtt.wss.port": port({ fallback: 8085, doc: "Port of MQTT over secure WebSocket; 0 lets the system choose." }),
-  "mqtt.proxy.mode": oneOf(["off", "optional", "required"], {
-    fallback: "off",
-    doc: "PROXY protocol, v1 and v2. `off`: not expected. `optional`: required from trusted addresses, all others connect directly. `required`: required from everybody."
-  }),
-  "mqtt.proxy.trustedAddresses": textList({
-    fallback: [],
-    doc: "Addresses and networks of trusted proxies, for instance `10.0.0.0/8`."
-  }),
+  ...proxyKeys("mqtt"),
 
   "mqtt.connectTimeoutSeconds": integer({
     fallback: 10,

@@ -82,19 +82,3 @@ export const nodeKeys = {
     doc: "What applies when no ACL rule matches."
   })
 }
-
-export const tlsFileKeys = {
-  "mqtt.tls.certFile": optionalText({
-    doc: "PEM file of the certificate chain. With it, the TLS and secure WebSocket listeners are on."
-  }),
-  "mqtt.tls.keyFile": optionalText({ doc: "PEM file of the certificate's private key." }),
-  "mqtt.tls.keyPassphrase": secretText({ doc: "Passphrase of the private key, if it is encrypted." }),
-  "mqtt.tls.caFile": optionalText({ doc: "PEM file of the authorities that client certificates must come from." }),
-  "mqtt.tls.crlFile": optionalText({
-    doc: "PEM file of the revocation lists of all authorities in `mqtt.tls.caFile`: client certificates on them are refused. Read again when it changes."
-  }),
-  "mqtt.tls.clientCertificate": oneOf(["none", "optional", "required"], {
-    fallback: "none",
-    doc: "Whether a client is asked for a certificate."
-  })
-}

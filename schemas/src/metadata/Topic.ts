@@ -74,3 +74,9 @@ export const Topic = Schema.Struct({
   createdAtMs: Schema.Int
 })
 export type Topic = typeof Topic.Type
+
+/** The setting of a topic that was created for an AMQP stream: the stream's name. */
+export const streamSetting = "effectmq.amqp.stream"
+
+export const streamOfTopic = ({ settings }: Topic): string | undefined =>
+  settings?.find(({ key }) => key === streamSetting)?.value

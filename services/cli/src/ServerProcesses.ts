@@ -5,6 +5,7 @@
  * One that is killed is started again, and its clients come back to the others meanwhile. One that ends by itself as it starts ends all.
  */
 import cluster, { type Worker } from "node:cluster"
+import { randomBytes } from "node:crypto"
 import { createServer } from "node:net"
 import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/ProcessPart"
@@ -53,10 +54,11 @@ const stopped = (worker: Worker): Effect.Effect<void> =>
 /** Runs them until it is interrupted, or one of them cannot start. */
 export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
   Effect.gen(function* () {
+    const secret = randomBytes(32).toString("hex")
     const parts: Array<ProcessPart> = []
     for (let index = 1; index <= count; index++) {
       const rpcPort = index === 1 ? 0 : yield* Effect.promise(freePort)
-      parts.push({ index, rpcPort })
+      parts.push({ index, rpcPort, secret })
     }
     const workers = new Map<number, Worker>()
     const restored = new Set<number>()

@@ -7,10 +7,10 @@
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultConnectionOptions } from "@effectmq/network/ConnectionOptions"
 import type { ListenerLimits, ListenOptions } from "@effectmq/network/ListenOptions"
-import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import { defaultWebSocketOptions } from "@effectmq/network/WebSocketOptions"
 import * as Data from "effect/Data"
 import * as Either from "effect/Either"
+import { connectionRate, proxyOptions, tlsOptions } from "./ListenerSettings.js"
 import { isLoopback } from "./Loopback.js"
 
 export class OpenBeyondLoopback extends Data.TaggedError("OpenBeyondLoopback")<{
@@ -34,31 +34,14 @@ export interface NamedListener {
 const anyAddress = "0.0.0.0"
 const thisMachine = "127.0.0.1"
 
-const tlsOptions = (settings: Settings): TlsOptions | undefined => {
-  const certificate = settings["mqtt.tls.certFile"]
-  const key = settings["mqtt.tls.keyFile"]
-  const authorities = settings["mqtt.tls.caFile"]
-  const revocations = settings["mqtt.tls.crlFile"]
-  if (certificate === undefined || key === undefined) return undefined
-  return {
-    certificate: { file: certificate },
-    key: { file: key },
-    keyPassphrase: settings["mqtt.tls.keyPassphrase"],
-    clientAuthorities: authorities === undefined ? undefined : { file: authorities },
-    clientRevocations: revocations === undefined ? undefined : { file: revocations },
-    clientCertificate: settings["mqtt.tls.clientCertificate"]
-  }
-}
-
 /** What may change while they listen. */
 export const listenerLimits = (settings: Settings): ListenerLimits => {
-  const perSecond = settings["limits.connectionsPerSecond"]
   // Room for two of the largest packets, so that a reader of normal speed is never ended for them.
   const outputBytesMax = Math.max(defaultConnectionOptions.outputBytesMax, 2 * settings["mqtt.maxPacketSizeBytes"])
   return {
     connectTimeoutMs: settings["mqtt.connectTimeoutSeconds"] * 1000,
     outputBytesMax,
-    rate: perSecond === 0 ? undefined : { connectionsPerSecond: perSecond, burst: perSecond },
+    rate: connectionRate(settings),
     // It may hold any number of packets, and each is judged by itself.
     messageBytesMax: Number.POSITIVE_INFINITY
   }
@@ -71,9 +54,8 @@ export const mqttListeners = (
 ): Either.Either<ReadonlyArray<NamedListener>, OpenBeyondLoopback> =>
   Either.gen(function* () {
     const { messageBytesMax, ...limits } = listenerLimits(settings)
-    const proxyProtocol = { mode: settings["mqtt.proxy.mode"], trustedAddresses: settings["mqtt.proxy.trustedAddresses"] }
-    const common = { ...limits, proxyProtocol }
-    const tls = tlsOptions(settings)
+    const common = { ...limits, proxyProtocol: proxyOptions("mqtt", settings) }
+    const tls = tlsOptions("mqtt", settings)
     const webSocket = { ...defaultWebSocketOptions, path: settings["mqtt.ws.path"], messageBytesMax }
     const listeners: Array<NamedListener> = []
     const at = function* (transport: "tcp" | "ws" | "tls" | "wss") {

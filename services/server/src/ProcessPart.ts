@@ -22,6 +22,8 @@ export interface ProcessPart {
   readonly index: number
   /** Where the process hears the others; the first one's is `cluster.rpc.port`. */
   readonly rpcPort: number
+  /** Generated at each start. It keeps other programs of this machine out where no cluster and no `cluster.secret` is configured. */
+  readonly secret?: string
 }
 
 const folderPattern = /^process-(\d+)$/
@@ -49,15 +51,20 @@ export const misfit = (settings: Settings, processes: number, inDataDir: Readonl
   return undefined
 }
 
-const first = (settings: Settings): Settings => {
+const first = (settings: Settings, secret: string | undefined): Settings => {
   if (settings["cluster.nodes"].length > 0) return settings
   const port = settings["cluster.rpc.port"]
-  return { ...settings, "cluster.nodes": [`${settings["node.id"]}@127.0.0.1:${port}`], "cluster.rpc.host": "127.0.0.1" }
+  return {
+    ...settings,
+    "cluster.nodes": [`${settings["node.id"]}@127.0.0.1:${port}`],
+    "cluster.rpc.host": "127.0.0.1",
+    "cluster.secret": settings["cluster.secret"] ?? secret
+  }
 }
 
 /** Settings of one of the processes. */
-export const settingsOfPart = ({ settings, sources }: Resolved, { index, rpcPort }: ProcessPart): Resolved => {
-  const own = first(settings)
+export const settingsOfPart = ({ settings, sources }: Resolved, { index, rpcPort, secret }: ProcessPart): Resolved => {
+  const own = first(settings, secret)
   if (index === 1) return { sources, settings: own }
   const nodeId = own["node.id"]
   const address = own["cluster.nodes"].map(memberOfText).find((member) => member?.nodeId === nodeId)?.address

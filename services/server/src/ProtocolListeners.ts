@@ -8,8 +8,9 @@
 import type { IfUnavailable } from "@effectmq/network/ListenWhereFree"
 import type { ListenerLimits, TcpListenOptions, TlsListenOptions } from "@effectmq/network/ListenOptions"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
-import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
+import type { Resolved } from "@effectmq/schemas/config/Settings"
 import * as Either from "effect/Either"
+import { proxyOptions, tlsOptions } from "./ListenerSettings.js"
 import { isLoopback } from "./Loopback.js"
 import { OpenBeyondLoopback } from "./MqttListeners.js"
 
@@ -18,19 +19,6 @@ type Protocol = "amqp" | "kafka"
 export interface NamedProtocolListener<P extends Protocol> {
   readonly name: `${P}.tcp` | `${P}.tls`
   readonly options: (TcpListenOptions | TlsListenOptions) & { readonly ifUnavailable?: IfUnavailable }
-}
-
-const tlsOptions = (protocol: Protocol, settings: Settings): TlsOptions | undefined => {
-  const certificate = settings[`${protocol}.tls.certFile`]
-  const key = settings[`${protocol}.tls.keyFile`]
-  const authorities = settings[`${protocol}.tls.caFile`]
-  if (certificate === undefined || key === undefined) return undefined
-  return {
-    certificate: { file: certificate },
-    key: { file: key },
-    clientAuthorities: authorities === undefined ? undefined : { file: authorities },
-    clientCertificate: settings[`${protocol}.tls.clientCertificate`]
-  }
 }
 
 /** `open`: nobody has configured any authentication. */
@@ -51,7 +39,15 @@ export const protocolListeners = <P extends Protocol>(
       const portSetting = `${name}.port` as const
       const port = settings[portSetting]
       const at = (host: string, ifUnavailable: IfUnavailable) => {
-        const common = { host, port, portSetting, outputBytesMax, rate, ifUnavailable }
+        const common = {
+          host,
+          port,
+          portSetting,
+          outputBytesMax,
+          rate,
+          ifUnavailable,
+          proxyProtocol: proxyOptions(protocol, settings)
+        }
         const options = tls === undefined ? { kind: "tcp" as const, ...common } : { kind: "tls" as const, ...common, tls }
         listeners.push({ name, options })
       }

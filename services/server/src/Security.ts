@@ -49,6 +49,11 @@ const quotas = (settings: Settings) => ({
   bytesPerSecond: settings["limits.tenant.bytesPerSecond"]
 })
 
+const clientRates = (settings: Settings) => ({
+  messagesPerSecond: settings["limits.client.messagesPerSecond"],
+  bytesPerSecond: settings["limits.client.bytesPerSecond"]
+})
+
 const passwords = (settings: Settings) => ({ scramIterations: settings["auth.scramIterations"] })
 
 const flapping = (settings: Settings) => ({
@@ -64,7 +69,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<SecurityParts, never, M
     AclAuthorizer.layer(live.map((settings) => ({ defaultEffect: settings["auth.defaultAcl"] }))),
     FlappingDetector.layer(live.map(flapping)),
     Tenancy.layer(live.map((settings) => ({ tenantInUsername: settings["mqtt.tenantInUsername"] }))),
-    TenantQuotas.layer(live.map(quotas))
+    TenantQuotas.layer(live.map(quotas), live.map(clientRates))
   ).pipe(
     Layer.provideMerge(Bans.layer()),
     Layer.provideMerge(Layer.merge(PasswordHash.layer(live.map(passwords)), RecentErrors.layerAudit)),

@@ -31,6 +31,7 @@ import * as Amqp from "./Amqp.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
 import { joinedTogether } from "./joinedTogether.js"
 import * as Kafka from "./Kafka.js"
+import { memoryBytesMax } from "./ListenerSettings.js"
 import * as Mqtt from "./Mqtt.js"
 import { messagingOptions } from "./MqttSettings.js"
 import * as NodeState from "./NodeState.js"
@@ -67,6 +68,7 @@ const admin = (settings: Settings, live: Live<Settings>) =>
 
 /** 0 is no limit. */
 const connectionLimits = (settings: Settings) => ({
+  memoryBytesMax: memoryBytesMax(settings),
   connectionsMax: settings["limits.connectionsMax"],
   connectionsPerAddressMax: settings["limits.connectionsPerAddressMax"] || Number.MAX_SAFE_INTEGER
 })

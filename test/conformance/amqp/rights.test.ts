@@ -120,8 +120,9 @@ describe.skipIf(isStandIn || isGuest)("rights", () => {
       expect(await ready("wages")).toBe(1)
     })
 
-    it("are not asked of a stream with a topic of its own", async () => {
-      await addRule({ filter: "own" })
+    it("are not asked of a stream with a topic of its own, unless a rule names it", async () => {
+      await addRule({ effect: "allow", names: "^(own)?$" })
+      await addRule({ filter: "#" })
       await (await as("a.n")).assertQueue("own", stream)
       expect(await publish("a.n", "", "own")).toBe("ack")
     })

@@ -101,6 +101,9 @@ export class Channel {
   refusalToConsume(queue: Queue): AmqpError | undefined {
     const { connection, rights } = this
     if (!rights.read(queue.name)) return connection.refused("read", `queue '${queue.name}'`)
+    const { ownTopic } = queue
+    if (ownTopic !== undefined && rights.readOwnStream?.(ownTopic) === false)
+      return connection.refused("read", `topic '${ownTopic}'`)
     const filter = queue.mqttFilter?.()
     const topic = filter === undefined ? queue.foreignTopic : undefined
     if (topic !== undefined && rights.readStream?.(topic) === false) return connection.refused("read", `topic '${topic}'`)

@@ -1,6 +1,7 @@
 /**
  * What a connection needs of the server around it; small enough to be made by hand in a test.
  */
+import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import type { RelayService } from "@effectmq/network/Relay"
@@ -28,6 +29,10 @@ export interface NameRights extends PublisherRights {
   readKey?(exchange: string, bindingKey: string): boolean
   /** May it read the topic of this name, as a Kafka client would? */
   readStream?(topic: string): boolean
+  /** Of a topic that was created for its stream: false if a rule denies it in particular. */
+  readOwnStream?(topic: string): boolean
+  /** May it read or write the topic that a stream of this name creates? */
+  seeOwnStream?(queue: string): boolean
   /** May it read or write the topic? */
   seeStream?(topic: ForeignTopic): boolean
 }
@@ -46,7 +51,7 @@ export interface LoginRequest {
 /** A client that said who it is, and has not yet said where it wants to go. */
 export interface LoggedIn {
   /** Ends in the rights that it has there, in why it may not come in, or in where the virtual host is. */
-  open(virtualHost: string, done: (opened: OpenedHost | OpenRefusal | HostElsewhere) => void): void
+  open(virtualHost: string, done: (opened: OpenedHost | OpenRefusal | HostElsewhere) => void, onExpired?: () => void): void
 }
 
 /** Another node has the virtual host. */
@@ -70,8 +75,12 @@ export interface RelayedClient {
 export interface OpenedHost {
   readonly host: VirtualHost
   readonly rights: NameRights
-  /** What all clients of its tenant may publish together. */
+  /** Its own limits and its tenant's. */
   readonly rate?: RateLimiter | undefined
+  readonly tenant?: string
+  readonly usedRights?: () => Iterable<UsedRight>
+  /** Authenticates the same user again, with another password or token. */
+  updateSecret?(secret: Buffer, done: (isAccepted: boolean) => void): void
   /** The connection is over. */
   left(): void
   /** Whether the client may still be here: after a new secret, or a change of its rights. */

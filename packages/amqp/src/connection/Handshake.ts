@@ -4,6 +4,8 @@
 import { bool, tableOf, text, table, type FieldTable } from "../codec/FieldTable.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { budgetOf } from "@effectmq/network/ConnectionBudget"
+import { parsePlain } from "@effectmq/security/core/SaslPlain"
 import { readTable, writeTable } from "../codec/FieldTable.js"
 import type { Method, MethodOf } from "../codec/Methods.js"
 import { AmqpError } from "../codec/ReplyCode.js"
@@ -29,14 +31,6 @@ type Stage = "start" | "login" | "tune" | "open" | "opening" | "running"
 interface Secret {
   readonly username: string | undefined
   readonly password: Buffer | undefined
-}
-
-/** `authorization identity NUL name NUL password` [RFC 4616]. */
-const plainSecret = (response: Buffer): Secret | undefined => {
-  const first = response.indexOf(0)
-  const second = response.indexOf(0, first + 1)
-  if (first < 0 || second < 0) return undefined
-  return { username: response.toString("utf8", first + 1, second), password: response.subarray(second + 1) }
 }
 
 /** A field table without its length, with LOGIN and PASSWORD. */
@@ -103,13 +97,23 @@ export class Handshake {
         this.connection.send(0, "connection.close-ok", {})
         return this.connection.output.close("peer-closed")
       case "connection.update-secret":
-        return this.at("running", method.name, () => {
-          this.connection.reviewRights()
-          if (this.connection.opened !== undefined) this.connection.send(0, "connection.update-secret-ok", {})
-        })
+        return this.at("running", method.name, () => this.updateSecret(method.newSecret))
       default:
         throw new AmqpError("commandInvalid", `${method.name} is not for a client to say on channel 0`, method.name)
     }
+  }
+
+  private updateSecret(secret: Buffer): void {
+    const { connection } = this
+    const answer = (isAccepted: boolean): void => {
+      if (isAccepted) connection.reviewRights()
+      else connection.fail(undefined, new AmqpError("notAllowed", "the new secret was refused"), "connection.update-secret")
+      if (connection.opened !== undefined) connection.send(0, "connection.update-secret-ok", {})
+      connection.release()
+    }
+    connection.hold()
+    if (connection.opened?.updateSecret === undefined) answer(false)
+    else connection.opened.updateSecret(secret, answer)
   }
 
   private mechanisms(): ReadonlyArray<string> {
@@ -135,7 +139,7 @@ export class Handshake {
     this.mechanism = mechanism
     const secret: Secret | undefined =
       mechanism === "PLAIN"
-        ? plainSecret(response)
+        ? parsePlain(response)
         : mechanism === "AMQPLAIN"
           ? amqPlainSecret(response)
           : { username: mechanism === "EXTERNAL" ? output.peerCertificate?.commonName : undefined, password: undefined }
@@ -213,7 +217,7 @@ export class Handshake {
     const { connection, loggedIn } = this
     this.stage = "opening"
     connection.hold()
-    loggedIn?.open(virtualHost, (opened) => {
+    const answer: Parameters<LoggedIn["open"]>[1] = (opened) => {
       if ("refused" in opened) {
         const error = new AmqpError(opened.isPassing === true ? "connectionForced" : "notAllowed", opened.refused)
         if (!connection.isClosed) connection.fail(undefined, error, "connection.open")
@@ -224,13 +228,15 @@ export class Handshake {
         opened.left()
       } else {
         connection.opened = opened
+        budgetOf(connection.output).tenant = opened.tenant ?? ""
         connection.context.counters.connectionsOpened++
         this.stage = "running"
         connection.output.established()
         connection.send(0, "connection.open-ok", { knownHosts: "" })
       }
       connection.release()
-    })
+    }
+    loggedIn?.open(virtualHost, answer, () => connection.reviewRights())
   }
 
   /** From here on the client speaks with the node that has the virtual host. */

@@ -38,7 +38,7 @@ const targetOf = (channel: Channel, head: PublishHead): PublishTarget => {
     throw connection.refused("write", `topic '${head.routingKey}' in exchange '${head.exchange}'`)
   }
   const limitsKeys = exchange.declaration.type === "topic" && rights.limitsKeys?.() === true
-  if (limitsKeys) checkKey(channel, head.exchange, head.routingKey)
+  if (exchange.declaration.type === "topic") checkKey(channel, head.exchange, head.routingKey)
   const target = new PublishTarget(head, exchange, host.epoch, connection.rightsEpoch, limitsKeys)
   connection.lastTarget = target
   return target

@@ -13,7 +13,7 @@ export interface Route {
   readonly queues: ReadonlyArray<Queue>
   /** It passes `amq.topic`, whose messages MQTT clients get as well. */
   readonly isShared: boolean
-  /** One of its queues is a stream on a `ForeignTopic`. */
+  /** One of its queues is a stream, whose topic has rights of its own. */
   readonly hasForeignTopic?: boolean
   /** The same for every message with this key. */
   readonly isKept: boolean
@@ -32,7 +32,15 @@ export interface TopicRights {
   writeTopic(exchange: string, routingKey: string): boolean
   /** May it write to the topic of this name, as a Kafka client would? */
   writeStream?(topic: string): boolean
+  /** Of a topic that was created for its stream: false if a rule denies it in particular. */
+  writeOwnStream?(topic: string): boolean
 }
+
+/** True for a queue that is no stream. */
+export const mayWriteTopicOf = ({ foreignTopic, ownTopic }: Queue, rights: TopicRights | undefined): boolean =>
+  foreignTopic === undefined
+    ? ownTopic === undefined || rights?.writeOwnStream?.(ownTopic) !== false
+    : rights?.writeStream?.(foreignTopic) !== false
 
 export interface RouteOptions {
   /** The message under its other keys. Every key counts at every exchange. */
@@ -63,7 +71,7 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
     const enter = (queue: Queue | undefined): void => {
       if (queue === undefined) return
       queues.add(queue)
-      if (queue.foreignTopic !== undefined) hasForeignTopic = true
+      if ((queue.foreignTopic ?? queue.ownTopic) !== undefined) hasForeignTopic = true
       isTaken = true
     }
     const follow = (binding: Binding): void => {

@@ -8,7 +8,7 @@ import { watchQueue, watchTopics } from "../queue/Progress.js"
 import type { DeadLetter, Progress, Publisher, Queue } from "../queue/Queue.js"
 import type { Exchange } from "./Exchange.js"
 import { Gathering } from "./Gathering.js"
-import { findRoute, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
+import { findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
 import { RoutedMessage } from "./RoutedMessage.js"
 
 export interface PublisherRights extends TopicRights {
@@ -205,10 +205,10 @@ export class Router {
 
 /** The same route where the rights allow all its streams. */
 const writable = (route: Route, rights: TopicRights | undefined): Route => {
-  const queues = route.queues.filter(
-    ({ foreignTopic }) => foreignTopic === undefined || rights?.writeStream?.(foreignTopic) !== false
-  )
-  return queues.length === route.queues.length ? route : { ...route, queues }
+  for (const queue of route.queues) {
+    if (!mayWriteTopicOf(queue, rights)) return { ...route, queues: route.queues.filter((one) => mayWriteTopicOf(one, rights)) }
+  }
+  return route
 }
 
 const noRights: TopicRights = { writeTopic: () => false }

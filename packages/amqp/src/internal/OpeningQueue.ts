@@ -38,6 +38,7 @@ export interface OpeningQueuePorts {
   readonly time: Time
   readonly pressure: WritePressure
   readonly foreignTopic: string | undefined
+  readonly ownTopic?: string | undefined
   /** Stops the tries and forgets what is stored. */
   readonly discard: Effect.Effect<void, StorageError>
 }
@@ -66,6 +67,10 @@ export class OpeningQueue implements Queue {
 
   get foreignTopic(): string | undefined {
     return (this.queue ?? this.ports).foreignTopic
+  }
+
+  get ownTopic(): string | undefined {
+    return (this.queue ?? this.ports).ownTopic
   }
 
   opened(queue: Queue): void {

@@ -16,7 +16,7 @@ const retryMs = 1000
 /** Failed tries for each line in the log. */
 const triesPerLine = 60
 
-export interface DeclaredQueue extends Pick<OpeningQueuePorts, "discard" | "foreignTopic"> {
+export interface DeclaredQueue extends Pick<OpeningQueuePorts, "discard" | "foreignTopic" | "ownTopic"> {
   readonly tenant: string
   readonly declaration: QueueDeclaration
   readonly open: (host: QueueHost) => Effect.Effect<Queue, StorageError>
@@ -64,7 +64,13 @@ export class QueueOpener {
       tries.add(fiber)
       fiber.addObserver(() => tries.delete(fiber))
       const discard = Effect.zipRight(Fiber.interruptFork(fiber), declared.discard)
-      standIn = new OpeningQueue(declared.declaration, { time, pressure, foreignTopic: declared.foreignTopic, discard })
+      standIn = new OpeningQueue(declared.declaration, {
+        time,
+        pressure,
+        foreignTopic: declared.foreignTopic,
+        ownTopic: declared.ownTopic,
+        discard
+      })
       return standIn
     })
   }

@@ -81,7 +81,11 @@ export class NodeQueues {
     // The topic of a new stream may be refused, which its client has to hear.
     if (!durable || (kind === "stream" && host.isRestoring !== true)) return open(host)
     const foreignTopic = kind === "stream" ? this.options.streams?.foreignTopic(tenant, name)?.name : undefined
-    return this.opener.open({ tenant, declaration, open, foreignTopic, discard: this.stored.discard(tenant, name) }, host)
+    const ownTopic = kind === "stream" && foreignTopic === undefined ? streamTopicOf(name) : undefined
+    return this.opener.open(
+      { tenant, declaration, open, foreignTopic, ownTopic, discard: this.stored.discard(tenant, name) },
+      host
+    )
   }
 
   private openOnce(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError> {

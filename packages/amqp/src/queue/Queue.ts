@@ -108,6 +108,8 @@ export interface Queue {
   readonly foreignTopic?: string | undefined
   /** Why its store could not be opened yet. Until then it is not known what the queue holds. */
   readonly fault?: string | undefined
+  /** Of a stream whose topic was created for it: the name of that. */
+  readonly ownTopic?: string | undefined
   counts(): QueueCounts
   /** Calls back, perhaps at once, when limits, expiry and consumers have acted on all that the queue was given; after a second at the latest. */
   whenCurrent?(callback: () => void): void

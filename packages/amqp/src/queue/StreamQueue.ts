@@ -89,6 +89,7 @@ export class StreamQueue implements Queue, TurnTaker {
   readonly name: string
   readonly kind = "stream"
   readonly foreignTopic: string | undefined
+  readonly ownTopic: string | undefined
   settings: QueueSettings
   readonly readers = new Set<StreamReader>()
   private readonly builder = new RecordBatchBuilder()
@@ -110,11 +111,12 @@ export class StreamQueue implements Queue, TurnTaker {
       /** Bytes on their way to the disk, of all queues together. */
       readonly pressure?: WritePressure
       /** The topic that the stream is. */
-      readonly topic?: Pick<OpenStream, "configure" | "foreignTopic" | "mqttFilter">
+      readonly topic?: Pick<OpenStream, "configure" | "foreignTopic" | "ownTopic" | "mqttFilter">
     } = {}
   ) {
     this.name = declaration.name
     this.foreignTopic = more.topic?.foreignTopic
+    this.ownTopic = more.topic?.ownTopic
     this.settings = declaration.settings
     this.stopListening = shard.onCommitted(() => {
       if (this.readers.size > 0) this.wake()

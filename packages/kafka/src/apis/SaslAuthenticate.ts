@@ -1,6 +1,7 @@
 /**
  * SaslAuthenticate: one step of the mechanism that SaslHandshake chose. After a refusal the connection ends.
  */
+import { systemTime } from "@effectmq/messaging/Time"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
@@ -26,6 +27,10 @@ const table = new ApiTable({
 
 const nothing = Buffer.alloc(0)
 
+/** Clients authenticate again before it is over [KIP-368]; 0 is no limit. */
+const lifetimeMs = (expiresAtMs: number | undefined): number =>
+  expiresAtMs === undefined ? 0 : Math.max(1, Math.floor(expiresAtMs - systemTime.nowMs()))
+
 export const saslAuthenticate = api(
   table,
   Effect.map(
@@ -36,7 +41,11 @@ export const saslAuthenticate = api(
           return { errorCode: ErrorCode.illegalSaslState, errorMessage: "SaslHandshake comes first", authBytes: nothing }
         }
         return Effect.match(sasl.step(session, authBytes), {
-          onSuccess: (data) => ({ errorCode: ErrorCode.none, authBytes: data }),
+          onSuccess: (data) => ({
+            errorCode: ErrorCode.none,
+            authBytes: data,
+            sessionLifetimeMs: lifetimeMs(session.client?.principal.expiresAtMs)
+          }),
           onFailure: ({ message }) => {
             session.endsAfterAnswer = true
             return { errorCode: ErrorCode.saslAuthenticationFailed, errorMessage: message, authBytes: nothing }

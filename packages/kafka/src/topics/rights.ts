@@ -4,20 +4,26 @@
  * - A topic bound to a filter is read by who may subscribe to that filter, any other by who may subscribe to its name.
  * - What is written to a bound topic reaches MQTT subscribers: each record needs the right to publish to its MQTT topic. Any other topic
  *   is written by who may publish to its name.
+ * - The topic of an AMQP stream is closed to a client that a rule denies that queue.
  * - Topics are changed and deleted by superusers, and by everybody while nobody has configured any authentication.
  */
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Client } from "../Session.js"
 
 export const managersOnly = "only superusers may do this"
 
-export const mayRead = ({ permissions }: Client, { mqttFilter, name }: Topic): boolean =>
-  permissions.subscribe(mqttFilter ?? name)
+const isStreamDenied = ({ permissions }: Client, action: "publish" | "subscribe", topic: Topic): boolean => {
+  const queue = streamOfTopic(topic)
+  return queue !== undefined && permissions.deniesName?.(action, queue) === true
+}
+
+export const mayRead = (client: Client, topic: Topic): boolean =>
+  client.permissions.subscribe(topic.mqttFilter ?? topic.name) && !isStreamDenied(client, "subscribe", topic)
 
 /** For a bound topic this is only the first question: see `mayPublish`. */
-export const mayWrite = ({ permissions }: Client, { mqttFilter, name }: Topic): boolean =>
-  mqttFilter !== undefined || permissions.publish(name, false)
+export const mayWrite = (client: Client, topic: Topic): boolean =>
+  (topic.mqttFilter !== undefined || client.permissions.publish(topic.name, false)) && !isStreamDenied(client, "publish", topic)
 
 const plainRules = new PublishRules()
 

@@ -88,6 +88,8 @@ export interface Login {
   relayed?(relayed: RelayedLogin, credentials: Credentials, done: (answer: LoginAnswer) => void): void
   /** Why a client that was let in may not stay; undefined: it may. */
   lossOf?(subject: Subject): RightsLoss | undefined
+  /** Returns how to cancel. */
+  whenExpired?(principal: Principal, task: () => void): (() => void) | undefined
 }
 
 export interface PlaceRequest {

@@ -82,6 +82,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   stopWaiting: (() => void) | undefined = undefined
   protected chunkMessages = 0
   private pausedForAcks = false
+  private stopExpiry: (() => void) | undefined = undefined
   private hasYielded = false
   readonly budget: ConnectionBudget
   /** Why the connection ends, where the broker or a DISCONNECT said so. */
@@ -173,6 +174,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   onClose(reason: CloseReason): void {
     const { context } = this
     context.counters.connections--
+    this.stopExpiry?.()
     this.stopWaiting?.()
     this.parser.close()
     this.left(this.endedBy ?? (reason === "idle-timeout" ? "keep-alive-timeout" : "connection-lost"), true)
@@ -377,6 +379,18 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   }
 
   // --- setting up
+
+  /** The client has authenticated, for the first time or again. */
+  admitAs(admission: Admission): void {
+    const { principal } = admission
+    this.admission = admission
+    this.lastEpoch = -1
+    this.budget.tenant = principal.tenant
+    this.stopExpiry?.()
+    this.stopExpiry = this.context.login.whenExpired?.(principal, () =>
+      this.end(ReasonCode.notAuthorized, "the login has expired")
+    )
+  }
 
   setOutboundAliases(maximum: number): void {
     this.outboundAliases = maximum === 0 ? undefined : new OutboundAliases(maximum)

@@ -20,8 +20,10 @@ const arrivalBelow = (socket: TLSSocket): Arrival | undefined => {
 const peerCertificateOf = (socket: TLSSocket): PeerCertificate | undefined => {
   const certificate = socket.getPeerX509Certificate()
   if (certificate === undefined) return undefined
-  const names = certificate.subject.split("\n")
-  const commonName = names.find((name) => name.startsWith("CN="))?.slice(3)
+  // Node gives no subject where it is empty.
+  const names = (certificate.subject ?? "").split("\n")
+  // `subject` escapes commas and the like. Several common names come as an array.
+  const commonName = [certificate.toLegacyObject().subject?.CN].flat()[0]
   return { commonName, subject: names.join(","), fingerprint256: certificate.fingerprint256 }
 }
 

@@ -196,6 +196,21 @@ export const judgeName = (
   return { allowed: allowedByDefault, rule: undefined }
 }
 
+const isCatchAllDenial = ({ effect, filter, names }: AclRule): boolean =>
+  effect === "deny" && (names === undefined ? filter === "#" : /^\^?(\.\*\$?)?$/.test(names))
+
+/** Judges the side of a stream, its topic or its name, that the client does not come by. Defaults and catch-all denials do not count. */
+export const judgeOtherSide = (
+  rules: ReadonlyArray<SubjectRule>,
+  side: "topic" | "name",
+  action: "publish" | "subscribe",
+  target: string
+): Verdict => {
+  const particular = rules.filter(({ rule }) => !isCatchAllDenial(rule))
+  if (side === "name") return judgeName(particular, action, target, true)
+  return action === "publish" ? judgePublish(particular, target, false, true) : judgeSubscribe(particular, target, true)
+}
+
 /** `$share/<group>/<filter>` and `$exclusive/<filter>` without the prefix: rules speak of what is delivered. */
 export const deliveredFilter = (filter: string): string => {
   if (filter.charCodeAt(0) !== 0x24) return filter

@@ -99,15 +99,13 @@ export const tryAcl = Command.make(
       }
       const { clients, more } = yield* call(options, { method: "POST", path: ["acl", "try", "rule"], body }, ShutOut)
       if (clients.length === 0 && !options.json) {
-        return yield* line(
-          "Nobody who is there now, or has a session, would lose anything by this rule. Kafka and AMQP clients are not checked."
-        )
+        return yield* line("Nobody who is there now, or has a session, would lose anything by this rule.")
       }
       yield* list(options.json, clients, ["client id", "user", "connected", "would lose"], (client) => [
         client.clientId,
         client.user,
         client.connected,
-        lossOf(client)
+        client.protocol === undefined ? lossOf(client) : `${lossOf(client)} (${client.protocol})`
       ])
       if (more && !options.json) yield* line("There are more.")
     })

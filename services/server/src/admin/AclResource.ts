@@ -14,7 +14,8 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
 import { sessionsOf } from "./SessionsResource.js"
-import { judge, shutOut } from "./AclTrial.js"
+import { connectedTo } from "./ConnectionsResource.js"
+import { judge, shutOut, shutOutConnections } from "./AclTrial.js"
 import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
 
 /** Room between positions, so that a rule can be put between two. */
@@ -102,7 +103,11 @@ const tryRule = Effect.gen(function* () {
   const refused = ruleError(image, rule)
   if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
   const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true
-  return ok(yield* shutOut((yield* sessionsOf(tenantId)).values(), { rules, defaultEffect }, rule, isSuperuser))
+  const ofMqtt = yield* shutOut((yield* sessionsOf(tenantId)).values(), { rules, defaultEffect }, rule, isSuperuser)
+  const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
+  const connected = yield* connectedTo(tenantId)
+  const ofOthers = yield* shutOutConnections(connected(), { rules, defaultEffect }, rule, isSuperuser, virtualHost)
+  return ok({ clients: [...ofMqtt.clients, ...ofOthers.clients], more: ofMqtt.more || ofOthers.more })
 })
 
 export const router = HttpRouter.empty.pipe(

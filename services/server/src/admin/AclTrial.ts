@@ -4,6 +4,7 @@
 import { sharedExchange } from "@effectmq/amqp/exchanges/Route"
 import { filterOfKey, topicOfKey } from "@effectmq/amqp/TopicMessage"
 import type { AclVerdict, ShutOut, ShutOutClient, TryAclBody } from "@effectmq/schemas/admin/Acl"
+import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect } from "@effectmq/schemas/metadata/Tenant"
 import type { User } from "@effectmq/schemas/metadata/User"
@@ -12,6 +13,7 @@ import {
   type AclSubject,
   deliveredFilter,
   judgeName,
+  judgeOtherSide,
   judgePublish,
   judgeSubscribe,
   publishedTopic,
@@ -20,6 +22,7 @@ import {
 } from "@effectmq/security/core/AclRules"
 import { KeyRules, type KeySubject } from "@effectmq/security/core/KeyRules"
 import * as Effect from "effect/Effect"
+import type { Connected } from "./ConnectionsResource.js"
 import { lookThrough } from "./NamePages.js"
 import type { SessionFacts } from "./Sessions.js"
 
@@ -141,4 +144,50 @@ export const shutOut = (
       return true
     })
     return { clients, more }
+  })
+
+const allows = (used: UsedRight, rules: ReadonlyArray<SubjectRule>, isAllowed: boolean, subject: KeySubject): boolean => {
+  const { action, key, kind, target } = used
+  if (kind === "deniesTopic") return judgeOtherSide(rules, "topic", action, target).allowed
+  if (kind === "deniesName") return judgeOtherSide(rules, "name", action, target).allowed
+  return verdictWithKey({ action, key, target, isName: kind !== "topic", retain: false }, rules, isAllowed, subject).allowed
+}
+
+/** Each may have used hundreds of rights. */
+const connectionsPerTurn = 20
+
+/** Which Kafka and AMQP clients would lose a right that they have recently used. */
+export const shutOutConnections = (
+  connections: Iterable<Connected>,
+  { defaultEffect, rules }: RulesOfTenant,
+  rule: AclRule,
+  isSuperuser: (user: string) => boolean,
+  virtualHost: string
+): Effect.Effect<ShutOut> =>
+  Effect.gen(function* () {
+    const isAllowed = defaultEffect === "allow"
+    const [before, after] = [new AclRules(rules), new AclRules(withRule(rules, rule))]
+    const clients: Array<ShutOutClient> = []
+    yield* lookThrough(connections, connectionsPerTurn, ({ client, protocol }) => {
+      const { clientId, user } = client
+      if (user !== undefined && isSuperuser(user)) return true
+      const [had, has] = [before.of(client), after.of(client)]
+      const subject = { clientId, user, virtualHost }
+      const lost = [...(client.usedRights?.() ?? [])].filter(
+        (used) => !allows(used, has, isAllowed, subject) && allows(used, had, isAllowed, subject)
+      )
+      if (lost.length === 0) return true
+      const read = new Set(lost.filter(({ action }) => action === "subscribe").map(({ target }) => target))
+      clients.push({
+        protocol,
+        clientId,
+        user: user ?? null,
+        connected: true,
+        subscriptions: [...read].slice(0, subscriptionsShownMax),
+        subscriptionCount: read.size,
+        publishes: lost.find(({ action }) => action === "publish")?.target ?? null
+      })
+      return clients.length <= clientsShownMax
+    })
+    return { clients: clients.slice(0, clientsShownMax), more: clients.length > clientsShownMax }
   })

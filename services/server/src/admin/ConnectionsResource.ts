@@ -13,14 +13,14 @@ import { ConsumerGroups } from "./ConsumerGroups.js"
 import { firstOf } from "./NamePages.js"
 import { ConnectionsQuery } from "./Queries.js"
 
-interface Connected {
+export interface Connected {
   readonly id: string
   readonly protocol: ConnectionProtocol
   readonly client: ConnectedClient
 }
 
 /** Those of one tenant on this node. */
-const connectedTo = (tenantId: string) =>
+export const connectedTo = (tenantId: string) =>
   Effect.gen(function* () {
     const kafka = Option.getOrUndefined(yield* Effect.serviceOption(ConsumerGroups))
     const amqp = Option.getOrUndefined(yield* Effect.serviceOption(AmqpServer))

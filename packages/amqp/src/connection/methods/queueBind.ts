@@ -6,6 +6,7 @@
  */
 import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
+import { mayWriteTopicOf } from "../../exchanges/Route.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../methodHandlers.js"
 import { checkNotDefault, cleanName, queueNameOf } from "../names.js"
@@ -35,9 +36,9 @@ const bindingOf = (channel: Channel, method: MethodOf<"queue.bind"> | MethodOf<"
 
 export const queueBind: Handler<"queue.bind"> = (channel, method) => {
   const binding = bindingOf(channel, method)
-  const topic = channel.host.topology.queue(binding.destination)?.foreignTopic
-  if (topic !== undefined && channel.rights.writeStream?.(topic) === false)
-    throw channel.connection.refused("write", `topic '${topic}'`)
+  const queue = channel.host.topology.queue(binding.destination)
+  if (queue !== undefined && !mayWriteTopicOf(queue, channel.rights))
+    throw channel.connection.refused("write", `topic '${queue.foreignTopic ?? queue.ownTopic}'`)
   const answer = () => method.nowait || channel.send("queue.bind-ok", {})
   channel.wait((done) => channel.host.bind(binding, (error) => done(error, answer)), "queue.bind")
 }

@@ -25,6 +25,8 @@ const answer = (channel: Channel, queue: Queue, nowait: boolean): void => {
 
 const checkTopic = ({ connection, host, rights }: Channel, definition: QueueDefinition): void => {
   const topic = host.foreignTopic(definition)
+  if (topic === undefined && typeOf(definition) === "stream" && rights.seeOwnStream?.(definition.name) === false)
+    throw connection.refused("read", `topic '${definition.name}'`)
   if (topic !== undefined && rights.seeStream?.(topic) === false) throw connection.refused("read", `topic '${topic.name}'`)
 }
 

@@ -9,6 +9,9 @@ export const queueDelete: Handler<"queue.delete"> = (channel, { ifEmpty, ifUnuse
   const { connection, host, rights } = channel
   const name = queueNameOf(channel, given)
   if (!rights.configure(name)) throw connection.refused("configure", `queue '${name}'`)
+  // A stream takes its own topic with it.
+  const topic = host.topology.queue(name)?.ownTopic
+  if (topic !== undefined && rights.writeOwnStream?.(topic) === false) throw connection.refused("write", `topic '${topic}'`)
   const answer = (messageCount: number) => nowait || channel.send("queue.delete-ok", { messageCount })
   if (host.topology.queue(name) === undefined) {
     answer(0)

@@ -2,7 +2,7 @@
  * AUTH [MQTT5 3.15, 4.12]: enhanced authentication before CONNACK, and again later.
  */
 import { encodeAuth } from "../../codec/Auth.js"
-import type { Principal } from "@effectmq/security/Authenticator"
+import { isSameUser } from "@effectmq/security/Login"
 import type { AuthPacket } from "../../codec/Packets.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
 import type { LoginAnswer } from "../ConnectionContext.js"
@@ -74,14 +74,12 @@ const answered = (machine: ConnectionMachine, answer: LoginAnswer): void => {
     machine.exchange = undefined
     const { admission } = machine
     // It is the same client, or nothing of it would hold any more.
-    const isSame = ({ tenant, user }: Principal): boolean =>
-      tenant === admission?.principal.tenant && user === admission.principal.user
-    if (admission === undefined || !isSame(answer.admission.principal)) {
+    if (admission === undefined || !isSameUser(admission.principal, answer.admission.principal)) {
       machine.end(ReasonCode.notAuthorized, "re-authentication by another user")
       return
     }
     const { permissions, principal } = answer.admission
-    machine.admission = { ...admission, permissions, principal }
+    machine.admitAs({ ...admission, permissions, principal })
   }
   const reasonCode = answer.kind === "admitted" ? ReasonCode.success : ReasonCode.continueAuthentication
   encodeAuth(machine.connection, { reasonCode, authenticationMethod, authenticationData: answer.data }, machine.packetSizeMax)

@@ -255,7 +255,7 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
     const fields = { clientId, address: machine.connection.remoteAddress, from: known.address }
     context.log("info", "session taken over", fields, admission.principal.tenant)
   }
-  machine.admission = admission
+  machine.admitAs(admission)
   const { session, present } = registry.open(
     {
       clientId,

@@ -1,0 +1,214 @@
+/**
+ * The login of every protocol. A protocol parses credentials, calls this, and maps a `LoginRefused` to its own code.
+ *
+ * 1. `authenticate` or `exchange` finds the tenant, checks bans and gives a principal.
+ * 2. `admit` gives the principal its permissions and limits. It is synchronous, and checks bans and users again: call it after all waiting.
+ * 3. `connect` counts the connection against the tenant's quota and reports when its login expires.
+ */
+import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import { AuthenticationFailed, type Credentials, type Principal } from "./Authenticator.js"
+import type { Permissions, Subject } from "./Authorizer.js"
+import { ClientRate } from "./core/ClientRate.js"
+import type { RateLimiter } from "./core/RateLimiter.js"
+import { atTime } from "./internal/atTime.js"
+import { RecordingPermissions } from "./RecordingPermissions.js"
+import { type FollowRights, type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
+import type { TenantQuotasService } from "./TenantQuotas.js"
+
+export class LoginRefused extends Data.TaggedError("LoginRefused")<{
+  readonly reason: AuthenticationFailed["reason"] | "banned" | "quota-exceeded"
+  readonly message: string
+  /** The client's tenant if that is known, else the listener's. */
+  readonly tenant: string
+}> {}
+
+export interface LoginPorts extends RightsPorts {
+  readonly quotas?: TenantQuotasService | undefined
+  readonly nowMs: () => number
+}
+
+/** For a protocol that names the tenant apart from the user name, as AMQP names a virtual host. */
+export interface NamedTenant {
+  readonly tenant: string
+  /** Whether the tenant has a user with the client's name. */
+  readonly hasUser: boolean
+}
+
+export interface LoginExchange {
+  /** The last step gives the principal. */
+  step(
+    data: Uint8Array
+  ): Effect.Effect<{ readonly data: Uint8Array | undefined; readonly principal: Principal | undefined }, LoginRefused>
+}
+
+/** The login of one open connection. */
+export interface ClientLogin {
+  readonly subject: Subject
+  /** The same object after `renew`. */
+  readonly permissions: Permissions
+  /** The client's limits and its tenant's. */
+  readonly rate: RateLimiter | undefined
+  usedRights(): Iterable<UsedRight>
+  /** The client has authenticated again. It must be the same user. */
+  renew(principal: Principal): LoginRefused | undefined
+  /** Safe to call twice. */
+  close(): void
+}
+
+export interface ConnectOptions {
+  readonly onExpired: () => void
+  /** Default: the tenant's quota. */
+  readonly connectionsMax?: number | undefined
+}
+
+export const isSameUser = (left: Principal, right: Principal): boolean => left.tenant === right.tenant && left.user === right.user
+
+const refusedIn =
+  ({ tenant }: Credentials) =>
+  ({ message, reason }: AuthenticationFailed) =>
+    new LoginRefused({ reason, message, tenant })
+
+const banned = (tenant: string) => new LoginRefused({ reason: "banned", message: "banned", tenant })
+
+const notAuthorized = (tenant: string, message: string) => new LoginRefused({ reason: "not-authorized", message, tenant })
+
+/** A bug in an adapter refuses one client. */
+const orUnavailable = <A>(tenant: string, effect: () => Effect.Effect<A, LoginRefused>): Effect.Effect<A, LoginRefused> =>
+  Effect.catchAllDefect(Effect.suspend(effect), (defect) =>
+    Effect.zipRight(
+      Effect.logError("a login failed", defect),
+      Effect.fail(new LoginRefused({ reason: "unavailable", message: "the server cannot let anybody in now", tenant }))
+    )
+  )
+
+/** Outside the listener's tenant a certificate counts only for a user of that tenant, and a client without a name is not anonymous. */
+const inNamedTenant = (given: Credentials, { hasUser, tenant }: NamedTenant): Credentials =>
+  tenant === given.tenant
+    ? given
+    : {
+        ...given,
+        tenant,
+        username: given.username ?? "",
+        certificateCommonName: hasUser ? given.certificateCommonName : undefined
+      }
+
+export class Login {
+  readonly onChange: FollowRights
+  private readonly rights: Rights
+  private readonly connectionsByTenant = new Map<string, number>()
+
+  constructor(private readonly ports: LoginPorts) {
+    this.rights = rightsOf(ports)
+    this.onChange = this.rights.onChange
+  }
+
+  /** `given.tenant` is the listener's. */
+  authenticate(given: Credentials, named?: NamedTenant): Effect.Effect<Principal, LoginRefused> {
+    return orUnavailable(given.tenant, () =>
+      Effect.flatMap(this.locate(given, named), (credentials) =>
+        Effect.mapBoth(this.ports.authenticator.authenticate(credentials), {
+          onFailure: refusedIn(credentials),
+          // A certificate holds outside the listener's tenant only as long as its user does.
+          onSuccess: (principal) =>
+            credentials.tenant !== given.tenant && credentials.certificateCommonName !== undefined
+              ? this.adopt(principal)
+              : principal
+        })
+      )
+    )
+  }
+
+  /** Begins a challenge-response method, such as SCRAM. */
+  exchange(method: string, given: Credentials): Effect.Effect<LoginExchange, LoginRefused> {
+    return orUnavailable(given.tenant, () =>
+      Effect.flatMap(this.locate(given), (credentials) =>
+        Effect.mapBoth(this.ports.authenticator.exchange(method, credentials), {
+          onFailure: refusedIn(credentials),
+          onSuccess: (begun): LoginExchange => ({
+            step: (data) => orUnavailable(credentials.tenant, () => Effect.mapError(begun.step(data), refusedIn(credentials)))
+          })
+        })
+      )
+    )
+  }
+
+  /** Ties a principal, such as one that another node has authenticated, to its user: the login ends with the user or its password. */
+  adopt(principal: Principal): Principal {
+    return this.ports.authenticator.adopt?.(principal) ?? principal
+  }
+
+  admit(subject: Subject): Permissions | LoginRefused {
+    const { tenant } = subject.principal
+    const loss = this.lossOf(subject)
+    if (loss === undefined) return this.ports.authorizer.permissions(subject)
+    return loss.reason === "banned" ? banned(tenant) : notAuthorized(tenant, "the login does not hold any more")
+  }
+
+  /** Admits, too. MQTT counts sessions instead, because a take-over needs no further place. */
+  connect(first: Subject, { connectionsMax, onExpired }: ConnectOptions): ClientLogin | LoginRefused {
+    const { quotas } = this.ports
+    const { tenant } = first.principal
+    const admitted = this.admit(first)
+    if (admitted instanceof LoginRefused) return admitted
+    const max = connectionsMax ?? quotas?.quota(tenant).connectionsMax
+    if (max !== undefined && (this.connectionsByTenant.get(tenant) ?? 0) >= max) {
+      return new LoginRefused({ reason: "quota-exceeded", message: "the tenant has as many clients as it may", tenant })
+    }
+    this.count(tenant, 1)
+    const permissions = new RecordingPermissions(admitted)
+    let stopTimer = this.whenExpired(first.principal, onExpired)
+    let isOpen = true
+    const client = {
+      subject: first,
+      permissions,
+      rate: quotas && new ClientRate(quotas.rate(tenant), quotas.clientLimits),
+      usedRights: () => permissions.used(),
+      renew: (principal: Principal) => {
+        if (!isOpen || !isSameUser(principal, first.principal)) return notAuthorized(tenant, "a connection stays its user's")
+        const subject = { ...first, principal }
+        const renewed = this.admit(subject)
+        if (renewed instanceof LoginRefused) return renewed
+        client.subject = subject
+        permissions.inner = renewed
+        stopTimer?.()
+        stopTimer = this.whenExpired(principal, onExpired)
+        return undefined
+      },
+      close: () => {
+        if (isOpen) this.count(tenant, -1)
+        isOpen = false
+        stopTimer?.()
+      }
+    }
+    return client
+  }
+
+  /** Why an admitted client may not stay; undefined if it may. */
+  lossOf(subject: Subject): RightsLoss | undefined {
+    return this.rights.lossOf(subject, this.ports.nowMs())
+  }
+
+  /** Returns how to cancel; undefined if the principal does not expire. */
+  whenExpired({ expiresAtMs }: Principal, task: () => void): (() => void) | undefined {
+    return expiresAtMs === undefined ? undefined : atTime(expiresAtMs, this.ports.nowMs, task)
+  }
+
+  private count(tenant: string, difference: number): void {
+    const count = (this.connectionsByTenant.get(tenant) ?? 0) + difference
+    if (count === 0) this.connectionsByTenant.delete(tenant)
+    else this.connectionsByTenant.set(tenant, count)
+  }
+
+  /** The credentials in the client's tenant. A banned client costs no password check. */
+  private locate(given: Credentials, named?: NamedTenant): Effect.Effect<Credentials, LoginRefused> {
+    const { bans, nowMs, tenancy } = this.ports
+    const credentials = named === undefined ? (tenancy?.locate(given) ?? given) : inNamedTenant(given, named)
+    if (credentials instanceof AuthenticationFailed) return Effect.fail(refusedIn(given)(credentials))
+    const { address, clientId, tenant, username: user } = credentials
+    return bans.banned({ tenant, clientId, address, user }, nowMs()) === undefined
+      ? Effect.succeed(credentials)
+      : Effect.fail(banned(tenant))
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * Permissions that remember what a client has recently been allowed, so that `acl try` can tell whom a new rule would shut out.
+ */
+import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
+import { deniesTopic, type Permissions } from "./Authorizer.js"
+
+type Action = "publish" | "subscribe"
+
+/** For each action and kind. A full table starts again. */
+const targetsMax = 256
+const targetLengthMax = 512
+
+type KeysByTarget = Partial<Record<UsedRight["kind"], Map<string, string | undefined>>>
+
+export class RecordingPermissions implements Permissions {
+  private readonly recorded: Record<Action, KeysByTarget> = { publish: {}, subscribe: {} }
+
+  constructor(public inner: Permissions) {}
+
+  get quietly(): NonNullable<Permissions["quietly"]> {
+    return this.inner.quietly ?? this.inner
+  }
+
+  publish(topic: string, retain: boolean): boolean {
+    return this.inner.publish(topic, retain) && this.record("publish", "topic", topic)
+  }
+
+  subscribe(filter: string): boolean {
+    return this.inner.subscribe(filter) && this.record("subscribe", "topic", filter)
+  }
+
+  name(action: Action | "configure", name: string): boolean {
+    return (this.inner.name?.(action, name) ?? true) && (action === "configure" || this.record(action, "name", name))
+  }
+
+  key(action: Action, exchange: string, key: string): boolean {
+    return (this.inner.key?.(action, exchange, key) ?? true) && this.record(action, "key", exchange, key)
+  }
+
+  limitsKeys(): boolean {
+    return this.inner.limitsKeys?.() ?? this.inner.key !== undefined
+  }
+
+  deniesTopic(action: Action, topic: string): boolean {
+    return deniesTopic(this.inner, action, topic) || !this.record(action, "deniesTopic", topic)
+  }
+
+  deniesName(action: Action, name: string): boolean {
+    return this.inner.deniesName?.(action, name) === true || !this.record(action, "deniesName", name)
+  }
+
+  *used(): Iterable<UsedRight> {
+    for (const action of ["subscribe", "publish"] as const) {
+      for (const [kind, keysByTarget] of Object.entries(this.recorded[action])) {
+        for (const [target, key] of keysByTarget) yield { action, kind: kind as UsedRight["kind"], target, key }
+      }
+    }
+  }
+
+  private record(action: Action, kind: UsedRight["kind"], target: string, key?: string): true {
+    if (target.length > targetLengthMax) return true
+    const keysByTarget = (this.recorded[action][kind] ??= new Map())
+    if (keysByTarget.size > targetsMax) keysByTarget.clear()
+    keysByTarget.set(target, key)
+    return true
+  }
+}

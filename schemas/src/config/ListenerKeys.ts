@@ -1,0 +1,39 @@
+/**
+ * The keys that the listeners of every protocol have.
+ */
+import { oneOf, optionalText, secretText, textList } from "./Key.js"
+
+export const listenerProtocols = ["mqtt", "kafka", "amqp"] as const
+export type ListenerProtocol = (typeof listenerProtocols)[number]
+
+const prefixed = <P extends string, Keys extends object>(prefix: P, keys: Keys) =>
+  Object.fromEntries(Object.entries(keys).map(([name, key]) => [`${prefix}.${name}`, key])) as {
+    [Name in keyof Keys & string as `${P}.${Name}`]: Keys[Name]
+  }
+
+export const tlsKeys = <P extends ListenerProtocol>(protocol: P) =>
+  prefixed(protocol, {
+    "tls.certFile": optionalText({ doc: "PEM file of the certificate chain. With it, the listeners that use TLS are on." }),
+    "tls.keyFile": optionalText({ doc: "PEM file of the certificate's private key." }),
+    "tls.keyPassphrase": secretText({ doc: "Passphrase of the private key, if it is encrypted." }),
+    "tls.caFile": optionalText({ doc: "PEM file of the authorities that client certificates must come from." }),
+    "tls.crlFile": optionalText({
+      doc: `PEM file of the revocation lists of all authorities in \`${protocol}.tls.caFile\`: client certificates on them are refused. Read again when it changes.`
+    }),
+    "tls.clientCertificate": oneOf(["none", "optional", "required"], {
+      fallback: "none",
+      doc: "Whether a client is asked for a certificate. With `auth.certificateUsers` it is a login."
+    })
+  })
+
+export const proxyKeys = <P extends ListenerProtocol>(protocol: P) =>
+  prefixed(protocol, {
+    "proxy.mode": oneOf(["off", "optional", "required"], {
+      fallback: "off",
+      doc: "PROXY protocol, v1 and v2. `off`: not expected. `optional`: required from trusted addresses, all others connect directly. `required`: required from everybody."
+    }),
+    "proxy.trustedAddresses": textList({
+      fallback: [],
+      doc: "Addresses and networks of trusted proxies, for instance `10.0.0.0/8`."
+    })
+  })

@@ -1,0 +1,78 @@
+/**
+ * One client for each protocol, reduced to what the guards are tested with.
+ */
+import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
+import { connect, credentials } from "amqplib"
+import { connectAsync } from "mqtt"
+import { RawKafkaClient } from "./RawKafkaClient.js"
+
+export interface Identity {
+  readonly tenant?: string
+  readonly user?: string
+  readonly password?: string
+  readonly certificate?: { readonly cert: Buffer; readonly key: Buffer }
+}
+
+export interface GuardedClient {
+  /** Whether the broker accepts a message for this topic. */
+  publish(topic: string): Promise<boolean>
+  isClosed(): boolean
+  close(): Promise<unknown>
+}
+
+/** Rejects if the broker refuses the login. */
+type LogIn = (port: number, identity: Identity) => Promise<GuardedClient>
+
+const nameOf = ({ tenant, user }: Identity) => (tenant === undefined ? user : `${tenant}:${user}`)
+
+const mqtt: LogIn = async (port, identity) => {
+  const { certificate, password = "" } = identity
+  const username = nameOf(identity)
+  const login = username === undefined ? {} : { username, password }
+  const options = { ...certificate, ...login, rejectUnauthorized: false, reconnectPeriod: 0, protocolVersion: 5 as const }
+  const client = await connectAsync(`${certificate ? "mqtts" : "mqtt"}://127.0.0.1:${port}`, options, false)
+  client.on("error", () => undefined)
+  return {
+    publish: (topic) => new Promise((resolve) => client.publish(topic, "x", { qos: 1 }, (error) => resolve(!error))),
+    isClosed: () => !client.connected,
+    close: () => client.endAsync(true)
+  }
+}
+
+const kafka: LogIn = async (port, identity) => {
+  const { certificate, password = "" } = identity
+  const client = await RawKafkaClient.open(port, certificate !== undefined, certificate)
+  if (identity.user !== undefined) {
+    await client.call("SaslHandshake", 1, { mechanism: "PLAIN" })
+    await client.call("SaslAuthenticate", 1, { authBytes: Buffer.from(`\0${nameOf(identity)}\0${password}`) })
+  }
+  await client.call("Metadata", 9, { topics: [] })
+  return {
+    publish: async (topic) => (await client.produced(topic, 1)) === 0,
+    isClosed: () => client.isClosed,
+    close: async () => client.socket.destroy()
+  }
+}
+
+const amqp: LogIn = async (port, { certificate, password = "", tenant = "", user = "" }) => {
+  const connection = await connect(`${certificate ? "amqps" : "amqp"}://localhost:${port}/${tenant}`, {
+    ...certificate,
+    noDelay: true,
+    rejectUnauthorized: false,
+    credentials: certificate ? credentials.external() : credentials.plain(user, password)
+  })
+  let isClosed = false
+  connection.on("error", () => undefined)
+  connection.on("close", () => {
+    isClosed = true
+  })
+  const channel = (await connection.createConfirmChannel()).on("error", () => undefined)
+  return {
+    publish: (topic) =>
+      new Promise((resolve) => channel.publish("amq.topic", topic, Buffer.from("x"), {}, (error) => resolve(!error))),
+    isClosed: () => isClosed,
+    close: () => connection.close().catch(() => undefined)
+  }
+}
+
+export const logInBy: Record<ListenerProtocol, LogIn> = { mqtt, kafka, amqp }

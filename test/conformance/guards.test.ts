@@ -1,0 +1,181 @@
+/**
+ * Every guard of the login against every protocol.
+ */
+import { readFileSync } from "node:fs"
+import { fileURLToPath } from "node:url"
+import { type ListenerProtocol, listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
+import { connect } from "amqplib"
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
+import type { Settings } from "../support/BrokerProcess.js"
+import { makeCertificates } from "../support/Certificates.js"
+import { until } from "../support/Until.js"
+import { type Broker, isGuest, isStandIn, startBroker } from "./broker.js"
+import { type GuardedClient, type Identity, logInBy } from "./GuardedClients.js"
+
+const commonName = "Shop, Inc."
+const files = makeCertificates(commonName)
+const certificate = { cert: readFileSync(files.clientCertFile), key: readFileSync(files.clientKeyFile) }
+const fixture = (name: string) => fileURLToPath(new URL(`../../packages/network/test/fixtures/${name}`, import.meta.url))
+afterAll(files.remove)
+
+/** A broker whose protocols all have these listener settings. */
+const world = (more: Settings = {}) => {
+  const ofEach = {
+    "tcp.port": 0,
+    "tls.port": 0,
+    "tls.certFile": files.certFile,
+    "tls.keyFile": files.keyFile,
+    "tls.caFile": files.caFile,
+    "tls.clientCertificate": "required",
+    ...more
+  }
+  let broker: Broker
+  let listeners: ReadonlyArray<{ name: string; port: number }> = []
+  const clients: Array<GuardedClient> = []
+  const api = async (method: string, path: string, body?: object) => {
+    const sent = body === undefined ? {} : { body: JSON.stringify(body), headers: { "content-type": "application/json" } }
+    const response = await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1/${path}`, { method, ...sent })
+    const text = await response.text()
+    expect(response.ok, text).toBe(true)
+    return text === "" ? undefined : JSON.parse(text)
+  }
+  const portOf = (listener: string) => listeners.find(({ name }) => name === listener)?.port ?? 0
+  const logIn = async (protocol: ListenerProtocol, identity: Identity) => {
+    const client = await logInBy[protocol](portOf(`${protocol}.${identity.certificate ? "tls" : "tcp"}`), identity)
+    clients.push(client)
+    return client
+  }
+  beforeAll(async () => {
+    const entries = listenerProtocols.flatMap((protocol) =>
+      Object.entries(ofEach).map(([key, value]) => [`${protocol}.${key}`, value])
+    )
+    broker = await startBroker({ ...Object.fromEntries(entries), "mqtt.wss.enabled": false, "auth.certificateUsers": true })
+    listeners = (await api("GET", "status")).listeners
+  })
+  afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())))
+  afterAll(() => broker?.stop())
+  return { api, logIn, portOf }
+}
+
+const closed = (client: GuardedClient) => until(client.isClosed, "the client is disconnected")
+
+describe.skipIf(isStandIn || isGuest)("guards", () => {
+  const { api, logIn, portOf } = world()
+  const ann = { user: "ann", password: "secret" }
+  const addUser = async (user: string, tenant = "default") => {
+    await api("PUT", `users/${encodeURIComponent(user)}?tenant=${tenant}`, { password: "secret" })
+    return { user, password: "secret" }
+  }
+  const denial = (rule: object) => ({ effect: "deny", action: "all", who: { user: "ann" }, ...rule })
+  const amqpAsAnn = async () => (await connect(`amqp://ann:secret@127.0.0.1:${portOf("amqp.tcp")}`)).on("error", () => undefined)
+  beforeAll(async () => {
+    await addUser("ann")
+    await api("PUT", "tenants/shop", {})
+  })
+
+  describe.concurrent.each<[string, Identity]>([
+    ["no credentials", {}],
+    ["a wrong password", { ...ann, password: "wrong" }],
+    ["a user of another tenant", { ...ann, tenant: "shop" }],
+    ["a certificate in another tenant", { certificate, user: commonName, tenant: "shop" }]
+  ])("%s", (_, identity) => {
+    it.for(listenerProtocols)("is refused by %s", (protocol, test) => test.expect(logIn(protocol, identity)).rejects.toThrow())
+  })
+
+  /** Logs in by every protocol. After the change each client is disconnected and cannot come back. */
+  const shutsOut = async (identity: Identity, change: () => Promise<unknown>) => {
+    const clients = await Promise.all(listenerProtocols.map((protocol) => logIn(protocol, identity)))
+    await change()
+    await Promise.all(clients.map(closed))
+    await Promise.all(listenerProtocols.map((protocol) => expect(logIn(protocol, identity), protocol).rejects.toThrow()))
+  }
+
+  it.each<[string, Identity]>([
+    ["user/ann", ann],
+    ["address/127.0.0.1", ann],
+    [`user/${commonName}`, { certificate }]
+  ])("a ban of %s holds for every protocol", async (ban, identity) => {
+    await shutsOut(identity, () => api("PUT", `bans/${ban}`, {}))
+    await api("DELETE", `bans/${ban}`)
+  })
+
+  it("a changed password and a deleted user hold for every protocol", async () => {
+    await shutsOut(await addUser("bob"), () => api("PUT", "users/bob", { password: "other" }))
+    await shutsOut({ user: "bob", password: "other" }, () => api("DELETE", "users/bob"))
+  })
+
+  describe.each(listenerProtocols)("%s", (protocol) => {
+    it("keeps a tenant to its quota of connections", async () => {
+      await api("PUT", `tenants/${protocol}`, { connectionsMax: 1 })
+      const identity = { ...(await addUser(protocol, protocol)), tenant: protocol }
+      await logIn(protocol, identity)
+      await expect(logIn(protocol, identity)).rejects.toThrow()
+    })
+
+    it("shows whom a rule would shut out, and then obeys it", async () => {
+      const topic = `of-${protocol}`
+      await api("PUT", `topics/${topic}`, {})
+      const client = await logIn(protocol, ann)
+      expect(await client.publish(topic)).toBe(true)
+      const rule = denial({ filter: topic })
+      expect((await api("POST", "acl/try/rule", rule)).clients).toMatchObject([{ user: "ann", publishes: topic }])
+      await api("POST", "acl/rules", rule)
+      expect(await client.publish(topic)).toBe(false)
+    })
+  })
+
+  it("a certificate opens another virtual host for as long as its name is a user there", async () => {
+    await addUser(commonName, "shop")
+    const client = await logIn("amqp", { certificate, tenant: "shop" })
+    await api("DELETE", `users/${commonName}?tenant=shop`)
+    await closed(client)
+  })
+
+  it("update-secret checks the secret", async () => {
+    const connection = await amqpAsAnn()
+    await connection.updateSecret(Buffer.from("secret"), "")
+    const ended = new Promise((resolve) => connection.on("close", resolve))
+    connection.updateSecret(Buffer.from("wrong"), "").catch(() => undefined)
+    expect(await ended).toMatchObject({ code: 530 })
+  })
+
+  it("a rule that denies a stream's topic or queue closes both", async () => {
+    const connection = await amqpAsAnn()
+    const channel = async () => (await connection.createConfirmChannel()).on("error", () => undefined)
+    const declare = async (name: string) => (await channel()).assertQueue(name, { arguments: { "x-queue-type": "stream" } })
+    for (const name of ["by-topic", "by-queue"]) await declare(name)
+    const producer = await logIn("kafka", ann)
+    expect(await producer.publish("by-queue")).toBe(true)
+    for (const rule of [{ filter: "by-topic" }, { filter: "unborn" }, { filter: "#", names: "^by-queue$" }]) {
+      await api("POST", "acl/rules", denial(rule))
+    }
+    expect(await producer.publish("by-queue")).toBe(false)
+    await expect(declare("unborn")).rejects.toThrow("403")
+    await expect((await channel()).deleteQueue("by-topic")).rejects.toThrow("403")
+    await expect((await channel()).bindQueue("by-topic", "amq.fanout", "")).rejects.toThrow("403")
+    const user = await channel()
+    user.sendToQueue("by-topic", Buffer.from("x"))
+    await expect(user.waitForConfirms()).rejects.toThrow()
+    await user.prefetch(1)
+    await expect(user.consume("by-topic", () => undefined)).rejects.toThrow("403")
+    await connection.close()
+  })
+})
+
+describe.skipIf(isStandIn || isGuest).each([
+  ["revoked-none.crl.pem", "fulfilled"],
+  ["revoked.crl.pem", "rejected"]
+])("with the revocation list %s a login is %s", (list, status) => {
+  const { logIn } = world({ "tls.caFile": fixture("revoking-authority.pem"), "tls.crlFile": fixture(list) })
+  const revoked = { cert: readFileSync(fixture("revoked.pem")), key: readFileSync(fixture("revoked.key.pem")) }
+  it.each(listenerProtocols)("by %s", async (protocol) => {
+    expect(await Promise.allSettled([logIn(protocol, { certificate: revoked })])).toMatchObject([{ status }])
+  })
+})
+
+describe.skipIf(isStandIn || isGuest)("where the PROXY protocol is required", () => {
+  const { logIn } = world({ "proxy.mode": "required", "proxy.trustedAddresses": "127.0.0.1" })
+  it.each(listenerProtocols)("%s refuses a direct client", (protocol) =>
+    expect(logIn(protocol, { certificate })).rejects.toThrow()
+  )
+})
