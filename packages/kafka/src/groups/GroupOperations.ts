@@ -123,6 +123,7 @@ export class GroupOperations {
         if (topic === undefined) {
           return yield* Effect.fail(new GroupRefused({ reason: "unknownTopic", message: `there is no topic ${name}` }))
         }
+        if (this.elsewhere(groupId) !== undefined) break
         for (let partition = 0; partition < topic.partitions; partition++) {
           const offset = yield* this.locate(topic, partition, target)
           const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: commitTimeMs(topic, Date.now()) }
