@@ -310,5 +310,75 @@ export const mutants = {
     find: "isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)",
     replace: "isFenced && nodeLiveness.isThere(node.nodeId, now, -1)",
     seed: 12
+  },
+  "an entry is committed when one replica has it": {
+    suite: "journal",
+    path: "packages/journal/src/core/Quorum.ts",
+    find: "[majorityOf(set.length) - 1]",
+    replace: "[0]",
+    seed: 1
+  },
+  "a new owner waits for one answer too few": {
+    suite: "journal",
+    path: "packages/journal/src/core/Quorum.ts",
+    find: "majorityOf(replicas.length) + 1",
+    replace: "majorityOf(replicas.length)",
+    seed: 1
+  },
+  "a new owner opens although a replica is ahead": {
+    suite: "journal",
+    path: "packages/journal/src/core/Quorum.ts",
+    find: "compareEnds(one.end, end) <= 0",
+    replace: "true",
+    seed: 1
+  },
+  "a longer log of an older epoch wins": {
+    suite: "journal",
+    path: "packages/journal/src/core/Quorum.ts",
+    find: "left.epoch - right.epoch || ",
+    replace: "",
+    seed: 1
+  },
+  "a returning replica keeps what the owner does not have": {
+    suite: "journal",
+    path: "packages/journal/src/core/Quorum.ts",
+    find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
+    replace: "end?.index ?? -1",
+    seed: 1
+  },
+  "a replica acknowledges before it has synced": {
+    suite: "journal",
+    path: "packages/journal/src/internal/JournalStore.ts",
+    find: 'durability: "fsync", cleanup: "delete"',
+    replace: 'durability: "os", cleanup: "delete"',
+    seed: 1
+  },
+  "a lost disk answers that it is empty": {
+    suite: "journal",
+    path: "packages/journal/src/Replica.ts",
+    find: ": formerEnd,",
+    replace: ": (formerEnd ?? noCopy.applied),",
+    seed: 1
+  },
+  "entries are applied before they are committed": {
+    suite: "journal",
+    path: "packages/journal/src/Replica.ts",
+    find: "Math.min(this.committed, this.synced), roundBytesMax",
+    replace: "this.synced, roundBytesMax",
+    seed: 1
+  },
+  "a copy continues a shard that was removed and created again": {
+    suite: "journal",
+    path: "packages/journal/src/internal/ShardSet.ts",
+    find: "held?.born === born &&",
+    replace: "held !== undefined &&",
+    seed: 1
+  },
+  "a restarted owner goes on in its epoch": {
+    suite: "journal",
+    path: "packages/cluster/src/internal/LocalGroup.ts",
+    find: 'found.incarnation === "" ? 0 : 1',
+    replace: "0",
+    seed: 1
   }
 }
