@@ -11,6 +11,7 @@
  *
  * `npm run bench -- amqp` with the same options, the peers being effectmq, rabbitmq and bare: queues, see amqp/main.mjs.
  * `npm run bench -- cluster` with the same options: from one node to another, beside two Mosquittos with a bridge, see cluster/main.mjs.
+ * `npm run bench -- replication`: three replicas beside one node, and the pauses of moves and failovers, see cluster/replication.mjs.
  * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
  * `npm run bench -- kafka` with the same options: Kafka beside a bare server that takes the same requests, see kafka/main.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
@@ -44,6 +45,7 @@ if (options.profiles !== undefined) process.env.BENCH_PROFILES = resolve(options
 const say = (text) => process.stdout.write(`${text}\n`)
 
 const others = {
+  replication: async () => (await import("./cluster/replication.mjs")).benchReplication,
   cluster: async () => (await import("./cluster/main.mjs")).benchCluster,
   amqp: async () => (await import("./amqp/main.mjs")).benchAmqp,
   kafka: async () => (await import("./kafka/main.mjs")).benchKafka,
@@ -73,7 +75,7 @@ const seconds = Number(options.seconds)
 const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
 if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
   say(
-    `usage: npm run bench -- mqtt|amqp|cluster|kafka|metadata|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
+    `usage: npm run bench -- mqtt|amqp|cluster|kafka|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
   )
   if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
   process.exit(2)

@@ -2,7 +2,7 @@
  * The port that makes and opens queues, and says how arguments and policies make them behave. Adapters: `layer` keeps them on the disk,
  * `layerMemory` for as long as the process runs.
  */
-import { firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
+import { areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { groupTime } from "@effectmq/messaging/groupTime"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -75,7 +75,7 @@ export interface QueuesOptions {
 
 const ofGroup = (
   options: QueuesOptions,
-  pressure: WritePressure
+  ofNode: WritePressure
 ): Effect.Effect<QueuesService, StorageError, ShardEngines | Scope> =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
@@ -83,6 +83,8 @@ const ofGroup = (
     const runFork = Runtime.runFork(yield* Effect.runtime())
     const run = (effect: Effect.Effect<void>) => void runFork(effect)
     const streams = yield* StreamTopics.make(engines, run)
+    const pressure = (yield* areMoving) ? ofNode.branch() : ofNode
+    if (pressure !== ofNode) yield* Effect.addFinalizer(() => Effect.sync(() => pressure.end()))
     const time = yield* groupTime(systemTime)
     const queues = yield* NodeQueues.open({
       engine,
@@ -110,7 +112,6 @@ export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageE
   Layer.scoped(
     Queues,
     Effect.flatMap(ShardEngines, (engines) => {
-      // The shard groups of a node share its disk.
       const pressure = new WritePressure()
       return perGroup(
         Queues,

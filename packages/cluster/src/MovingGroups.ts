@@ -148,7 +148,9 @@ const make = (options: MovingGroupsOptions) =>
     yield* placePartitions(stores === undefined ? [] : yield* stores.enginesOf(nodeId))
     if (transport !== undefined) {
       yield* transport.accept(groupLinkChannel, host.links.accept)
-      yield* transport.accept(journalChannel, (link) => acceptOwner({ replicaFor, canOwn: () => phase === "running" }, link))
+      yield* transport.accept(journalChannel, (link) =>
+        acceptOwner({ replicaFor, canOwn: (groupId) => phase === "running" && locals.get(groupId)?.hasFailed() === false }, link)
+      )
     }
 
     // On the host's timers, as the groups are: a test clock must not hold up the start.

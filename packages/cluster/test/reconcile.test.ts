@@ -8,7 +8,8 @@ import { expect, it } from "vitest"
 import { reconcile } from "../src/core/reconcile.js"
 import { lossOf } from "../src/GroupControl.js"
 
-const after = (image: Image, ...events: ReadonlyArray<MetadataEvent>) => events.reduce((now, event) => apply(now, event, now.version + 1), image)
+const after = (image: Image, ...events: ReadonlyArray<MetadataEvent>) =>
+  events.reduce((now, event) => apply(now, event, now.version + 1), image)
 const fenced = (image: Image, nodeId: number) => after(image, { _tag: "NodeFenced", nodeId, fencedAtMs: 1 })
 const node = (nodeId: number, version = "0.6.0") => ({ nodeId, name: "n", version, addresses: [], roles: ["broker"] }) as const
 const stamp = { commandId: "c", atMs: 1 }
@@ -17,20 +18,34 @@ const stamp = { commandId: "c", atMs: 1 }
 const clusterOf = (copies: number, ...locations: ReadonlyArray<Partial<NodeLocation>>): Image => {
   const joined = after(
     emptyImage,
-    ...locations.flatMap((location, at): Array<MetadataEvent> => [
-      { _tag: "NodeRegistered", ...node(at + 1), registeredAtMs: 0 },
-      { _tag: "NodeLocated", nodeId: at + 1, host: `host-${at}`, groups: 2, isDraining: false, ...location },
-      { _tag: "GroupPut", ...changed(implicitGroup(at + 1), { copies }) }
-    ])
+    ...locations.flatMap(
+      (location, at): Array<MetadataEvent> => [
+        { _tag: "NodeRegistered", ...node(at + 1), registeredAtMs: 0 },
+        { _tag: "NodeLocated", nodeId: at + 1, host: `host-${at}`, groups: 2, isDraining: false, ...location },
+        { _tag: "GroupPut", ...changed(implicitGroup(at + 1), { copies }) }
+      ]
+    )
   )
-  const moved = reconcile(joined).map((one): MetadataEvent => ({ _tag: "GroupPut", ...one, owner: one.target[0] as number, replicas: one.target, inSync: one.target }))
+  const moved = reconcile(joined).map(
+    (one): MetadataEvent => ({
+      _tag: "GroupPut",
+      ...one,
+      owner: one.target[0] as number,
+      replicas: one.target,
+      inSync: one.target
+    })
+  )
   return after(joined, ...moved)
 }
 
 it("gives each node its groups, spreads their replicas over racks, and then rests", () => {
   const racks = ["a", "a", "b", "b", "c"]
   const image = clusterOf(3, ...racks.map((rack) => ({ rack })))
-  expect(groupsOf(image).map(({ owner }) => owner).sort()).toEqual([1, 1, 2, 2, 3, 3, 4, 4, 5, 5])
+  expect(
+    groupsOf(image)
+      .map(({ owner }) => owner)
+      .sort()
+  ).toEqual([1, 1, 2, 2, 3, 3, 4, 4, 5, 5])
   for (const { replicas } of groupsOf(image)) expect(replicas.map((nodeId) => racks[nodeId - 1]).sort()).toEqual(["a", "b", "c"])
   expect(reconcile(image)).toEqual([])
 })
@@ -41,12 +56,16 @@ it("keeps one replica on the processes of a node", () => {
 
 it("replaces a fenced owner in a new epoch, unless no majority is left", () => {
   const image = fenced(clusterOf(3, {}, {}, {}), 1)
-  expect(reconcile(image)).toMatchObject([{ groupId: 1, owner: 2, epoch: 1, isOpen: false }, { owner: 3, epoch: 2 }])
+  expect(reconcile(image)).toMatchObject([
+    { groupId: 1, owner: 2, epoch: 1, isOpen: false },
+    { owner: 3, epoch: 2 }
+  ])
   expect(reconcile(fenced(image, 2))).toEqual([])
 })
 
 it("rebuilds the replicas of a node that is given up, if there is a spare one", () => {
-  const keepsFirst = (image: Image, givenUp: ReadonlyArray<number>) => reconcile(fenced(image, 1), new Set(givenUp)).some(({ target }) => target.includes(1))
+  const keepsFirst = (image: Image, givenUp: ReadonlyArray<number>) =>
+    reconcile(fenced(image, 1), new Set(givenUp)).some(({ target }) => target.includes(1))
   expect(keepsFirst(clusterOf(3, {}, {}, {}, {}), [])).toBe(true)
   expect(keepsFirst(clusterOf(3, {}, {}, {}, {}), [1])).toBe(false)
   expect(keepsFirst(clusterOf(3, {}, {}, {}), [1])).toBe(true)
@@ -67,5 +86,7 @@ it("refuses a change that was decided on an older revision, and a node that coul
   const image = clusterOf(3, {}, {}, {})
   const groups = [changed(implicitGroup(1), {})]
   expect(decide(image, { _tag: "ChangeGroups", ...stamp, groups, locations: [] })).toMatchObject({ left: { field: "revision" } })
-  expect(decide(image, { _tag: "RegisterNode", ...stamp, ...node(4, "0.5.0") })).toMatchObject({ left: { _tag: "UpgradeNeeded" } })
+  expect(decide(image, { _tag: "RegisterNode", ...stamp, ...node(4, "0.5.0") })).toMatchObject({
+    left: { _tag: "UpgradeNeeded" }
+  })
 })

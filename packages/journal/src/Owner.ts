@@ -116,6 +116,13 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.progressed()
   }
 
+  get problem(): string | undefined {
+    return (
+      (this.failure ?? this.replica.fault)?.message ??
+      [...this.followers.values()].find(({ problem }) => problem !== undefined)?.problem
+    )
+  }
+
   progressOf(nodeId: number): ReplicaProgress {
     const { fault, tail } = this.replica
     const follower = this.followers.get(nodeId)
@@ -246,6 +253,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   }
 
   private tick(): void {
+    this.progressed()
     for (const follower of this.followers.values()) {
       follower.tick()
       follower.sendEntries()

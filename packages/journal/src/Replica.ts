@@ -62,8 +62,12 @@ export class Replica {
   private appliedOffset = 0
   private unsavedBytes = 0
   private wholeAt = Number.POSITIVE_INFINITY
+  private firstCommit: number | undefined
   private promised = 0
   private writer: ReplicaWriter | undefined
+  /** It has applied what its writer has committed, so its options are those in force. */
+  private isCurrent = false
+  private readonly compactionHolds = new Set<object>()
   private isLoaded = false
   private turns: Promise<unknown> = Promise.resolve()
   private readonly rounds: Rounds
@@ -95,6 +99,7 @@ export class Replica {
     this.promised = writer.epoch
     this.evict()
     this.writer = writer
+    this.firstCommit = undefined
     await this.exclusively(writer, async () => {
       this.tail.cutAfter(this.synced)
       this.committed = Math.min(this.committed, this.synced)
@@ -103,7 +108,19 @@ export class Replica {
   }
 
   leave(writer: ReplicaWriter): void {
-    if (this.writer === writer) this.writer = undefined
+    if (this.writer !== writer) return
+    this.writer = undefined
+    // Retention may be all that frees a full disk.
+    if (this.fault === undefined) this.isCurrent = false
+    this.rounds.wake()
+  }
+
+  /** Until the answer is called. A tombstone must not go while a copy has the value that it removes, and has not reached it. */
+  holdCompaction(): () => void {
+    const hold = {}
+    this.compactionHolds.add(hold)
+    this.rounds.wake()
+    return () => void this.compactionHolds.delete(hold)
   }
 
   append(entry: Buffer): void {
@@ -114,6 +131,8 @@ export class Replica {
   commit(index: number, floor: number): void {
     this.committed = Math.max(this.committed, index)
     this.floor = floor
+    this.firstCommit ??= index > 0 ? index : undefined
+    this.isCurrent ||= this.isWhole && this.applied >= (this.firstCommit ?? Number.POSITIVE_INFINITY)
     this.forget()
     this.rounds.wake()
   }
@@ -171,6 +190,8 @@ export class Replica {
   /** For a group's only replica, where all that is stored counts. Applies the log and removes it, so that the shards may be written directly. */
   dissolve(): Promise<void> {
     return this.withoutWriter(async () => {
+      if (this.state.lineage >= 0 && !this.isWhole)
+        this.options.warn("the group goes on from a replica that was not whole: it may lack records")
       const entries = this.tail.slice(this.applied, this.synced, Number.POSITIVE_INFINITY)
       for (const { bytes } of entries) await this.shards.apply([bytes])
       await this.removeStore()
@@ -247,6 +268,7 @@ export class Replica {
   private async removeStore(): Promise<void> {
     await this.shards.store?.remove()
     this.shards.store = undefined
+    this.shards.held.clear()
     this.state = noCopy
     this.resetToCheckpoint()
   }
@@ -311,6 +333,8 @@ export class Replica {
   }
 
   private applyRound(): Promise<void> | undefined {
+    const changing = this.shards.allow(this.isCurrent ? (this.compactionHolds.size > 0 ? "retention" : "all") : "none")
+    if (changing !== undefined) return changing
     const entries = this.tail.slice(this.applied, Math.min(this.committed, this.synced), roundBytesMax)
     const last = entries.at(-1)
     if (last === undefined) return undefined

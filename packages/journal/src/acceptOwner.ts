@@ -12,7 +12,7 @@ import type { Replica, ReplicaWriter } from "./Replica.js"
 export interface ReplicaHost {
   /** undefined unless the metadata name that owner in that epoch, and this node as a replica. They must be no older than this process. */
   replicaFor(groupId: number, epoch: number, ownerNodeId: number): Promise<Replica | undefined>
-  canOwn(): boolean
+  canOwn(groupId: number): boolean
 }
 
 type Message = OwnerMessage<ShardOptions> | Buffer
@@ -27,13 +27,13 @@ class RemoteOwner implements ReplicaWriter {
     readonly epoch: number,
     readonly replica: Replica,
     private readonly link: Link,
-    private readonly host: ReplicaHost
+    private readonly canOwn: () => boolean
   ) {}
 
   progressed(): void {
     if (!this.isFollowing) return
     const { fault, isWhole, synced: index } = this.replica
-    const canOwn = fault === undefined && this.host.canOwn()
+    const canOwn = fault === undefined && this.canOwn()
     const report = `${index} ${isWhole} ${canOwn}`
     if (report !== this.reported) this.link.send({ is: "synced", index, isWhole, canOwn })
     this.reported = report
@@ -81,7 +81,7 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     if (Buffer.isBuffer(hello) || hello.is !== "hello") return link.close("the owner must name its group first")
     const replica = await host.replicaFor(hello.groupId, hello.epoch, nodeLink.peerNodeId)
     if (replica === undefined || link.isClosed) return link.close("this node is no replica of that epoch")
-    owner = new RemoteOwner(hello.epoch, replica, link, host)
+    owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId))
     await replica.admit(owner)
     link.send({ is: "position", position: replica.position })
   }

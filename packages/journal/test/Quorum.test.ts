@@ -14,7 +14,16 @@ const recovery = (...positions: ReadonlyArray<Position | undefined>) => recovery
 it("commits what a majority of both sets has, from the first entry of the epoch on", () => {
   const syncedBy = (nodeId: number) => [9, 7, 5, 3][nodeId] as number
   expect(committedIndex([[0, 1, 2]], syncedBy, 1)).toBe(7)
-  expect(committedIndex([[0, 1, 2], [0, 2, 3]], syncedBy, 1)).toBe(5)
+  expect(
+    committedIndex(
+      [
+        [0, 1, 2],
+        [0, 2, 3]
+      ],
+      syncedBy,
+      1
+    )
+  ).toBe(5)
   expect(committedIndex([[0, 1, 2]], syncedBy, 8)).toBe(-1)
 })
 

@@ -35,6 +35,8 @@ describe("a node among others", () => {
     const client = world.connect()
     await world.createTopic("before", { partitions: 2 })
     await client.produce("before", ["kept"])
+    await world.createTopic("local", { partitions: 1 })
+    await client.produce("local", ["kept"])
     const group = { groupId: "mine", memberId: "", generationIdOrMemberEpoch: -1 }
     const commit = { ...group, topics: [{ name: "before", partitions: [{ partitionIndex: 0, committedOffset: 1 }] }] }
     expect((await client.call("OffsetCommit", 8, commit)).topics[0].partitions[0].errorCode).toBe(ErrorCode.none)
@@ -79,6 +81,6 @@ describe("a node among others", () => {
     expect(heartbeat.errorCode).toBe(ErrorCode.notCoordinator)
     const operations = await world.run(Effect.flatMap(KafkaServer, (server) => server.groups("default")))
     await expect(world.run(operations.reset(notHere, "before", { to: "earliest" }))).rejects.toThrow("node 2 coordinates")
-    await world.run(operations.reset("mine", "before", { to: "earliest" }))
+    await world.run(operations.reset("mine", "local", { to: "earliest" }))
   })
 })

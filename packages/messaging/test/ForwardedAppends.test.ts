@@ -14,7 +14,10 @@ const batchesOf = (producerId: number, ...sequences: ReadonlyArray<number>) =>
 
 it.live("a new owner appends only what the former had not stored, and refuses a try that was overtaken", () =>
   Effect.gen(function* () {
-    const shard = yield* (yield* ShardEngine).open({ tenant: "t", topic: "t", partition: 0 }, { durability: "fsync", cleanup: "delete" })
+    const shard = yield* (yield* ShardEngine).open(
+      { tenant: "t", topic: "t", partition: 0 },
+      { durability: "fsync", cleanup: "delete" }
+    )
     const [former, next] = [new ForwardedAppends(), new ForwardedAppends()]
     yield* former.append(shard, { batches: batchesOf(7, 0), attempt: 1 })
     yield* former.append(shard, { batches: batchesOf(8, 1), attempt: 1 })

@@ -175,25 +175,43 @@ class JournalSimulation {
       this.change({ copies, target: Array.from({ length: copies }, (_, at) => ((nodeId + at) % nodes.length) + 1) })
     } else if (this.mayWipe) {
       this.mayWipe = false
-      restart(node, "wiped")
+      // Its records are then on one other node only, which is away when the replica that missed them is elected.
+      const [owner, behind, wiped] = [...new Set([group.owner, ...group.replicas])].map((id) => nodes[id - 1]) as [
+        JournalNode,
+        JournalNode,
+        JournalNode
+      ]
+      this.trouble(
+        behind,
+        () => behind.kill("kept"),
+        () => behind.start(),
+        500
+      )
+      this.world.root.post(() => {
+        restart(wiped, "wiped")
+        this.trouble(
+          owner,
+          () => owner.kill("kept"),
+          () => owner.start(),
+          3000
+        )
+        this.change(nextEpoch(this.group, behind.nodeId))
+      }, 400)
     }
   }
 
-  private trouble(node: JournalNode, begin: () => unknown, end: () => unknown): void {
+  private trouble(node: JournalNode, begin: () => unknown, end: () => unknown, ms = this.random.pick([5, 100, 500, 2000])): void {
     const { metadata, random, troubled, world } = this
     if (troubled.has(node)) return
     troubled.add(node)
     begin()
     if (random.chance(0.5)) metadata.decide({ _tag: "FenceNode", nodeId: node.nodeId })
-    world.root.post(
-      () => {
-        end()
-        metadata.decide({ _tag: "UnfenceNode", nodeId: node.nodeId })
-        // An engine does not open on a full disk.
-        world.root.post(() => void troubled.delete(node), 500)
-      },
-      random.pick([5, 100, 500, 2000])
-    )
+    world.root.post(() => {
+      end()
+      metadata.decide({ _tag: "UnfenceNode", nodeId: node.nodeId })
+      // An engine does not open on a full disk.
+      world.root.post(() => void troubled.delete(node), 500)
+    }, ms)
   }
 }
 

@@ -2,7 +2,7 @@
  * How many bytes of messages are on their way to a store. Connections that publish read no more while there are too many: whoever asks
  * for no confirms would otherwise lose what the store cannot take.
  *
- * The node's own disk slows all publishers. Any other store has a `branch`, which slows only those who write to it.
+ * The node's own disk slows all publishers. Any other store, and each shard group that can move, has a `branch`, which slows only those who write to it.
  */
 import { Fifo } from "@effectmq/messaging/core/Fifo"
 
@@ -15,6 +15,7 @@ export class WritePressure {
   private appendingBytes = 0
   private readonly appenders = new Fifo<() => void>()
   private root: WritePressure = this
+  private readonly branches = new Set<WritePressure>()
   private highBranch: WritePressure | undefined
 
   constructor(readonly bytesMax = 16 * 1024 * 1024) {}
@@ -30,8 +31,16 @@ export class WritePressure {
 
   branch(): WritePressure {
     const branch = new WritePressure(this.bytesMax)
-    branch.root = this
+    branch.root = this.root
+    this.branches.add(branch)
     return branch
+  }
+
+  /** Its shard group has left the node: nobody waits for what it had not written. */
+  end(): void {
+    this.root.branches.delete(this)
+    for (const branch of this.branches) branch.end()
+    this.remove(Number.POSITIVE_INFINITY)
   }
 
   /** A message was published to this store. */

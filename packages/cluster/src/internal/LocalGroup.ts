@@ -12,6 +12,8 @@ import { changeGroup, Tenure, type TenureHost } from "./Tenure.js"
 import { Wakeup } from "./Wakeup.js"
 
 const idleMs = 5_000
+/** After a failure the group is not handed to this node, nor by it, for so long: each try interrupts its clients. */
+const restMs = 15_000
 const retryMs = 1_000
 
 export const storesOn = ({ replicas, target }: ShardGroup, nodeId: number): boolean =>
@@ -20,6 +22,7 @@ export const storesOn = ({ replicas, target }: ShardGroup, nodeId: number): bool
 export class LocalGroup {
   tenure: Tenure | undefined
   private problem: string | undefined
+  private failedAtMs = Number.NEGATIVE_INFINITY
   private mayHaveCopy = true
   private readonly wakeup = new Wakeup()
 
@@ -37,6 +40,8 @@ export class LocalGroup {
     const progress = this.tenure?.progress ?? { groupId: this.groupId, followers: [] }
     return { ...progress, problem: progress.problem ?? this.problem }
   }
+
+  readonly hasFailed = (): boolean => performance.now() - this.failedAtMs < restMs
 
   /** Called within each change of the metadata. */
   follow(): void {
@@ -69,8 +74,8 @@ export class LocalGroup {
         const isClaimed = yield* Effect.isSuccess(changeGroup(host, found, { epoch, incarnation, isOpen: false }))
         if (!isClaimed || this.group?.epoch !== epoch) return yield* this.wakeup.sleep(retryMs / 10)
         // It may have changed since, but not its replicas: only its owner does that within an epoch.
-        this.tenure = new Tenure(this.group, this.replica, host, this.wakeup)
-      } else this.tenure = new Tenure(found, this.replica, host, this.wakeup)
+        this.tenure = new Tenure(this.group, this.replica, host, this.wakeup, this.hasFailed)
+      } else this.tenure = new Tenure(found, this.replica, host, this.wakeup, this.hasFailed)
       yield* this.tenure.run
     }).pipe(Effect.ensuring(Effect.sync(() => void (this.tenure = undefined))))
   }
@@ -97,6 +102,7 @@ export class LocalGroup {
     const line =
       problem === this.problem ? Effect.void : Effect.logError("a shard group failed on this node; trying again", cause)
     this.problem = problem
+    this.failedAtMs = performance.now()
     return Effect.zipRight(line, Effect.sleep(retryMs))
   }
 }

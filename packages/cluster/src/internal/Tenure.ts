@@ -26,7 +26,6 @@ const lookMs = 100
 /** Then another replica tries: this node may be the one that cannot reach the others. */
 const recoveryMsMax = 4_000
 const barrierMsMax = 2_000
-const volatileMsMax = 10_000
 
 export const changeGroup = (
   { controller }: Pick<ActivationHost, "controller">,
@@ -51,7 +50,8 @@ export class Tenure {
     private readonly first: ShardGroup,
     private readonly replica: Replica,
     private readonly host: TenureHost,
-    private readonly wakeup: Wakeup
+    private readonly wakeup: Wakeup,
+    private readonly hasFailed: () => boolean
   ) {
     this.activation = new Activation(first.groupId, first.epoch, host)
   }
@@ -68,7 +68,7 @@ export class Tenure {
     return {
       groupId: group.groupId,
       sizeBytes: [...replica.shards.held.values()].reduce((sum, { shard }) => sum + shard.sizeBytes(), 0),
-      problem: (owner.failure ?? replica.fault)?.message,
+      problem: owner.problem,
       followers: others.map((nodeId) => {
         const { copiedBytes, lagBytes } = owner.progressOf(nodeId)
         return { nodeId, copiedBytes, lagBytes }
@@ -128,7 +128,7 @@ export class Tenure {
         const next =
           recovery.is === "behind" ? recovery.nodeId : isStuck || failure !== undefined ? this.successor(group) : undefined
         if (next !== undefined) yield* Effect.ignore(changeGroup(host, group, nextEpoch(group, next)))
-        if (failure !== undefined) return yield* Effect.fail(failure)
+        if (failure !== undefined) return failure.reason === "not-owner" ? false : yield* Effect.fail(failure)
         yield* wakeup.sleep(lookMs)
       }
       return true
@@ -143,23 +143,36 @@ export class Tenure {
     return alive[(alive.indexOf(group.owner) + 1) % alive.length]
   }
 
+  private passOn(group: ShardGroup): Effect.Effect<void> {
+    const next = this.successor(group)
+    return next === undefined ? Effect.void : Effect.ignore(changeGroup(this.host, group, nextEpoch(group, next)))
+  }
+
   /** Returns whether the tenure goes on. */
   private step(serving: Fiber.RuntimeFiber<never, unknown>): Effect.Effect<boolean, unknown> {
     return Effect.gen(this, function* () {
       const { activation, group, host, owner, replica } = this
-      if (serving.unsafePoll() !== null) return yield* Fiber.join(serving)
-      if (group === undefined || activation.isOver || isDirect(group) !== (owner === undefined)) return false
+      if (group === undefined || (activation.isOver && owner?.failure !== undefined)) return false
+      if (serving.unsafePoll() !== null) {
+        // A controller has failed, perhaps for a reason that another replica does not have.
+        if (group.replicas.length > 1) yield* this.passOn(group)
+        return yield* Fiber.join(serving)
+      }
+      if (isDirect(group) !== (owner === undefined)) return false
       const isStopping = host.isStopping()
       if (owner === undefined) {
         if (!group.isOpen) yield* Effect.ignore(changeGroup(host, group, { isOpen: true }))
       } else if (owner.failure !== undefined) {
         // Clients go on reading until a new epoch can begin.
-        const next = this.successor(group)
-        if (next !== undefined) yield* Effect.ignore(changeGroup(host, group, nextEpoch(group, next)))
+        yield* this.passOn(group)
       } else if (!host.metadata.isStale()) {
         const progressOf = (nodeId: number) => {
-          const progress = owner.progressOf(nodeId)
-          return isAlive(host.metadata.image(), nodeId) ? progress : { ...progress, isInSync: false }
+          const { canOwn, isInSync, ...rest } = owner.progressOf(nodeId)
+          return {
+            ...rest,
+            isInSync: isInSync && isAlive(host.metadata.image(), nodeId),
+            canOwn: canOwn && (isStopping || !this.hasFailed())
+          }
         }
         const step = ownerStep(group, progressOf, isStopping || replica.options.logEngine.fenced() !== undefined)
         if (step?.is === "handOver") return yield* Effect.as(this.handOver(owner, group, step), false)
@@ -180,10 +193,7 @@ export class Tenure {
       if (this.replica.options.logEngine.fenced() !== undefined)
         return yield* Effect.asVoid(changeGroup(this.host, group, nextEpoch(group, to)))
       yield* this.deactivate()
-      yield* Effect.timeout(
-        attempt(() => owner.sendVolatile(to)),
-        volatileMsMax
-      )
+      yield* attempt(() => owner.sendVolatile(to))
       yield* this.propose(owner, group, replicas, nextEpoch(group, to))
     })
   }

@@ -29,6 +29,9 @@ type Link = MessageLink<Message, ReplicaMessage>
 /** Sent and not synced. */
 const windowBytes = 16 * 1024 * 1024
 const redialMs = 200
+const redialAfterProblemMs = 2_000
+/** Entries are kept for so long after its link has broken. */
+const awayMsMax = 1_500
 /** A replica that is further behind is not in sync. */
 const lagMsMax = 3_000
 
@@ -44,10 +47,13 @@ export class Follower {
   lateCopies = 0
   /** Of the copy that is under way. */
   copiedBytes = 0
+  /** Why it could not be brought up to date. */
+  problem: string | undefined
   private link: Link | undefined
   private sent: number | undefined
   private answer: ((message: ReplicaMessage | undefined) => void) | undefined
   private redial: ReturnType<typeof setTimeout> | undefined
+  private linkedAtMs = 0
   private isClosed = false
   private mark = { index: 0, atMs: performance.now() }
 
@@ -68,6 +74,8 @@ export class Follower {
 
   /** Called a few times a second. */
   tick(): void {
+    if (this.link !== undefined) this.linkedAtMs = performance.now()
+    else if (performance.now() - this.linkedAtMs > awayMsMax) this.needsAfter = Number.POSITIVE_INFINITY
     if (this.synced >= this.mark.index) this.mark = { index: this.parts.replica.tail.last, atMs: performance.now() }
   }
 
@@ -118,9 +126,8 @@ export class Follower {
     this.sent = undefined
     this.synced = -1
     this.canOwn = false
-    this.needsAfter = Number.POSITIVE_INFINITY
     this.answer?.(undefined)
-    if (!this.isClosed) this.redial = setTimeout(() => this.dial(), redialMs)
+    if (!this.isClosed) this.redial = setTimeout(() => this.dial(), this.problem === undefined ? redialMs : redialAfterProblemMs)
   }
 
   private async lead(link: Link): Promise<void> {
@@ -135,7 +142,7 @@ export class Follower {
       if (!link.isClosed) await this.catchUp(link, position)
     } catch (cause) {
       const { message } = asStorageError(cause)
-      if (!link.isClosed) replica.options.warn(`node ${this.nodeId} cannot be brought up to date: ${message}`)
+      if (!link.isClosed) replica.options.warn((this.problem = `node ${this.nodeId} cannot be brought up to date: ${message}`))
       link.close(message)
       if (cause instanceof ShardDamaged) this.parts.damaged(cause.key)
     }
@@ -161,10 +168,15 @@ export class Follower {
     set: ShardSet,
     begin: Message & { readonly shards: ReadonlyArray<ShardState<ShardOptions>> }
   ): Promise<void> {
-    const { ends } = await this.ask(link, begin, "have")
-    for await (const piece of copyPieces(set, begin.shards, ends, this.parts.replica.options.run)) {
-      await this.ask(link, piece, "stored")
-      this.copiedBytes += piece.length
+    const release = this.parts.replica.holdCompaction()
+    try {
+      const { ends } = await this.ask(link, begin, "have")
+      for await (const piece of copyPieces(set, begin.shards, ends, this.parts.replica.options.run, release)) {
+        await this.ask(link, piece, "stored")
+        this.copiedBytes += piece.length
+      }
+    } finally {
+      release()
     }
   }
 
@@ -186,6 +198,7 @@ export class Follower {
   private received(message: ReplicaMessage): void {
     if (message.is !== "synced") return this.answer?.(message)
     this.needsAfter = message.index
+    this.problem = undefined
     this.synced = message.isWhole ? message.index : -1
     this.canOwn = message.canOwn
     if (message.isWhole) this.copiedBytes = 0

@@ -18,6 +18,9 @@ export interface HeldShard extends Catalogued {
   readonly shard: Shard
 }
 
+/** What the engines may remove by themselves. */
+export type Cleaning = "none" | "retention" | "all"
+
 export class ShardDamaged extends Error {
   constructor(readonly key: string) {
     super(`shard ${key} lacks records that were applied to it`)
@@ -36,6 +39,8 @@ export class ShardSet {
   /** Absent for shards that end with the process. */
   store: JournalStore | undefined
 
+  private cleaning: Cleaning = "none"
+
   constructor(
     private readonly engines: ReadonlyArray<ShardEngineService>,
     /** The name of the engine that has the store. */
@@ -43,8 +48,15 @@ export class ShardSet {
     private readonly run: Run
   ) {}
 
+  /** Compacted ones first: their compaction waits until they are copied. */
   states(): ReadonlyArray<ShardState<ShardOptions>> {
-    return Array.from(this.held, ([key, { born, options, shard }]) => ({ key, born, options, end: shard.committedOffset() }))
+    const states = Array.from(this.held, ([key, { born, options, shard }]) => ({
+      key,
+      born,
+      options,
+      end: shard.committedOffset()
+    }))
+    return states.sort((left, right) => Number(compacts(right.options.cleanup)) - Number(compacts(left.options.cleanup)))
   }
 
   async load(catalog: ReadonlyMap<string, Catalogued>): Promise<void> {
@@ -53,15 +65,24 @@ export class ShardSet {
 
   /** Takes in all that the engines have, as it is. */
   async adopt(): Promise<void> {
-    const known = new Map(this.held)
     this.held.clear()
     const writes = new Writes()
     for (const key of await this.storedKeys()) {
-      const options = known.get(key)?.options ?? keepAll
+      const options = keepAll
       this.held.set(key, { born: 0, options, shard: await this.open(key, options) })
       this.store?.catalogue(writes, key, { born: 0, options })
     }
     await writes.settled()
+  }
+
+  /** undefined if it is so already. */
+  allow(cleaning: Cleaning): Promise<void> | undefined {
+    if (cleaning === this.cleaning) return undefined
+    this.cleaning = cleaning
+    const cleaned = [...this.held].filter(
+      ([, { options }]) => compacts(options.cleanup) || (options.retentionMs ?? options.retentionBytes) !== undefined
+    )
+    return this.load(new Map(cleaned))
   }
 
   async clear(): Promise<void> {
@@ -174,7 +195,14 @@ export class ShardSet {
   /** The log keeps an entry until the next checkpoint, which syncs the store's engine and no other. */
   private open(key: string, options: ShardOptions): Promise<Shard> {
     const { engine, id } = placeOf(key)
-    return this.run(this.engineOf(key).open(id, { ...options, durability: engine === this.storeEngine ? "os" : "fsync" }))
+    return this.run(
+      this.engineOf(key).open(id, {
+        ...options,
+        ...(this.cleaning === "none" ? { retentionMs: undefined, retentionBytes: undefined } : {}),
+        ...(this.cleaning === "all" ? {} : { compactionLagMs: Number.MAX_SAFE_INTEGER, compactionLagMaxMs: undefined }),
+        durability: engine === this.storeEngine ? "os" : "fsync"
+      })
+    )
   }
 
   private engineOf(key: string): ShardEngineService {

@@ -5,7 +5,7 @@ import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEn
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { denseBatches } from "@effectmq/storage/denseBatches"
-import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
+import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange } from "@effectmq/storage/StorageError"
 import { asStorageError, type Run, toJson } from "./calls.js"
 import { ShardDamaged, type ShardSet } from "./ShardSet.js"
@@ -34,11 +34,13 @@ export async function* copyPieces(
   set: ShardSet,
   states: ReadonlyArray<ShardState<ShardOptions>>,
   ends: ReadonlyArray<number>,
-  run: Run
+  run: Run,
+  pastCompacted: () => void
 ): AsyncGenerator<Buffer> {
   const operations: Array<Operation> = []
   let bytes = 0
-  for (const [at, { born, end, key }] of states.entries()) {
+  for (const [at, { born, end, key, options }] of states.entries()) {
+    if (!compacts(options.cleanup)) pastCompacted()
     const shardNow = () => (set.held.get(key)?.born === born ? set.held.get(key)?.shard : undefined)
     let shard = shardNow()
     for (let offset = ends[at] ?? 0; shard !== undefined && offset < end; shard = shardNow()) {

@@ -1,0 +1,56 @@
+import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import * as Effect from "effect/Effect"
+import { expect, it, vi } from "vitest"
+import { Replica } from "../src/Replica.js"
+
+const key = "memory/t/old/0"
+const run = Effect.runPromise
+const writer = { epoch: 1, progressed: () => {}, evicted: () => {} }
+
+/** A replica with one record that is older than its shard's retention. */
+const withExpired = (test: (replica: Replica, isKept: () => Promise<boolean>) => Promise<void>) =>
+  Effect.flatMap(ShardEngine, (engine) =>
+    Effect.promise(async () => {
+      const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: expect.fail })
+      await replica.found(1)
+      await replica.admit(writer)
+      const builder = new RecordBatchBuilder()
+      builder.append(1, "key", Buffer.from("value"))
+      const open: Operation = {
+        kind: "open",
+        key,
+        payload: Buffer.from(JSON.stringify({ cleanup: "delete", retentionMs: 1000 }))
+      }
+      replica.append(encodeEntry(1, 1, [open, { kind: "append", key, payload: builder.finish() }]))
+      replica.commit(1, 0)
+      await vi.waitUntil(() => replica.applied === 1)
+      await test(replica, async () => {
+        await replica.exclusively(undefined, () => run(engine.clean))
+        return replica.shards.held.get(key)?.shard.startOffset() === 0
+      })
+      await replica.close()
+    })
+  ).pipe(Effect.provide(MemoryEngine.layer()), run)
+
+it("applies retention only once it has caught up with its owner", () =>
+  withExpired(async (replica, isKept) => {
+    expect(await isKept()).toBe(true)
+    replica.commit(1, 0)
+    expect(await isKept()).toBe(false)
+  }))
+
+it("forgets the retention of an earlier journal, which may have been raised since", () =>
+  withExpired(async (replica) => {
+    await replica.dissolve()
+    await replica.found(2)
+    expect(replica.shards.states()).toEqual([{ key, born: 0, end: 1, options: { durability: "fsync", cleanup: "delete" } }])
+  }))
+
+it("refuses the owner of an older epoch", () =>
+  withExpired(async (replica) => {
+    await replica.admit({ ...writer, epoch: 2 })
+    await expect(replica.admit(writer)).rejects.toThrow("older")
+  }))
