@@ -7,10 +7,10 @@
  *
  * Who a node is is said by a user name. Kerberos is not spoken.
  */
-import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as HttpClient from "@effect/platform/HttpClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { httpClient } from "./internal/hdfs/httpClient.js"
 import { type HdfsFile, WebHdfs, type WebHdfsOptions } from "./internal/hdfs/WebHdfs.js"
 import {
   keyProblem,
@@ -32,7 +32,7 @@ export interface HdfsObjectStoreOptions extends WebHdfsOptions {
 }
 
 const pageCountMax = 1000
-const partBytes = 8 * 1024 * 1024
+const renamesMax = 100
 const passingPrefix = "new-"
 /** After this nobody writes to a file with a passing name any more. */
 const passingMsMax = 24 * 3_600_000
@@ -52,6 +52,9 @@ interface Placed extends Found {
 const absent = (key: string) => new ObjectStoreError({ reason: "absent", message: `there is no object ${key}` })
 const conflict = (key: string) =>
   new ObjectStoreError({ reason: "conflict", message: `the object ${key} is another than was expected` })
+
+const notStored = (key: string, why: string) =>
+  new ObjectStoreError({ reason: "unreachable", message: `HDFS: the object ${key} was not stored: ${why}` })
 
 const isAbsent = ({ reason }: ObjectStoreError): boolean => reason === "absent"
 
@@ -89,27 +92,13 @@ class HdfsFolder implements ObjectStoreService {
     return found
   }
 
-  put(key: string, bytes: Uint8Array, condition?: PutCondition): Effect.Effect<ObjectVersion, ObjectStoreError> {
-    return this.store(key, condition, (path) => this.hdfs.create(path, bytes))
-  }
-
+  /** In one piece: what is appended to a file is not synced. */
   putLarge<E>(key: string, source: ObjectSource<E>): Effect.Effect<ObjectVersion, ObjectStoreError | E> {
-    const write = (path: string) =>
-      Effect.gen(this, function* () {
-        yield* this.hdfs.create(path, yield* source.read(0, Math.min(partBytes, source.sizeBytes)))
-        for (let at = partBytes; at < source.sizeBytes; at += partBytes) {
-          yield* this.hdfs.append(path, yield* source.read(at, Math.min(at + partBytes, source.sizeBytes)), at)
-        }
-      })
-    return this.store(key, undefined, write)
+    return Effect.flatMap(source.read(0, source.sizeBytes), (bytes) => this.put(key, bytes))
   }
 
   /** Writes a file under a passing name, then makes it the newest. */
-  private store<E>(
-    key: string,
-    condition: PutCondition | undefined,
-    write: (path: string) => Effect.Effect<void, ObjectStoreError | E>
-  ): Effect.Effect<ObjectVersion, ObjectStoreError | E> {
+  put(key: string, bytes: Uint8Array, condition?: PutCondition): Effect.Effect<ObjectVersion, ObjectStoreError> {
     return Effect.gen(this, function* () {
       const path = yield* this.named(key)
       const before = condition === undefined ? undefined : this.newest(yield* this.files(path))
@@ -120,23 +109,30 @@ class HdfsFolder implements ObjectStoreService {
       }
       const passing = `${path}/${passingPrefix}${Math.floor(this.random() * 2 ** 48).toString(36)}`
       return yield* Effect.gen(this, function* () {
-        yield* write(passing)
-        const { modifiedMs, sizeBytes } = yield* this.hdfs.status(passing)
-        for (;;) {
+        yield* this.hdfs.create(passing, bytes)
+        const file = yield* this.hdfs.status(passing)
+        if (file.sizeBytes !== bytes.length) return yield* notStored(key, `${file.sizeBytes} of ${bytes.length} bytes arrived`)
+        for (let count = 0; count < renamesMax; count++) {
           const last = condition === undefined ? this.newest(yield* this.files(path)) : before
           const number = (last?.number ?? 0) + 1
-          if (yield* this.hdfs.rename(passing, `${path}/${number}`)) {
-            this.known.delete(key)
-            const files = yield* this.files(path)
-            const newest = this.newest(files)?.number ?? number
-            yield* this.removeOld(path, files, newest)
-            if (condition === undefined || newest === number) {
-              return versionOf({ number, file: { name: "", isFolder: false, modifiedMs, sizeBytes } })
-            }
-          }
-          if (condition !== undefined) return yield* Effect.fail(conflict(key))
+          const isRenamed = yield* this.hdfs.rename(passing, `${path}/${number}`)
+          this.known.delete(key)
+          // The listing decides: a rename that is repeated answers false.
+          const files = yield* this.files(path)
+          const newest = this.newest(files)?.number ?? 0
+          const isWaiting = files.some(({ name }) => `${path}/${name}` === passing)
+          const target = files.find(({ name }) => name === String(number))
+          const isPlaced = target?.identity === file.identity ? isRenamed || !isWaiting : isRenamed && newest > number
+          if (isPlaced) yield* this.removeOld(path, files, newest)
+          if (isPlaced && (condition === undefined || newest === number)) return versionOf({ number, file })
+          if (condition !== undefined && newest >= number) return yield* conflict(key)
+          if (!isWaiting) return yield* notStored(key, "its file was removed before the rename")
         }
-      }).pipe(Effect.tapError(() => Effect.ignore(this.hdfs.remove(passing))))
+        return yield* notStored(key, `${renamesMax} renames were refused`)
+      }).pipe(
+        Effect.mapError((error) => (isAbsent(error) ? notStored(key, error.message) : error)),
+        Effect.tapError(() => Effect.ignore(this.hdfs.remove(passing)))
+      )
     })
   }
 
@@ -270,4 +266,4 @@ export const make = (
   })
 
 export const layer = (options: HdfsObjectStoreOptions): Layer.Layer<ObjectStore, ObjectStoreError> =>
-  Layer.effect(ObjectStore, make(options)).pipe(Layer.provide(NodeHttpClient.layerUndici))
+  Layer.effect(ObjectStore, make(options)).pipe(Layer.provide(Layer.scoped(HttpClient.HttpClient, httpClient)))

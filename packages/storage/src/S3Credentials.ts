@@ -15,12 +15,14 @@ export type PlainFetch = (method: "GET" | "PUT", url: string, headers: Record<st
 
 interface LastingKeys {
   readonly keys: S3Keys
-  readonly untilMs: number
+  readonly renewAtMs: number
+  readonly endsAtMs: number
 }
 
 const fileKeptMs = 60_000
 /** Keys for a time are renewed this long before it ends. */
 const renewBeforeMs = 5 * 60_000
+const renewAgainMs = 10_000
 const tokenSeconds = 300
 
 /** The keys of a profile out of a file with `[profile]` headings and `name = value` lines. */
@@ -35,7 +37,7 @@ export const keysOfFile = (text: string, profile: string): S3Keys | undefined =>
   }
   const accessKeyId = values.get("aws_access_key_id")
   const secretAccessKey = values.get("aws_secret_access_key")
-  if (accessKeyId === undefined || secretAccessKey === undefined) return undefined
+  if (!accessKeyId || !secretAccessKey) return undefined
   return { accessKeyId, secretAccessKey, sessionToken: values.get("aws_session_token") }
 }
 
@@ -57,40 +59,63 @@ const fromInstance = async (fetch: PlainFetch, url: string): Promise<LastingKeys
   const { AccessKeyId: accessKeyId, SecretAccessKey: secretAccessKey, Token: sessionToken, Expiration: expiration } = given
   if (accessKeyId === undefined || secretAccessKey === undefined) throw new Error(`role ${role} has no keys`)
   const endsAtMs = Date.parse(expiration ?? "")
-  return { keys: { accessKeyId, secretAccessKey, sessionToken }, untilMs: Number.isNaN(endsAtMs) ? 0 : endsAtMs - renewBeforeMs }
+  const keys = { accessKeyId, secretAccessKey, sessionToken }
+  return Number.isNaN(endsAtMs)
+    ? { keys, renewAtMs: 0, endsAtMs: Number.POSITIVE_INFINITY }
+    : { keys, renewAtMs: endsAtMs - renewBeforeMs, endsAtMs }
 }
 
-/** Keeps keys for as long as they hold. */
+/** Keeps keys until they expire or new ones have come. */
 export class KeyRing {
   private held: LastingKeys | undefined
-  private asking: Promise<LastingKeys> | undefined
+  private asking: Promise<S3Keys> | undefined
+  private askAgainAtMs = 0
+  private isDoubted = false
 
   constructor(
     private readonly credentials: S3Credentials,
     private readonly disk: DiskService,
     private readonly fetch: PlainFetch,
-    private readonly now: () => number
+    private readonly now: () => number,
+    /** Told when a renewal fails and the old keys stay in use. */
+    private readonly onFailure?: (error: unknown) => void
   ) {}
 
   async keys(): Promise<S3Keys> {
     const { credentials, held } = this
     if (credentials.source === "keys") return credentials
-    if (held !== undefined && this.now() < held.untilMs) return held.keys
-    this.asking ??= this.ask(credentials).finally(() => {
-      this.asking = undefined
-    })
-    this.held = await this.asking
-    return this.held.keys
+    const nowMs = this.now()
+    const valid = held !== undefined && nowMs < held.endsAtMs && !this.isDoubted ? held : undefined
+    if (valid !== undefined && nowMs < Math.max(valid.renewAtMs, this.askAgainAtMs)) return valid.keys
+    this.asking ??= this.renew(credentials)
+    if (valid === undefined || credentials.source === "file") return this.asking
+    // A service that hangs must not use up the time of requests that have valid keys.
+    this.asking.catch(() => {})
+    return valid.keys
   }
 
-  /** The server does not take them any more. */
+  /** The server has refused a request, perhaps for its keys: the next one waits for a renewal. */
   forget(): void {
-    this.held = undefined
+    this.isDoubted = true
+  }
+
+  private async renew(credentials: Exclude<S3Credentials, { readonly source: "keys" }>): Promise<S3Keys> {
+    try {
+      this.held = await this.ask(credentials)
+    } catch (error) {
+      if (this.held === undefined || this.now() >= this.held.endsAtMs) throw error
+      this.onFailure?.(error)
+    } finally {
+      this.asking = undefined
+      this.isDoubted = false
+      this.askAgainAtMs = this.now() + renewAgainMs
+    }
+    return this.held.keys
   }
 
   private async ask(credentials: Exclude<S3Credentials, { readonly source: "keys" }>): Promise<LastingKeys> {
     if (credentials.source === "instance") return fromInstance(this.fetch, credentials.url)
     const keys = await fromFile(this.disk, credentials.path, credentials.profile ?? "default")
-    return { keys, untilMs: this.now() + fileKeptMs }
+    return { keys, renewAtMs: this.now() + fileKeptMs, endsAtMs: Number.POSITIVE_INFINITY }
   }
 }

@@ -5,9 +5,9 @@
  * - A conditional put whose answer was lost is sent again; where the object is there by then, its bytes say whose it is.
  * - An object in parts appears once it is complete; what failed on the way is given up, so that its parts cost nothing.
  */
-import { createHash } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Runtime from "effect/Runtime"
 import { Agent } from "undici"
 import { Disk, readWhole } from "./Disk.js"
 import { element, elements } from "./internal/s3/Answer.js"
@@ -245,8 +245,7 @@ class S3Bucket implements ObjectStoreService {
       (named) => {
         const objects = named.map((key) => `<Object><Key>${key}</Key></Object>`).join("")
         const body = Buffer.from(`<Delete><Quiet>true</Quiet>${objects}</Delete>`)
-        const headers = { "content-md5": createHash("md5").update(body).digest("base64") }
-        return Effect.flatMap(this.client.request({ method: "POST", query: { delete: "" }, headers, body }), (answer) => {
+        return Effect.flatMap(this.client.request({ method: "POST", query: { delete: "" }, body }), (answer) => {
           const wrong = elements(answer.body.toString(), "Error").find((one) => element(one, "Code") !== "NoSuchKey")
           if (wrong === undefined) return Effect.void
           const message = `deleting ${element(wrong, "Key")}: ${element(wrong, "Code")}, ${element(wrong, "Message") ?? ""}`
@@ -281,7 +280,13 @@ export const make = (options: S3ObjectStoreOptions) =>
       (agent) => Effect.promise(() => agent.destroy())
     )
     const now = () => clock.unsafeCurrentTimeMillis()
-    const ring = new KeyRing(options.credentials, disk, plainFetch(agent, timeoutMs), now)
+    const run = Runtime.runFork(yield* Effect.runtime<never>())
+    const warn = (error: unknown) => {
+      // The message of a JSON error quotes the text, which may hold keys.
+      const why = error instanceof SyntaxError ? "the answer is no JSON" : String(error)
+      run(Effect.logWarning(`the S3 credentials cannot be renewed, so the present ones stay in use: ${why}`))
+    }
+    const ring = new KeyRing(options.credentials, disk, plainFetch(agent, timeoutMs), now, warn)
     const clientOptions: S3ClientOptions = {
       endpoint: options.endpoint,
       region: options.region ?? "us-east-1",

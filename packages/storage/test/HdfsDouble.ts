@@ -8,9 +8,9 @@ import type { AddressInfo } from "node:net"
 /**
  * `error`: an error of the server. `standby`: another name node is the active one. `cut`: ends the answer in the middle of its body.
  * `lost`: does what was asked, and ends the connection without an answer. `gone`: ends it without having done anything.
- * `unrouted`: the 404 of a proxy that has no server behind it.
+ * `unrouted`: the 404 of a proxy that has no server behind it. `page`: a proxy's page with status 200. `io`: an IOException.
  */
-export type HdfsFault = "error" | "standby" | "cut" | "lost" | "gone" | "unrouted"
+export type HdfsFault = "error" | "standby" | "cut" | "lost" | "gone" | "unrouted" | "page" | "io"
 
 interface Reply {
   readonly status: number
@@ -72,11 +72,14 @@ export class HdfsDouble {
     const url = new URL(request.url ?? "", this.url)
     const operation = url.searchParams.get("op") ?? ""
     const isData = url.pathname.startsWith("/data/")
+    if (isData && operation === "CREATE") response.writeContinue()
     const body = await bodyOf(request)
     await this.before(operation)
     const fault = this.fault(operation, isData)
     if (fault === "gone") return void request.socket.destroy()
     if (fault === "unrouted") return void response.writeHead(404).end("404 page not found")
+    if (fault === "page") return void response.end("<html>maintenance</html>")
+    if (fault === "io") return void response.writeHead(403).end(refusal(403, "IOException", "All datanodes are bad").body)
     const reply =
       fault === "error"
         ? refusal(500, "RuntimeException", "it went wrong")
@@ -89,7 +92,7 @@ export class HdfsDouble {
     const content = reply.body ?? Buffer.alloc(0)
     response.writeHead(reply.status, { "content-length": content.length, ...reply.headers })
     if (fault !== "cut") return void response.end(content)
-    response.write(content.subarray(0, content.length >> 1), () => request.socket.destroy())
+    response.write(content.subarray(0, content.length >> 1), () => request.socket.resetAndDestroy())
   }
 
   private name(operation: string, url: URL, body: Buffer): Reply {
@@ -103,7 +106,6 @@ export class HdfsDouble {
     const missing = refusal(404, "FileNotFoundException", `File does not exist: ${path}`)
     switch (operation) {
       case "CREATE":
-      case "APPEND":
       case "OPEN": {
         if (body.length > 0) return refusal(400, "IllegalArgumentException", "bytes go to a data node")
         if (operation !== "CREATE" && file === undefined) return missing
@@ -149,10 +151,6 @@ export class HdfsDouble {
       return { status: 201 }
     }
     if (file === undefined) return refusal(404, "FileNotFoundException", `File does not exist: ${path}`)
-    if (operation === "APPEND") {
-      this.files.set(path, { bytes: Buffer.concat([file.bytes, body]), modifiedMs: this.clock++ })
-      return { status: 200 }
-    }
     const start = Number(url.searchParams.get("offset") ?? 0)
     const length = Number(url.searchParams.get("length") ?? file.bytes.length)
     return { status: 200, body: file.bytes.subarray(start, start + length) }

@@ -38,9 +38,20 @@ describe("HDFS", () => {
     })
   })
 
-  it("does not take the 404 of a proxy for an empty folder", async () => {
-    double.fault = () => "unrouted"
-    expect(await outcome(store.list(""))).toBe("refused")
+  it.each(["unrouted", "page"] as const)("takes the answer of a proxy for an outage: %s", async (fault) => {
+    double.fault = () => fault
+    expect(await outcome(store.list(""))).toBe("unreachable")
+  })
+
+  it.each([undefined, "lost"] as const)("fails a put whose file is removed before the rename (answer: %s)", async (fault) => {
+    double.before = async (operation) => {
+      if (operation !== "RENAME") return
+      double.before = () => undefined
+      await run(store.deleteMany(["removed"]))
+      let count = 0
+      double.fault = () => (count++ === 0 ? fault : undefined)
+    }
+    expect(await outcome(store.put("removed", Buffer.from("x")))).toBe("unreachable")
   })
 
   /** Does something again and again; each time another one of its requests meets the fault, until none did. */
@@ -54,7 +65,7 @@ describe("HDFS", () => {
     expect(double.paths.filter((path) => path.includes(`faults/${fault}`))).toEqual([])
   }
 
-  it.each(["error", "standby", "cut", "lost", "gone"] as const)("has done each thing once, whatever fails: %s", (fault) =>
+  it.each(["error", "io", "standby", "cut", "lost", "gone"] as const)("has done each thing once, whatever fails: %s", (fault) =>
     sweep(fault, async (key) => {
       const first = await run(store.put(key, Buffer.from("first"), "absent"))
       await run(store.put(key, Buffer.from("second"), { version: first }))
@@ -65,7 +76,7 @@ describe("HDFS", () => {
     })
   )
 
-  it("appends each part of a large object once, though an answer is lost", () => {
+  it("stores a large object, though an answer is lost", () => {
     const large = Buffer.alloc(8 * 1024 * 1024 + 100, "abc")
     const source = { sizeBytes: large.length, read: (start: number, end: number) => Effect.succeed(large.subarray(start, end)) }
     return sweep("lost", async (key) => {

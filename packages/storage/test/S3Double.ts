@@ -1,6 +1,7 @@
 /**
  * A small S3 server on loopback, over an object store in memory, that misbehaves when it is told to.
  */
+import { createHash } from "node:crypto"
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
@@ -87,6 +88,9 @@ export class S3Double {
 
   private async reply(request: IncomingMessage, body: Buffer): Promise<Reply> {
     if (request.headers.authorization?.includes("Credential=key/") !== true) return errorReply(403, "AccessDenied")
+    // As a bucket with Object Lock does.
+    const isSummed = request.headers["content-md5"] === createHash("md5").update(body).digest("base64")
+    if (request.method === "PUT" && !isSummed) return errorReply(400, "InvalidRequest")
     const { pathname, searchParams } = new URL(request.url ?? "", "http://double")
     const key = decodeURIComponent(pathname).replace(/^\/bucket\/?/, "")
     const replying = this.act(request, key, searchParams, body)

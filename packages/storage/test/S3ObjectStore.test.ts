@@ -126,7 +126,7 @@ describe("an object store in S3", () => {
   it("does not take the 404 of a proxy for an object that is absent", async () => {
     const store = await open()
     double.fault = () => "unrouted"
-    expect(await outcome(store.get("any"))).toBe("refused")
+    expect(await outcome(store.get("any"))).toBe("unreachable")
   })
 
   it("takes keys from the service of the machine where that was chosen, and renews them", async () => {

@@ -16,6 +16,10 @@ let minio: Awaited<ReturnType<typeof startMinio>>
 beforeAll(async () => {
   minio = await startMinio()
   await minio.put("/tests")
+  await minio.put("/locked", { "x-amz-bucket-object-lock-enabled": "true" })
+  const rule = "<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule>"
+  const lock = `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>${rule}</ObjectLockConfiguration>`
+  await minio.put("/locked", {}, { "object-lock": "" }, Buffer.from(lock))
 })
 afterAll(() => minio?.stop())
 
@@ -26,6 +30,7 @@ const store = (prefix: string, bucket = "tests") =>
   )
 
 objectStoreSuite("object store", store("objects"))
+objectStoreSuite("object store with Object Lock", store("objects", "locked"))
 
 let count = 0
 suite("object engine", () => ({
@@ -35,5 +40,7 @@ suite("object engine", () => ({
 }))
 
 it("topics outlive their broker and its disk", () => survivesItsBroker(access(), "topics"))
+
+it("so they do with Object Lock", () => survivesItsBroker({ ...access(), bucket: "locked" }, "topics"))
 
 it("topics are taken over from a node that stands still or is killed", () => isTakenOver("s3", s3Settings(access(), "cluster")))

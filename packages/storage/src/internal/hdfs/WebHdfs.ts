@@ -2,7 +2,7 @@
  * The few calls of WebHDFS that an object store needs. HttpFS takes the same.
  *
  * A call that moves bytes goes to the name node first, which answers with the address of a data node; the bytes are sent there. A call that
- * got no whole answer is repeated, where repeating changes nothing or what became of the first one can be found out.
+ * got no whole answer is repeated.
  */
 import * as HttpBody from "@effect/platform/HttpBody"
 import type * as HttpClient from "@effect/platform/HttpClient"
@@ -16,7 +16,7 @@ export interface WebHdfsOptions {
   readonly url: string
   /** Who the node is to HDFS; none: whom HDFS takes it for. */
   readonly user?: string | undefined
-  /** For one answer; 30 s. */
+  /** For one answer; what is large gets longer; 30 s. */
   readonly timeoutMs?: number | undefined
   /** How often a call is tried; 5. */
   readonly attemptsMax?: number | undefined
@@ -30,6 +30,8 @@ export interface HdfsFile {
   readonly isFolder: boolean
   readonly sizeBytes: number
   readonly modifiedMs: number
+  /** Stays the same over a rename. */
+  readonly identity: string
 }
 
 interface Answer {
@@ -38,24 +40,34 @@ interface Answer {
   readonly body: Buffer
 }
 
-type Method = "GET" | "PUT" | "POST" | "DELETE"
+type Method = "GET" | "PUT" | "DELETE"
 
 interface FileStatus {
   readonly pathSuffix: string
   readonly type: string
   readonly length: number
   readonly modificationTime: number
+  readonly fileId?: number
 }
 
 /** These say that another attempt may succeed: a name node that has just started, or is not the active one. */
 const passing = new Set(["RetriableException", "StandbyException", "SafeModeException", "RecoveryInProgressException"])
 
-const fileOf = ({ length, modificationTime, pathSuffix, type }: FileStatus): HdfsFile => ({
+/** HDFS sends every IOException as 403, also the failure of a data node. Only these are refusals. */
+const lasting = /AccessControl|Security|Authorization|Token|Quota|NotDirectory|FileAlreadyExists|TooLong|ItemsExceeded/
+
+/** Slower than this a transfer is given up. */
+const bytesPerMsMin = 512
+
+const fileOf = ({ fileId, length, modificationTime, pathSuffix, type }: FileStatus): HdfsFile => ({
   name: pathSuffix,
   isFolder: type === "DIRECTORY",
   sizeBytes: length,
-  modifiedMs: modificationTime
+  modifiedMs: modificationTime,
+  identity: `${fileId}.${modificationTime}.${length}`
 })
+
+const isTrue = (json: { readonly boolean: boolean }): boolean => json.boolean === true
 
 const failed = (reason: ObjectStoreErrorReason, message: string, cause?: unknown) =>
   new ObjectStoreError({ reason, message: `HDFS: ${message}`, cause })
@@ -72,15 +84,16 @@ const errorOf = (what: string, { body, status }: Answer): ObjectStoreError => {
     // It is no answer of HDFS itself.
   }
   const said = `${what}: ${status} ${exception === "" ? text : `${exception}, ${text}`}`
-  // A proxy whose server is down may say 404 too.
   if (exception === "FileNotFoundException") return failed("absent", said)
   if (status === 401)
     return failed(
       "refused",
       `${said}. It asks for Kerberos, which is not spoken here: use a cluster or an HttpFS with simple authentication`
     )
-  if (passing.has(exception) || /safe mode/i.test(text)) return failed("throttled", said)
-  return failed(status >= 500 ? "unreachable" : "refused", said)
+  if (status === 429 || passing.has(exception) || /safe mode/i.test(text)) return failed("throttled", said)
+  const isIoFailure = status === 403 && exception !== "" && !lasting.test(exception)
+  // A proxy whose server is down may say 404 too.
+  return failed(status >= 500 || status === 404 || isIoFailure ? "unreachable" : "refused", said)
 }
 
 export class WebHdfs {
@@ -97,7 +110,7 @@ export class WebHdfs {
     const request = HttpClientRequest.make(method)(url)
     const whole =
       body === undefined ? request : HttpClientRequest.setBody(request, HttpBody.uint8Array(body, "application/octet-stream"))
-    const timeoutMs = this.options.timeoutMs ?? 30_000
+    const timeoutMs = (this.options.timeoutMs ?? 30_000) + Math.floor((body?.length ?? 0) / bytesPerMsMin)
     return this.client.execute(whole).pipe(
       Effect.flatMap((response) =>
         Effect.map(response.arrayBuffer, (bytes) => ({
@@ -131,13 +144,19 @@ export class WebHdfs {
     })
   }
 
-  private call(
+  /** A call that is answered with JSON. */
+  private call<Json, A>(
     method: Method,
     path: string,
     query: Readonly<Record<string, string>>,
-    body?: Uint8Array
-  ): Effect.Effect<Answer, ObjectStoreError> {
-    return this.patiently(this.once(method, path, query, body))
+    read: (json: Json) => A
+  ): Effect.Effect<A, ObjectStoreError> {
+    const parse = ({ body }: Answer) =>
+      Effect.try({
+        try: () => read(JSON.parse(body.toString())),
+        catch: (cause) => failed("unreachable", `${query.op} ${path}: the answer is not from WebHDFS`, cause)
+      })
+    return this.patiently(Effect.flatMap(this.once(method, path, query), parse))
   }
 
   private patiently<A>(call: Effect.Effect<A, ObjectStoreError>): Effect.Effect<A, ObjectStoreError> {
@@ -151,24 +170,9 @@ export class WebHdfs {
 
   /** Makes a file with these bytes, in place of one that an earlier attempt left. Folders above it are made too. */
   create(path: string, bytes: Uint8Array): Effect.Effect<void, ObjectStoreError> {
-    return Effect.asVoid(this.call("PUT", path, { op: "CREATE", overwrite: "true" }, bytes))
-  }
-
-  /** Adds bytes to a file of `position` bytes. */
-  append(path: string, bytes: Uint8Array, position: number): Effect.Effect<void, ObjectStoreError> {
-    const appending = Effect.asVoid(this.once("POST", path, { op: "APPEND" }, bytes))
-    const checked = Effect.flatMap(this.status(path), ({ sizeBytes }) => {
-      if (sizeBytes === position + bytes.length) return Effect.void
-      // Half of a part cannot be taken back: the file is given up.
-      return sizeBytes === position
-        ? appending
-        : Effect.fail(failed("refused", `${path} has ${sizeBytes} bytes, not ${position}`))
-    })
-    return Effect.catchIf(
-      appending,
-      ({ reason }) => reason === "unreachable" || reason === "throttled",
-      () => this.patiently(checked)
-    )
+    // With SYNC_BLOCK the data nodes sync each block before the file is closed. APPEND has no such flag.
+    const query = { op: "CREATE", overwrite: "true", createflag: "create,overwrite,sync_block" }
+    return Effect.asVoid(this.patiently(this.once("PUT", path, query, bytes)))
   }
 
   open(path: string, offset: number, length: number): Effect.Effect<Buffer, ObjectStoreError> {
@@ -182,38 +186,23 @@ export class WebHdfs {
   }
 
   status(path: string): Effect.Effect<HdfsFile, ObjectStoreError> {
-    return Effect.map(this.call("GET", path, { op: "GETFILESTATUS" }), ({ body }) =>
-      fileOf(JSON.parse(body.toString()).FileStatus)
-    )
+    return this.call("GET", path, { op: "GETFILESTATUS" }, (json: { FileStatus: FileStatus }) => fileOf(json.FileStatus))
   }
 
   /** What is in a folder. */
   list(path: string): Effect.Effect<ReadonlyArray<HdfsFile>, ObjectStoreError> {
-    return Effect.map(this.call("GET", path, { op: "LISTSTATUS" }), ({ body }) =>
-      (JSON.parse(body.toString()).FileStatuses.FileStatus as ReadonlyArray<FileStatus>).map(fileOf)
+    return this.call("GET", path, { op: "LISTSTATUS" }, (json: { FileStatuses: { FileStatus: Array<FileStatus> } }) =>
+      json.FileStatuses.FileStatus.map(fileOf)
     )
   }
 
-  /** False where the target is there already. The source must be a name that nobody else uses. */
+  /** False where the target is there or the source is not, also after an attempt that succeeded and lost its answer. */
   rename(from: string, to: string): Effect.Effect<boolean, ObjectStoreError> {
-    const once = Effect.map(
-      this.once("PUT", from, { op: "RENAME", destination: to }),
-      ({ body }) => JSON.parse(body.toString()).boolean === true
-    )
-    // An answer was lost: where the source is gone, it has been renamed.
-    const again = Effect.flatMap(Effect.either(this.status(from)), (source) => {
-      if (source._tag === "Right") return once
-      return source.left.reason === "absent" ? Effect.succeed(true) : Effect.fail(source.left)
-    })
-    return Effect.catchIf(
-      once,
-      ({ reason }) => reason === "unreachable" || reason === "throttled",
-      () => this.patiently(again)
-    )
+    return this.call("PUT", from, { op: "RENAME", destination: to }, isTrue)
   }
 
   /** Removes a file or a folder with all in it; one that is not there is no error. */
   remove(path: string): Effect.Effect<void, ObjectStoreError> {
-    return Effect.asVoid(this.call("DELETE", path, { op: "DELETE", recursive: "true" }))
+    return Effect.asVoid(this.call("DELETE", path, { op: "DELETE", recursive: "true" }, isTrue))
   }
 }

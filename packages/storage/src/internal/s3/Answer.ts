@@ -64,7 +64,7 @@ export const refusalOf = ({ status, headers, body }: Answer, method: string): Re
   if (status === 412) return { reason: "conflict", retry: "never", message }
   // A proxy whose server is down may say 404. That tells nothing of the object.
   if (status === 404 && code === "" && method !== "HEAD")
-    return { reason: "refused", retry: "again", message: `${message}, not from an S3 server` }
+    return { reason: "unreachable", retry: "again", message: `${message}, not from an S3 server` }
   if (status === 404 && code !== "NoSuchBucket") return { reason: "absent", retry: "never", message }
   // The answer to a HEAD has no body that would say more.
   return { reason: "refused", retry: staleKeys.has(code) || code === "" ? "keys" : "never", message }

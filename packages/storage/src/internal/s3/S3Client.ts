@@ -105,7 +105,9 @@ export class S3Client {
     const path = encodePath(key === undefined ? this.root || "/" : `${this.root}/${key}`)
     const keys = await this.ring.keys()
     const hash = body === undefined ? undefined : await bodyHash(body)
-    const plain = { method, host: this.host, path, query, headers, body, bodyHash: hash }
+    // Required for DeleteObjects, and for every object and part in a bucket with Object Lock.
+    const checksum = body === undefined ? {} : { "content-md5": await bodyHash(body, "md5", "base64") }
+    const plain = { method, host: this.host, path, query, headers: { ...headers, ...checksum }, body, bodyHash: hash }
     const all = signed(plain, keys, this.options.region, this.clock.now() + this.skewMs)
     const search = encodeQuery(query)
     const answer = await this.agent.request({

@@ -44,13 +44,13 @@ const nothing = sha256("")
 const turnBytes = 1024 * 1024
 
 /** The hash of a large body, piece by piece: meanwhile the process goes on, and what was hashed before leaves. */
-export const bodyHash = async (body: Uint8Array): Promise<string> => {
-  const hash = createHash("sha256")
+export const bodyHash = async (body: Uint8Array, algorithm = "sha256", encoding: "hex" | "base64" = "hex"): Promise<string> => {
+  const hash = createHash(algorithm)
   for (let at = 0; at < body.length; at += turnBytes) {
     if (at > 0) await new Promise<void>((resolve) => setImmediate(resolve))
     hash.update(body.subarray(at, at + turnBytes))
   }
-  return hash.digest("hex")
+  return hash.digest(encoding)
 }
 
 /** All headers of the request, signed. */
