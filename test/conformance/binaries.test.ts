@@ -1,7 +1,7 @@
 /**
  * A binary that does not load disables only its own feature.
  */
-import { writeFileSync } from "node:fs"
+import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { available } from "@effectmq/storage/SqliteDriver"
 import * as Effect from "effect/Effect"
@@ -22,6 +22,9 @@ it("with either SQLite as its only binary, a broker names the driver and has wha
   onTestFinished(() => broker.remove())
   writeFileSync(join(broker.dataDir, "hook.cjs"), hook)
   environment.NODE_OPTIONS = `--require ${join(broker.dataDir, "hook.cjs")}`
+  // As if RocksDB had been used before.
+  mkdirSync(join(broker.dataDir, "rocksdb"))
+  writeFileSync(join(broker.dataDir, "rocksdb", "CURRENT"), "")
   const topic = (name: string, body?: object) =>
     fetch(
       `${broker.adminUrl}/api/v1/topics/${name}`,

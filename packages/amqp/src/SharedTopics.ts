@@ -49,7 +49,11 @@ const acknowledgerOf = (publisher: Publisher | undefined) => ({
 const refusal = new StorageError({ reason: "full", message: "a queue refused the message" })
 
 class Joined implements SharedTopics {
-  readonly load = { givenCount: 0, isCongested: () => this.space.log.isCongested || this.space.streams.isCongested }
+  readonly load = {
+    givenCount: 0,
+    isCongested: () => this.space.log.isCongested,
+    takeCongested: () => this.space.streams.takeCongested(self)
+  }
   private host: VirtualHost | undefined = undefined
   /** How many bindings of `amq.topic` come to each filter. */
   private readonly countsByFilter = new Map<string, number>()

@@ -51,7 +51,9 @@ export class Streams {
   /** Topics of the tenant when the metadata were last looked at; undefined before that. */
   private knownTopicIds: ReadonlySet<number> | undefined
   private readers: StreamReaders | undefined
-  private lastAppended: StreamPartition | undefined
+  /** The last shard that was behind when it got a message, and whose message that was. */
+  private congested: Shard | undefined
+  private congestedBy = ""
   /** Topics with a filter, as the metadata were last seen. */
   private wantedByName: ReadonlyMap<string, Topic> = new Map()
   /** Topics whose shards are being opened now. */
@@ -92,9 +94,16 @@ export class Streams {
     return this.sum(({ unreadableCount }) => unreadableCount)
   }
 
-  /** Whether publishers should wait: messages come faster than the topic takes them that had the last one. */
+  /** Whether a bound topic is behind. To slow down only those who publish to it, use `takeCongested`. */
   get isCongested(): boolean {
-    return this.lastAppended?.shard.isCongested?.() === true
+    return this.sum(({ shard }) => Number(shard.isCongested?.() === true)) > 0
+  }
+
+  /** To be called after a publisher's messages: a shard that got one of them and is behind. The publisher should wait for it. */
+  takeCongested(publisher: string): Shard | undefined {
+    const { congested } = this
+    this.congested = undefined
+    return publisher === this.congestedBy ? congested : undefined
   }
 
   /** Appends to the stream's partition for the message's topic; `publish.done` follows where one is given. */
@@ -111,7 +120,10 @@ export class Streams {
       return
     }
     const partition = partitions[topicHash(message.topic) % partitions.length] as StreamPartition
-    this.lastAppended = partition
+    if (partition.shard.isCongested?.() === true) {
+      this.congested = partition.shard
+      this.congestedBy = message.publisher
+    }
     partition.append(message, publish)
   }
 

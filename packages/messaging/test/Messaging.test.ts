@@ -80,3 +80,21 @@ it.scopedLive("binds a topic that is made while its tenant opens", () =>
     expect(storedCount("a")).toBe(1)
   }).pipe(Effect.provide(parts))
 )
+
+it.scopedLive("serves a tenant while a topic opens, and stores by a filter that changes meanwhile", () =>
+  Effect.gen(function* () {
+    const { asked, gate, messaging, storedCount } = yield* world
+    yield* create("slow")
+    yield* create("a")
+    const space = yield* messaging.space(tenant)
+    const early = publish(space, "slow")
+    yield* asked.await
+    expect(yield* Effect.promise(() => publish(space, "a"))).toBeUndefined()
+    const change = { commandId: "change", atMs: Date.now(), tenant, name: "slow", mqttFilter: "changed" }
+    yield* (yield* Controller).submit({ _tag: "ConfigureTopic", ...change })
+    const answers = Promise.all([early, publish(space, "changed"), publish(space, "changed"), publish(space, "slow")])
+    yield* gate.open
+    expect((yield* Effect.promise(() => answers)).filter(Boolean)).toEqual([])
+    expect([storedCount("slow"), storedCount("a")]).toEqual([3, 1])
+  }).pipe(Effect.provide(parts))
+)

@@ -16,6 +16,7 @@ import { DiskCache } from "./internal/objects/DiskCache.js"
 import { ObjectLog, type Sharing } from "./internal/objects/ObjectLog.js"
 import { type ObjectLogOptions, resolveObjectLogOptions } from "./internal/objects/ObjectLogOptions.js"
 import { ShardNames } from "./internal/objects/ShardNames.js"
+import { isOutage, StoreAvailability } from "./internal/objects/StoreAvailability.js"
 import { StoreCalls, toStorageError } from "./internal/objects/StoreCalls.js"
 import { storedDefinitions } from "./internal/objects/StoredDefinitions.js"
 import { Upkeep } from "./internal/objects/Upkeep.js"
@@ -48,9 +49,6 @@ export type ObjectEngineOptions = {
   readonly random?: (() => number) | undefined
 }
 
-/** For an answer of the store where there is another way. */
-const answerMsMax = 5000
-
 /** Whether the store keeps to conditions: without them two nodes could own one shard. */
 const checkConditions = (store: ObjectStoreService, name: string): Effect.Effect<void, ObjectStoreError> => {
   const key = `check/${name}`
@@ -61,14 +59,13 @@ const checkConditions = (store: ObjectStoreService, name: string): Effect.Effect
         new ObjectStoreError({ reason: "refused", message: "it ignores the conditions of puts, so no topic is safe in it" })
       )
   })
-  return Effect.ensuring(
-    Effect.zipRight(store.put(key, Buffer.from("first"), "absent"), second),
-    Effect.ignore(store.deleteMany([key]))
-  )
+  const remove = Effect.ignore(store.deleteMany([key]))
+  return store
+    .put(key, Buffer.from("first"), "absent")
+    .pipe(Effect.zipRight(Effect.tapError(second, () => remove)), Effect.zipRight(remove))
 }
 
-const isAway = ({ cause }: StorageError): boolean =>
-  cause instanceof ObjectStoreError && (cause.reason === "unreachable" || cause.reason === "throttled")
+const isAway = ({ cause }: StorageError): boolean => cause instanceof ObjectStoreError
 
 /** All shards, as the store says; while it is away, as this node remembers. */
 const listing = (
@@ -78,15 +75,12 @@ const listing = (
 ): Effect.Effect<ReadonlyArray<ShardId>, StorageError> => {
   const opened = () => [...log.shardsByName.values()].map(({ id }) => id)
   const fresh = Effect.tap(listed, (ids) => Effect.promise(() => names.replace([...ids, ...opened()])))
-  const late = new ObjectStoreError({ reason: "unreachable", message: `no answer within ${answerMsMax} ms` })
   return Effect.flatMap(
     Effect.promise(() => names.read()),
     (known) =>
       known === undefined
         ? fresh
         : fresh.pipe(
-            Effect.disconnect,
-            Effect.timeoutFail({ duration: answerMsMax, onTimeout: () => toStorageError("listing shards", late) }),
             Effect.catchIf(isAway, ({ message }) =>
               Effect.as(
                 Effect.logWarning("the object store is away; its shards are those that this node remembers").pipe(
@@ -147,17 +141,19 @@ export const make = (given: Options<ObjectEngineOptions>) =>
     const runtime = yield* Effect.runtime<never>()
     const random = options.random ?? Math.random
     const now = () => clock.unsafeCurrentTimeMillis()
-    yield* checkConditions(store, `${Math.floor(now()).toString(36)}-${Math.floor(random() * 2 ** 48).toString(36)}`).pipe(
-      // What is still on its way goes on behind this.
-      Effect.disconnect,
-      Effect.timeoutFail({
-        duration: answerMsMax,
-        onTimeout: () => new ObjectStoreError({ reason: "unreachable", message: `no answer within ${answerMsMax} ms` })
-      }),
-      // A store that is away for now may be back before anybody opens a topic.
+    const names = options.diskCache === undefined ? undefined : new ShardNames(disk, options.diskCache.directory)
+    const wasUsed = ((yield* Effect.promise(async () => names?.read())) ?? []).length > 0
+    const uniqueName = () => `${Math.floor(now()).toString(36)}-${Math.floor(random() * 2 ** 48).toString(36)}`
+    const availability = new StoreAvailability(
+      store,
+      yield* Effect.scope,
+      Effect.suspend(() => checkConditions(store, uniqueName()))
+    )
+    yield* availability.check().pipe(
+      // A refusal by a store that was never used is most likely a wrong setting.
       Effect.catchIf(
-        ({ reason }) => reason === "unreachable" || reason === "throttled",
-        (error) => Effect.logWarning("the object store does not answer yet").pipe(Effect.annotateLogs({ error: error.message }))
+        (error) => isOutage(error) || wasUsed,
+        (error) => Effect.logWarning("the object store cannot be used yet").pipe(Effect.annotateLogs({ error: error.message }))
       ),
       Effect.mapError((error) => toStorageError(`the object store of engine ${options.name} cannot be used`, error))
     )
@@ -172,7 +168,7 @@ export const make = (given: Options<ObjectEngineOptions>) =>
       options.diskCache === undefined
         ? undefined
         : new DiskCache(disk, () => live.current.diskCache ?? { directory: "", bytesMax: 0 })
-    const calls = new StoreCalls(store, runtime)
+    const calls = new StoreCalls(availability.store, runtime)
     const log = yield* Effect.acquireRelease(
       Effect.sync(() => new ObjectLog(calls, () => bounds.current, { now, random, stored, sharing: options.sharing }, cache)),
       (log) => Effect.promise(() => log.close(options.closeTimeoutMs ?? 10_000))
@@ -187,7 +183,6 @@ export const make = (given: Options<ObjectEngineOptions>) =>
       )
     yield* regularly("cleaning topics in the object store", options.cleanIntervalMs ?? 10_000, () => upkeep.clean("due"))
     yield* regularly("sweeping the object store", options.sweepIntervalMs ?? 6 * 3_600_000, upkeep.sweep)
-    const names = options.diskCache === undefined ? undefined : new ShardNames(disk, options.diskCache.directory)
     return service(options.name, log, upkeep, names)
   })
 

@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { BlockReader } from "./internal/objects/BlockReader.js"
 import { ShardReader } from "./internal/objects/ShardReader.js"
+import { StoreAvailability } from "./internal/objects/StoreAvailability.js"
 import { StoreCalls } from "./internal/objects/StoreCalls.js"
 import { TieredShard, type TierHost } from "./internal/tier/TieredShard.js"
 import { TierJournal } from "./internal/tier/TierJournal.js"
@@ -61,8 +62,9 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     const store = yield* ObjectStore
     const clock = yield* Effect.clock
     const now = () => clock.unsafeCurrentTimeMillis()
+    const scope = yield* Effect.scope
     const calls = yield* Effect.acquireRelease(
-      Effect.map(Effect.runtime<never>(), (runtime) => new StoreCalls(store, runtime)),
+      Effect.map(Effect.runtime<never>(), (runtime) => new StoreCalls(new StoreAvailability(store, scope).store, runtime)),
       (calls) => Effect.sync(() => calls.stop())
     )
     const journal = new TierJournal(yield* inner.open(journalId, { durability: "fsync", cleanup: "compact" }), now)
@@ -133,7 +135,6 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         })
       )
     yield* cleanAll("due").pipe(Effect.delay(live.current.cleanIntervalMs ?? 10_000), Effect.forever, Effect.forkScoped)
-    const scope = yield* Effect.scope
     const open = (id: ShardId, options: ShardOptions): Effect.Effect<Shard, StorageError> =>
       Effect.gen(function* () {
         const name = shardIdToString(id)

@@ -120,6 +120,15 @@ describe("object engine over a store that fails", () => {
     }
   })
 
+  it("opens nothing in a store that was away at the start and turns out to ignore conditions", async () => {
+    const faulty = faultyStore()
+    faulty.fault = () => "error"
+    const running = await start(engineOver({ ...faulty.store, put: (key, bytes) => faulty.store.put(key, bytes) }))
+    faulty.fault = () => undefined
+    await expect(running.open("a")).rejects.toMatchObject({ message: expect.stringContaining("ignores the conditions") })
+    await running.close()
+  })
+
   it("starts while the store is away, and knows its shards", async () => {
     const directory = mkdtempSync(join(tmpdir(), "effectmq-names-"))
     const faulty = faultyStore()

@@ -12,8 +12,9 @@ import * as Effect from "effect/Effect"
  * `slow`: asks for patience. `error`: status 500. `cut`: ends the answer in the middle of its body. `lost`: does what was asked, and
  * ends the connection without an answer. `gone`: ends it without having done anything. `expired`: says that the keys have.
  * `unrouted`: the 404 of a proxy that has no server behind it. `empty`: a page of a listing that has only passed over deleted keys.
+ * `silent`: never answers.
  */
-export type S3Fault = "slow" | "error" | "cut" | "lost" | "gone" | "expired" | "unrouted" | "empty"
+export type S3Fault = "slow" | "error" | "cut" | "lost" | "gone" | "expired" | "unrouted" | "empty" | "silent"
 
 const bodyOf = async (request: IncomingMessage): Promise<Buffer> => {
   const chunks: Array<Buffer> = []
@@ -66,6 +67,12 @@ export class S3Double {
     return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`
   }
 
+  /** Ends the faults, and the requests that hang. */
+  recover(): void {
+    this.fault = () => undefined
+    this.server.closeAllConnections()
+  }
+
   stop(): Promise<void> {
     this.server.closeAllConnections()
     return new Promise((resolve) => this.server.close(() => resolve()))
@@ -76,6 +83,7 @@ export class S3Double {
     this.requests.push(`${method} ${url}`)
     const fault = this.fault(method, url)
     const body = await bodyOf(request)
+    if (fault === "silent") return
     if (fault === "gone") return void request.socket.destroy()
     const reply = (fault && replyByFault[fault]) ?? (await this.reply(request, body))
     if (fault === "lost") return void request.socket.destroy()

@@ -1,5 +1,6 @@
 /**
  * A node that cannot store is not ready, so that whoever balances load sends clients elsewhere.
+ * A shared store does not count: its outage would take all nodes away, also from clients that do not need it.
  */
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
@@ -10,7 +11,10 @@ export const layer: Layer.Layer<never, never, NodeState | ShardEngines> = Layer.
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     ;(yield* NodeState).faults.push(() => {
-      const error = engines.all.map((engine) => engine.fenced()).find((each) => each !== undefined)
+      const error = engines.all
+        .filter(({ isShared }) => isShared !== true)
+        .map((engine) => engine.fenced())
+        .find((each) => each !== undefined)
       return error === undefined ? undefined : `storage takes no writes (${error.reason}): ${error.message}`
     })
   })

@@ -103,9 +103,12 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     const publishedBefore = counters.published
     const load = this.opened?.host.topicsLoad
     const givenBefore = load?.givenCount
+    load?.takeCongested?.()
     this.context.pressure.takeHigh()
     this.taking(() => this.splitter.feed(chunk))
-    if (load !== undefined && load.givenCount !== givenBefore && load.isCongested()) this.waitForTopics()
+    const topic = load?.takeCongested?.()
+    if (topic !== undefined || (load !== undefined && load.givenCount !== givenBefore && load.isCongested()))
+      this.waitForTopics(topic)
     this.limitRate(counters.published - publishedBefore, chunk.length)
     const pressure = this.context.pressure.takeHigh()
     // Consumers go on: their acknowledgements make room.
@@ -115,10 +118,11 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   }
 
   /** What it published went to the tenant's topics, whose storage is behind. */
-  private waitForTopics(): void {
+  private waitForTopics(topic: { isCongested?(): boolean } | undefined): void {
     this.output.pause(pausedByTopics)
     this.context.after(storageWaitMs, () => {
-      if (!this.isClosed && this.opened?.host.topicsLoad?.isCongested() === true) this.waitForTopics()
+      const isBehind = topic?.isCongested?.() === true || this.opened?.host.topicsLoad?.isCongested() === true
+      if (!this.isClosed && isBehind) this.waitForTopics(topic)
       else this.output.resume(pausedByTopics)
     })
   }

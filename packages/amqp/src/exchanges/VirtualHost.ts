@@ -25,6 +25,8 @@ export interface TopicsLoad {
   readonly givenCount: number
   /** Whether publishers should wait: messages come faster than they are stored. */
   isCongested(): boolean
+  /** A bound topic that is behind and was given a message since the last call. */
+  takeCongested?(): { isCongested?(): boolean } | undefined
 }
 
 export interface HostPorts extends RouterPorts {

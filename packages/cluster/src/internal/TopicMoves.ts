@@ -3,6 +3,7 @@
  *
  * Opening a shard begins its move, so this opens all that there are, at the start and with each change.
  */
+import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -11,21 +12,29 @@ import * as StoredShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
 
-const move = (topic: Topic): Effect.Effect<void, never, ShardEngines> =>
+const retryMs = 10_000
+
+/** Waits for a store that is down. */
+const move = ({ engine: goal, name, tenant }: Topic): Effect.Effect<void, never, Metadata | ShardEngines> =>
   Effect.gen(function* () {
+    const topic = topicOf((yield* Metadata).image(), tenant, name)
+    if (topic?.engine !== goal) return
     const engines = yield* ShardEngines
     const engine = yield* engines.engine(topic.engine)
     for (const id of yield* StoredShards.list(engines, topic)) yield* engine.open(id, shardOptionsOf(topic))
   }).pipe(
-    Effect.catchAll((error) => Effect.logError("a topic cannot be moved to its engine", error)),
-    Effect.annotateLogs({ topic: topic.name, engine: topic.engine })
+    Effect.tapError((error) => Effect.logError("a topic cannot be moved to its engine", error)),
+    Effect.retry({ schedule: Schedule.spaced(retryMs), while: ({ reason }) => reason === "io" }),
+    Effect.ignore,
+    Effect.annotateLogs({ topic: name, engine: goal })
   )
 
 export const layer: Layer.Layer<never, never, Metadata | ShardEngines> = Layer.scopedDiscard(
   Effect.gen(function* () {
     const metadata = yield* Metadata
-    const run = yield* FiberSet.makeRuntime<ShardEngines>()
+    const run = yield* FiberSet.makeRuntime<Metadata | ShardEngines>()
     yield* Effect.acquireRelease(
       Effect.sync(() =>
         metadata.onChange(({ topics }) => {

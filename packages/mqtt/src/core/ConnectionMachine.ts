@@ -81,6 +81,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   /** Set while the client is not read from because it is over its rate, or its CONNECT is being judged. */
   stopWaiting: (() => void) | undefined = undefined
   protected chunkMessages = 0
+  private congestedShard: { isCongested?(): boolean } | undefined = undefined
   private pausedForAcks = false
   private stopExpiry: (() => void) | undefined = undefined
   private hasYielded = false
@@ -420,6 +421,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     const messages = this.chunkMessages
     this.chunkMessages = 0
     const tenantRate = this.admission?.tenant.rate
+    if (messages > 0) this.congestedShard = this.admission?.tenant.space.streams.takeCongested(this.clientId)
     const isCongested = messages > 0 && this.isCongested
     if (!isCongested && this.rate === undefined && (tenantRate === undefined || tenantRate.unlimited)) return
     const nowMs = this.context.receivedAtMs
@@ -445,7 +447,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
 
   private get isCongested(): boolean {
     const space = this.admission?.tenant.space
-    return space !== undefined && (space.log.isCongested || space.streams.isCongested)
+    return space !== undefined && (space.log.isCongested || this.congestedShard?.isCongested?.() === true)
   }
 }
 

@@ -33,15 +33,26 @@ export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): La
             : Effect.map(Layer.buildWithScope(engine, scope), (context) => (opened = Context.get(context, ShardEngine)))
         )
       )
-      if (isUsed()) yield* open
+      // Without its binary the node still starts. What is stored is then unavailable, and must not be taken for absent.
+      let unavailable: Effect.Effect<never, StorageError> | undefined
+      if (isUsed()) {
+        yield* Effect.catchIf(
+          open,
+          ({ reason }) => reason === "no-engine",
+          (error) => {
+            unavailable = Effect.fail(error)
+            return Effect.logError(`topics and queues are unavailable: ${error.message}`)
+          }
+        )
+      }
       const service: ShardEngineService = {
         name,
         open: (id, options) => Effect.flatMap(open, (engine) => engine.open(id, options)),
-        list: Effect.suspend(() => opened?.list ?? Effect.succeed([])),
-        remove: (id) => Effect.suspend(() => opened?.remove(id) ?? Effect.void),
+        list: Effect.suspend(() => opened?.list ?? unavailable ?? Effect.succeed([])),
+        remove: (id) => Effect.suspend(() => opened?.remove(id) ?? unavailable ?? Effect.void),
         clean: Effect.suspend(() => opened?.clean ?? Effect.void),
         fenced: () => opened?.fenced(),
-        backup: Effect.suspend(() => opened?.backup ?? Effect.succeed(Stream.empty)),
+        backup: Effect.suspend(() => opened?.backup ?? unavailable ?? Effect.succeed(Stream.empty)),
         unsupported: (options) => (opened === undefined ? missing() : opened.unsupported?.(options))
       }
       return service
