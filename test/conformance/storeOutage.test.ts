@@ -76,7 +76,7 @@ it("only those who publish to a store that has gone down wait for it", async () 
   const payload = Buffer.alloc(512 * 1024)
   const published = Promise.all(Array.from({ length: 140 }, () => client.publishAsync("far", payload, { qos: 1 })))
   const alarms = async () => (await fetch(`${broker.adminUrl}/api/v1/alarms`)).text()
-  await until(async () => (await alarms()).includes("object store takes nothing"), "the alarm", 30_000)
+  await until(async () => (await alarms()).includes("object-store-away"), "the alarm", 30_000)
   await othersWork()
   s3.recover()
   await published

@@ -30,6 +30,7 @@ import { Sessions } from "./admin/Sessions.js"
 /** Where the rules read; all of it is in memory. */
 export interface AlarmSources {
   storageError(): StorageError | undefined
+  sharedStoreError?(): StorageError | undefined
   tierFault(): string | undefined
   connections(): number
   /** Of the tenant that has most. */
@@ -84,6 +85,8 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
         return error === undefined ? undefined : `storage takes no writes (${error.reason}): ${error.message}`
       }
     },
+    // Apart from the alarm above, which blocks all AMQP publishers.
+    { name: "object-store-away", check: () => sources.sharedStoreError?.()?.message },
     {
       name: "storage-tier-away",
       check: () => {
@@ -148,8 +151,14 @@ export const layer = (
       const sessions = yield* Sessions
       const largest = (of: (space: TenantSpace) => number) =>
         messaging.spaces().reduce((most, space) => Math.max(most, of(space)), 0)
+      const faultOf = (isShared: boolean) =>
+        engines.all
+          .filter((engine) => (engine.isShared === true) === isShared)
+          .map((engine) => engine.fenced())
+          .find((error) => error !== undefined)
       const rules = alarmRules(live, {
-        storageError: () => engines.all.map((engine) => engine.fenced()).find((error) => error !== undefined),
+        storageError: () => faultOf(false),
+        sharedStoreError: () => faultOf(true),
         tierFault: () => engines.all.map((engine) => engine.tierFault?.()).find((fault) => fault !== undefined),
         connections: () => limits.connections(),
         persistentSessions: () => largest((space) => sessions.ofTenant(space.tenant)?.persistentCount ?? 0),
