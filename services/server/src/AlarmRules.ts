@@ -4,6 +4,7 @@
  * | alarm | holds while |
  * | --- | --- |
  * | `storage-takes-no-writes` | an engine is fenced or full |
+ * | `object-store-away` | S3 or HDFS takes nothing, and its writers are paused |
  * | `storage-tier-away` | the storage tier takes nothing, and topics grow on the disk |
  * | `storage-slow` | a sync of the write-ahead log takes long |
  * | `event-loop-slow` | the process is too busy to answer in time |

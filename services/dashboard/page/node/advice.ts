@@ -5,6 +5,7 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-takes-no-writes":
     "Make room on the disk, or replace it; then start the node again where it says that the log is fenced.",
   "storage-slow": "Look for other programs that use this disk. Topics with the durability interval wait for no sync.",
+  "object-store-away": "Check that S3 or HDFS is reachable and takes the credentials. Topics of other engines keep working.",
   "storage-tier-away":
     "Check the address, keys and bucket of the tier; the log has the cause. Topics grow on the disk meanwhile.",
   "event-loop-slow": "The node has more to do than one core can: move clients to another node, or look for one that floods it.",

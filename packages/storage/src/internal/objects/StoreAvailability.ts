@@ -81,7 +81,7 @@ export class StoreAvailability {
 
   private guarded<A>(read: Effect.Effect<A, ObjectStoreError>): Effect.Effect<A, ObjectStoreError> {
     const watch = Effect.forever(Effect.delay(this.check(), suspectAfterMs))
-    const watched = Effect.tapError(Effect.raceFirst(read, watch), (error) =>
+    const watched = Effect.tapError(Effect.raceFirst(Effect.interruptible(read), Effect.interruptible(watch)), (error) =>
       Effect.sync(() => {
         if (isOutage(error)) this.fault = error
       })
