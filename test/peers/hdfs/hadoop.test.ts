@@ -25,8 +25,16 @@ beforeAll(async () => {
   const main = fileURLToPath(new URL("MiniCluster.java", import.meta.url))
   hadoop = await startPeer("hadoop", () => ({
     command: "java",
-    args: ["-Xmx1g",
-      "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "--add-opens=java.base/java.lang=ALL-UNNAMED", "-cp", join(installed("hadoop"), "jars", "*"), main, String(port)],
+    args: [
+      "-Xmx1g",
+      "-XX:+UseSerialGC",
+      "-XX:TieredStopAtLevel=1",
+      "--add-opens=java.base/java.lang=ALL-UNNAMED",
+      "-cp",
+      join(installed("hadoop"), "jars", "*"),
+      main,
+      String(port)
+    ],
     env: { HADOOP_USER_NAME: "broker" },
     isReady: (output) => output.includes("data node on port")
   }))
