@@ -1,5 +1,5 @@
 /**
- * Builds the page for operators into `services/dashboard/dist`, and puts it beside the compiled server, whose package carries it. Does nothing
+ * Builds the page for operators into `services/dashboard/dist`, and puts it beside the compiled admin API, whose package carries it. Does nothing
  * where no file of it is newer than what was built. `node .ci/dashboard.mjs` does it alone.
  */
 import { cpSync, readdirSync, rmSync, statSync } from "node:fs"
@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url"
 
 const services = join(dirname(dirname(fileURLToPath(import.meta.url))), "services")
 const folder = join(services, "dashboard")
-const carried = join(services, "server", "dist", "dashboard")
+const carried = join(services, "..", "packages", "admin", "dist", "dashboard")
 const page = join(folder, "page")
 
 const newestMs = () =>

@@ -29,7 +29,7 @@ export const manifestOf = (folder) => {
     ...head,
     exports,
     files: ["dist", "src", "!dist/.tsbuildinfo"],
-    scripts: { prepack: folder === "services/server" ? "tsc -b && node ../../.ci/dashboard.mjs" : "tsc -b" },
+    scripts: { prepack: folder === "packages/admin" ? "tsc -b && node ../../.ci/dashboard.mjs" : "tsc -b" },
     ...(Object.keys(others).length > 0 ? { dependencies: others } : {}),
     ...(Object.keys(peers).length > 0 ? { peerDependencies: peers } : {}),
     ...(devDependencies === undefined ? {} : { devDependencies })

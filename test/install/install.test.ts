@@ -84,9 +84,9 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     }
   )
 
-  it("the package of the server carries the dashboard", async () => {
+  it("the package of the admin API carries the dashboard", async () => {
     const files = await new Promise<string>((resolve, reject) =>
-      execFile("tar", ["-tzf", tarball("effectmq-server")], (error, stdout) => (error === null ? resolve(stdout) : reject(error)))
+      execFile("tar", ["-tzf", tarball("effectmq-admin")], (error, stdout) => (error === null ? resolve(stdout) : reject(error)))
     )
     expect(files).toContain("package/dist/dashboard/index.html")
   })

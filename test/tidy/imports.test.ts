@@ -26,7 +26,8 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   kafka: [...waist, "metadata"],
   amqp: [...waist, "metadata"],
   testing: ["bytes", "schemas", "storage", "network", "raft"],
-  server: [...waist, "raft", "metadata", "mqtt", "kafka", "amqp"],
+  admin: [...waist, "metadata", "kafka", "amqp"],
+  server: [...waist, "raft", "metadata", "admin", "mqtt", "kafka", "amqp"],
   cli: ["bytes", "schemas", "server"],
   dashboard: []
 }

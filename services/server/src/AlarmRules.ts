@@ -26,7 +26,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Sessions } from "./admin/Sessions.js"
+import { Sessions } from "@effectmq/admin/Sessions"
 
 /** Where the rules read; all of it is in memory. */
 export interface AlarmSources {

@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { amqpLimits, amqpListeners } from "./AmqpListeners.js"
 import { amqpOptions } from "./AmqpSettings.js"
-import { NodeState } from "./NodeState.js"
+import { NodeState } from "@effectmq/admin/NodeState"
 
 /** What may change while the node runs is given as `live`, the listeners are as at start. */
 export const layer = (live: Live<Settings>, atStart: Resolved) =>

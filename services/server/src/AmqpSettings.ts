@@ -3,7 +3,7 @@
  */
 import type { AmqpOptions } from "@effectmq/amqp/connection/AmqpOptions"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { version } from "./Version.js"
+import { version } from "@effectmq/schemas/Version"
 
 export const amqpOptions = (settings: Settings): AmqpOptions => ({
   product: settings["amqp.product"],

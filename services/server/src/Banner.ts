@@ -4,8 +4,8 @@
 import { resolve } from "node:path"
 import type { AuthenticationMode, ListenerAddress } from "@effectmq/schemas/admin/Status"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import type { NodeStateService } from "./NodeState.js"
-import { version } from "./Version.js"
+import type { NodeStateService } from "@effectmq/admin/NodeState"
+import { version } from "@effectmq/schemas/Version"
 
 const names: Readonly<Record<string, string>> = {
   "mqtt.tcp": "MQTT",

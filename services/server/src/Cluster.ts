@@ -31,8 +31,8 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { times, timesAmongOthers } from "./ClusterTimes.js"
-import { NodeState } from "./NodeState.js"
-import { version } from "./Version.js"
+import { NodeState } from "@effectmq/admin/NodeState"
+import { version } from "@effectmq/schemas/Version"
 
 /** The data directory is that of a member of a cluster, and the settings do not say where to hear the others. */
 export class ClusterNotConfigured extends Data.TaggedError("ClusterNotConfigured")<{ readonly message: string }> {}

@@ -9,7 +9,7 @@ import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import { NodeState } from "./NodeState.js"
+import { NodeState } from "@effectmq/admin/NodeState"
 
 export type MetadataStanding = Pick<MetadataService, "fault" | "isStale" | "image">
 

@@ -10,7 +10,7 @@ import { overlay } from "@effectmq/schemas/config/DynamicSettings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
-import { clashes, configuredNow, ServerSettings } from "./ServerSettings.js"
+import { clashes, configuredNow, ServerSettings } from "@effectmq/admin/ServerSettings"
 
 export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer.scopedDiscard(
   Effect.gen(function* () {

@@ -9,10 +9,10 @@ import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { ConsumerGroups } from "./admin/ConsumerGroups.js"
+import { ConsumerGroups } from "@effectmq/admin/ConsumerGroups"
 import { kafkaLimits, kafkaListeners } from "./KafkaListeners.js"
 import { kafkaOptions } from "./KafkaSettings.js"
-import { NodeState } from "./NodeState.js"
+import { NodeState } from "@effectmq/admin/NodeState"
 
 /** What may change while the node runs is given as `live`, the listeners are as at start. */
 export const layer = (live: Live<Settings>, atStart: Resolved) =>

@@ -5,7 +5,7 @@
 import { AuthenticationFailed, Authenticator } from "@effectmq/security/Authenticator"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { isLoopback } from "./Loopback.js"
+import { isLoopback } from "@effectmq/network/Loopback"
 
 export const layer: Layer.Layer<Authenticator, never, Authenticator> = Layer.effect(
   Authenticator,

@@ -1,7 +1,7 @@
 /**
  * MQTT as the settings say: its listeners, its sessions for the admin API, and where it listens told to the node.
  */
-import { mergedSessions } from "./admin/Sessions.js"
+import { mergedSessions } from "@effectmq/admin/Sessions"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import * as MqttServer from "@effectmq/mqtt/MqttServer"
 import * as SessionStore from "@effectmq/mqtt/SessionStore"
@@ -10,12 +10,12 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { AdminServer } from "./admin/AdminServer.js"
-import { Sessions } from "./admin/Sessions.js"
+import { AdminServer } from "@effectmq/admin/AdminServer"
+import { Sessions } from "@effectmq/admin/Sessions"
 import { furtherListeners } from "./FurtherListeners.js"
 import { listenerLimits, mqttListeners } from "./MqttListeners.js"
 import { mqttOptions, sessionStoreOptions } from "./MqttSettings.js"
-import { NodeState } from "./NodeState.js"
+import { NodeState } from "@effectmq/admin/NodeState"
 import * as OtherProcesses from "./OtherProcesses.js"
 
 /** What the admin API sees of it. */

@@ -11,7 +11,7 @@ import { defaultWebSocketOptions } from "@effectmq/network/WebSocketOptions"
 import * as Data from "effect/Data"
 import * as Either from "effect/Either"
 import { connectionRate, proxyOptions, tlsOptions } from "./ListenerSettings.js"
-import { isLoopback } from "./Loopback.js"
+import { isLoopback } from "@effectmq/network/Loopback"
 
 export class OpenBeyondLoopback extends Data.TaggedError("OpenBeyondLoopback")<{
   readonly key: string

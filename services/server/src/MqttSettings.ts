@@ -7,7 +7,7 @@ import type { MqttOptions } from "@effectmq/mqtt/core/MqttOptions"
 import { defaultMqttOptions } from "@effectmq/mqtt/core/MqttOptions"
 import type { SessionStoreOptions } from "@effectmq/mqtt/SessionStore"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { version } from "./Version.js"
+import { version } from "@effectmq/schemas/Version"
 
 /** 0 is no limit. */
 const unlessZero = (value: number): number | undefined => (value === 0 ? undefined : value)

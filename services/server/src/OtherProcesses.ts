@@ -5,7 +5,7 @@ import * as Network from "@effectmq/network/Network"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { NodeState } from "./NodeState.js"
+import { NodeState } from "@effectmq/admin/NodeState"
 
 export interface OtherProcessesService {
   /** Says that this process has started, and waits until all have. */

@@ -10,11 +10,12 @@
  * | data | `data.dir` | `data.dir/process-K` |
  */
 import { join, resolve } from "node:path"
+import { processesIn, processFolder, processStep } from "@effectmq/admin/ProcessLayout"
 import { memberOfText } from "@effectmq/schemas/config/ClusterNodes"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 
-/** Between the numbers of a node's processes: a node's own number is smaller. */
-export const processStep = 100_000
+export { processesIn, processFolder, processStep }
+
 export const processesMax = 64
 
 export interface ProcessPart {
@@ -25,14 +26,6 @@ export interface ProcessPart {
   /** Generated at each start. It keeps other programs of this machine out where no cluster and no `cluster.secret` is configured. */
   readonly secret?: string
 }
-
-const folderPattern = /^process-(\d+)$/
-
-export const processFolder = (index: number): string => `process-${index}`
-
-/** How many processes have data, by the names in the data directory. */
-export const processesIn = (inDataDir: ReadonlyArray<string>): number =>
-  Math.max(1, ...inDataDir.map((name) => Number(folderPattern.exec(name)?.[1] ?? 1)))
 
 /** Why these settings cannot be run by so many processes; undefined: they can. `inDataDir`: names of what is there. */
 export const misfit = (settings: Settings, processes: number, inDataDir: ReadonlyArray<string>): string | undefined => {

@@ -11,7 +11,7 @@ import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import * as Either from "effect/Either"
 import { proxyOptions, tlsOptions } from "./ListenerSettings.js"
-import { isLoopback } from "./Loopback.js"
+import { isLoopback } from "@effectmq/network/Loopback"
 import { OpenBeyondLoopback } from "./MqttListeners.js"
 
 type Protocol = "amqp" | "kafka"

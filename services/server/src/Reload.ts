@@ -15,8 +15,8 @@ import * as Either from "effect/Either"
 import * as Queue from "effect/Queue"
 import type { Scope } from "effect/Scope"
 import process from "node:process"
-import type { NodeStateService } from "./NodeState.js"
-import { clashes, configuredNow, type ServerSettingsService } from "./ServerSettings.js"
+import type { NodeStateService } from "@effectmq/admin/NodeState"
+import { clashes, configuredNow, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
 
 /** The configuration as it is written now. */
 export type ReadAgain = Effect.Effect<Resolved, { readonly message: string }>

@@ -9,7 +9,7 @@ import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import { unreadableFiles } from "./ConfigFile.js"
-import { isLoopback } from "./Loopback.js"
+import { isLoopback } from "@effectmq/network/Loopback"
 import { OpenBeyondLoopback } from "./MqttListeners.js"
 
 type Problems = Effect.Effect<ReadonlyArray<string>, never, FileSystem.FileSystem>

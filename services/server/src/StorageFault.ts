@@ -5,7 +5,7 @@
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { NodeState } from "./NodeState.js"
+import { NodeState } from "@effectmq/admin/NodeState"
 
 export const layer: Layer.Layer<never, never, NodeState | ShardEngines> = Layer.effectDiscard(
   Effect.gen(function* () {

@@ -1,4 +1,2 @@
-/**
- * Version of this software, as in package.json.
- */
-export const version = "0.6.0"
+/** The import path of 0.5.0. */
+export * from "@effectmq/schemas/Version"

@@ -8,8 +8,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import * as AdminApi from "../src/admin/AdminApi.js"
-import * as AdminServer from "../src/admin/AdminServer.js"
+import * as AdminApi from "@effectmq/admin/AdminApi"
+import * as AdminServer from "@effectmq/admin/AdminServer"
 import { api, layer, parts } from "./adminHarness.js"
 
 const quick = { headersMs: 50, requestMs: 100, closeMs: 50 }

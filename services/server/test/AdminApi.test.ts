@@ -1,4 +1,4 @@
-import { NodeState } from "../src/NodeState.js"
+import { NodeState } from "@effectmq/admin/NodeState"
 import { Message } from "@effectmq/messaging/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -7,7 +7,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { request as httpRequest } from "node:http"
 import { type Answer, api, auditEvents, layer, request } from "./adminHarness.js"
-import { AdminServer } from "../src/admin/AdminServer.js"
+import { AdminServer } from "@effectmq/admin/AdminServer"
 
 const put = (body: unknown) => ({ method: "PUT", body })
 

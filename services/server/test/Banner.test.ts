@@ -1,7 +1,7 @@
 import { settingsWith } from "@effectmq/schemas/config/Settings"
 import { expect, it } from "vitest"
 import { bannerLines } from "../src/Banner.js"
-import type { NodeStateService } from "../src/NodeState.js"
+import type { NodeStateService } from "@effectmq/admin/NodeState"
 
 const state = (more: Partial<NodeStateService>): NodeStateService => ({
   startedAtMs: 0,

@@ -7,8 +7,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as Layer from "effect/Layer"
-import { AdminServer } from "../src/admin/AdminServer.js"
-import * as Watches from "../src/admin/Watches.js"
+import { AdminServer } from "@effectmq/admin/AdminServer"
+import * as Watches from "@effectmq/admin/Watches"
 import { api, layer } from "./adminHarness.js"
 
 /** The events of a stream, one by one; undefined once it has ended. */

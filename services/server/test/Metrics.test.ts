@@ -11,7 +11,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import * as Server from "../src/Server.js"
-import * as ServerSettings from "../src/ServerSettings.js"
+import * as ServerSettings from "@effectmq/admin/ServerSettings"
 
 const root = fileURLToPath(new URL("../../../", import.meta.url))
 const page = readFileSync(`${root}docs/operations/metrics.md`, "utf8")

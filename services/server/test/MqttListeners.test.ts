@@ -3,7 +3,7 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Either from "effect/Either"
 import { describe, expect, it } from "vitest"
 import { furtherListeners } from "../src/FurtherListeners.js"
-import { isLoopback } from "../src/Loopback.js"
+import { isLoopback } from "@effectmq/network/Loopback"
 import { mqttListeners } from "../src/MqttListeners.js"
 
 const places = (overrides: Partial<Settings>, open: boolean) =>

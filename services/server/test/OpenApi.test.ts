@@ -3,8 +3,8 @@
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { router } from "../src/admin/AdminApi.js"
-import { routes } from "../src/admin/Routes.js"
+import { router } from "@effectmq/admin/AdminApi"
+import { routes } from "@effectmq/admin/Routes"
 import { api, layer } from "./adminHarness.js"
 
 /** Every value below a key, anywhere in it. */

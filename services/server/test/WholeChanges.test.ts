@@ -6,7 +6,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { AdminServer } from "../src/admin/AdminServer.js"
+import { AdminServer } from "@effectmq/admin/AdminServer"
 import { api, auditEvents, layer } from "./adminHarness.js"
 
 /** Sends a request and hangs up before it can be answered. */

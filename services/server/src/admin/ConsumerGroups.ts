@@ -1,16 +1,2 @@
-/**
- * What the admin API needs to know of Kafka clients and their consumer groups. Adapter: `Kafka.layer`; tests bring their own.
- */
-import type { GroupOperations } from "@effectmq/kafka/groups/GroupOperations"
-import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
-import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import * as Context from "effect/Context"
-import type * as Effect from "effect/Effect"
-
-export interface ConsumerGroupsService {
-  /** Those of one tenant. */
-  groups(tenant: string): Effect.Effect<GroupOperations, StorageError | OffsetOutOfRange>
-  clients?(tenant: string): Iterable<ConnectedClient>
-}
-
-export class ConsumerGroups extends Context.Tag("@effectmq/server/ConsumerGroups")<ConsumerGroups, ConsumerGroupsService>() {}
+/** The import path of 0.5.0. */
+export * from "@effectmq/admin/ConsumerGroups"

@@ -9,9 +9,9 @@ import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { NodeState } from "../NodeState.js"
-import { processesIn, processFolder, processStep } from "../ProcessPart.js"
-import { ServerSettings } from "../ServerSettings.js"
+import { NodeState } from "./NodeState.js"
+import { processesIn, processFolder, processStep } from "./ProcessLayout.js"
+import { ServerSettings } from "./ServerSettings.js"
 import { AdminError } from "./AdminRequest.js"
 
 const silent = (index: number) =>

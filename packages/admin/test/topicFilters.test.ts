@@ -3,8 +3,8 @@
  */
 import { matches } from "@effectmq/security/core/FilterRelation"
 import { expect, it } from "vitest"
-import { expressionOf } from "../src/admin/import/permissionRules.js"
-import { topicFilters } from "../src/admin/import/topicFilters.js"
+import { expressionOf } from "../src/import/permissionRules.js"
+import { topicFilters } from "../src/import/topicFilters.js"
 
 it.each([
   ["", [], true],

@@ -6,11 +6,11 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import process from "node:process"
+import { memoryUsage } from "node:process"
 import { resolve } from "node:path"
-import { anyFaultOf, NodeState } from "../NodeState.js"
-import { ServerSettings } from "../ServerSettings.js"
-import { version } from "../Version.js"
+import { anyFaultOf, NodeState } from "./NodeState.js"
+import { ServerSettings } from "./ServerSettings.js"
+import { version } from "@effectmq/schemas/Version"
 import { ok } from "./AdminRequest.js"
 import { sumStatus } from "./sumFigures.js"
 
@@ -32,7 +32,7 @@ export const status = Effect.gen(function* () {
     authentication: state.authentication(),
     users: (yield* Metadata).image().usersByName.size,
     listeners: state.listeners,
-    residentMemoryBytes: process.memoryUsage.rss(),
+    residentMemoryBytes: memoryUsage.rss(),
     meters: Object.fromEntries([...meters.snapshot()].filter(([, value]) => Number.isFinite(value)))
   }
   if (state.ofProcesses === undefined) return answer

@@ -8,7 +8,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
-import { Sessions } from "./admin/Sessions.js"
+import { Sessions } from "./Sessions.js"
 import { ServerSettings } from "./ServerSettings.js"
 
 /** How many messages are cleared away at a time. */

@@ -11,8 +11,8 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import { runningEntries } from "../ConfigEntries.js"
-import { clashes, configuredNow, ServerSettings } from "../ServerSettings.js"
+import { runningEntries } from "./ConfigEntries.js"
+import { clashes, configuredNow, ServerSettings } from "./ServerSettings.js"
 import { AdminError, audited, badRequest, body, notFound, ofMetadata, ok, pathPart } from "./AdminRequest.js"
 
 const entries = Effect.map(ServerSettings, (settings) => runningEntries(configuredNow(settings), settings.overlaid.current))

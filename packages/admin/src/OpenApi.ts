@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as JSONSchema from "effect/JSONSchema"
 import type * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { version } from "../Version.js"
+import { version } from "@effectmq/schemas/Version"
 import { ok } from "./AdminRequest.js"
 import { type RouteWords, routes } from "./Routes.js"
 

@@ -6,7 +6,7 @@ import type { Alarm } from "@effectmq/metrics/Alarms"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import { NodeState } from "../NodeState.js"
+import { NodeState } from "./NodeState.js"
 import { ok } from "./AdminRequest.js"
 
 interface Answer {

@@ -8,7 +8,7 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { filterError } from "@effectmq/messaging/core/TopicFilter"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import { ServerSettings } from "../ServerSettings.js"
+import { ServerSettings } from "./ServerSettings.js"
 import { audited, badRequest, done, notFound, ok, pathPart, query, spaceOf, tenant } from "./AdminRequest.js"
 import { RetainedQuery } from "./Queries.js"
 

@@ -26,7 +26,7 @@ import {
   query,
   tenant
 } from "./AdminRequest.js"
-import { ServerSettings } from "../ServerSettings.js"
+import { ServerSettings } from "./ServerSettings.js"
 import { namesOf } from "./NamePages.js"
 import { NamesQuery, RecordsQuery } from "./Queries.js"
 import * as TopicShards from "./TopicShards.js"

@@ -7,7 +7,7 @@ import type { ConnectionProtocol, ConnectionSummary } from "@effectmq/schemas/ad
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { ServerSettings } from "../ServerSettings.js"
+import { ServerSettings } from "./ServerSettings.js"
 import { audited, done, knownTenant, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
 import { ConsumerGroups } from "./ConsumerGroups.js"
 import { firstOf } from "./NamePages.js"

@@ -1,8 +1,8 @@
 /** Several processes told as one. */
 import { expect, it } from "vitest"
-import { listOrders } from "../src/admin/ListOrder.js"
-import { together } from "../src/admin/OtherNodes.js"
-import { sumHistory, sumMetrics } from "../src/admin/sumFigures.js"
+import { listOrders } from "../src/ListOrder.js"
+import { together } from "../src/OtherNodes.js"
+import { sumHistory, sumMetrics } from "../src/sumFigures.js"
 
 it("adds up what counts and keeps the largest of what takes time", () => {
   const text = (count: number, seconds: number, label: string) =>

@@ -4,7 +4,7 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { anyFaultOf, NodeState, waitsForOf } from "../NodeState.js"
+import { anyFaultOf, NodeState, waitsForOf } from "./NodeState.js"
 
 export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/health/live", Effect.succeed(HttpServerResponse.unsafeJson({ status: "live" }))),

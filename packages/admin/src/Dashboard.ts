@@ -8,8 +8,8 @@ import type * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
 
-/** In a clone, in the package of the server, or beside a bundle. */
-const places = ["../../../dashboard/dist/", "../dashboard/", "./dashboard/"].map(
+/** In a clone, seen from this package or from the bundle; or installed beside this file. */
+const places = ["../../../services/dashboard/dist/", "../../../dashboard/dist/", "./dashboard/"].map(
   (place) => new URL(place, import.meta.url).pathname
 )
 

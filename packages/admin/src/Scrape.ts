@@ -2,7 +2,7 @@
  * `/metrics`: every meter in the text format of Prometheus, added up over the processes of this node.
  */
 import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
-import { NodeState } from "../NodeState.js"
+import { NodeState } from "./NodeState.js"
 import { sumMetrics } from "./sumFigures.js"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"

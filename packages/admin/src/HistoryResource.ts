@@ -1,7 +1,7 @@
 /**
  * `GET /history`: a sample of the node's figures every few seconds, kept for half an hour.
  */
-import process from "node:process"
+import { memoryUsage } from "node:process"
 import type { History as Answer, HistorySample } from "@effectmq/schemas/admin/History"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -11,8 +11,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
-import { NodeState } from "../NodeState.js"
-import { ServerSettings } from "../ServerSettings.js"
+import { NodeState } from "./NodeState.js"
+import { ServerSettings } from "./ServerSettings.js"
 import { ok } from "./AdminRequest.js"
 import { lookThrough } from "./NamePages.js"
 import { Sessions } from "./Sessions.js"
@@ -86,7 +86,7 @@ export const layer: Layer.Layer<History, never, Meters | Sessions | Metadata | S
         messagesIn: sum(inNames),
         messagesOut: sum(outNames),
         connections: now.get("effectmq_connections") ?? 0,
-        residentMemoryBytes: process.memoryUsage.rss(),
+        residentMemoryBytes: memoryUsage.rss(),
         waiting: yield* waitingNow(now),
         ...(syncMs === undefined ? {} : { syncMs }),
         ...(eventLoopSeconds === undefined ? {} : { eventLoopMs: 1000 * eventLoopSeconds }),

@@ -8,7 +8,7 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import { clear } from "../TenantRemoval.js"
+import { clear } from "./TenantRemoval.js"
 import { audited, body, created, done, notFound, ofMetadata, ok, pathPart } from "./AdminRequest.js"
 
 const summaryOf = ({ tenant, quota, defaultQueueType, createdAtMs }: Tenant): TenantSummary => ({

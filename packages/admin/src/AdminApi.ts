@@ -1,0 +1,160 @@
+/**
+ * Everything below `/api/v1`, one resource per file.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import type * as HttpApp from "@effect/platform/HttpApp"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { staleHeader } from "@effectmq/schemas/admin/AdminError"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import * as AclResource from "./AclResource.js"
+import { AdminCaller, mayAs } from "./AdminCaller.js"
+import { AdminError, headerBytesMax, ofMetadata } from "./AdminRequest.js"
+import * as AmqpResource from "./AmqpResource.js"
+import * as GroupsResource from "./GroupsResource.js"
+import { signInPath } from "./AdminGuard.js"
+import { AdminServer, type ApiApp, withErrors } from "./AdminServer.js"
+import * as AlarmsResource from "./AlarmsResource.js"
+import * as BackupResource from "./BackupResource.js"
+import * as BacklogResource from "./BacklogResource.js"
+import * as BansResource from "./BansResource.js"
+import * as ChangesResource from "./ChangesResource.js"
+import * as ClusterResource from "./ClusterResource.js"
+import * as ConfigResource from "./ConfigResource.js"
+import * as ConnectionsResource from "./ConnectionsResource.js"
+import * as DelayedResource from "./DelayedResource.js"
+import * as EventsResource from "./EventsResource.js"
+import * as HistoryResource from "./HistoryResource.js"
+import * as OpenApi from "./OpenApi.js"
+import * as OtherNodes from "./OtherNodes.js"
+import * as RetainedResource from "./RetainedResource.js"
+import * as SessionsResource from "./SessionsResource.js"
+import { routes } from "./Routes.js"
+import * as SignInResource from "./SignInResource.js"
+import * as StatusResource from "./StatusResource.js"
+import * as StorageResource from "./StorageResource.js"
+import * as TenantsResource from "./TenantsResource.js"
+import * as TopicsResource from "./TopicsResource.js"
+import * as UsersResource from "./UsersResource.js"
+import * as Watches from "./Watches.js"
+import * as WholeChanges from "./WholeChanges.js"
+
+/** Every route there is, in the words of `Routes`. */
+export const router = HttpRouter.concatAll(
+  SignInResource.router,
+  OpenApi.router,
+  EventsResource.router,
+  StatusResource.router,
+  ClusterResource.router,
+  BackupResource.router,
+  TenantsResource.router,
+  UsersResource.router,
+  AclResource.router,
+  BansResource.router,
+  TopicsResource.router,
+  StorageResource.router,
+  GroupsResource.router,
+  AmqpResource.router,
+  SessionsResource.router,
+  ConnectionsResource.router,
+  BacklogResource.router,
+  ChangesResource.router,
+  RetainedResource.router,
+  DelayedResource.router,
+  AlarmsResource.router,
+  HistoryResource.router,
+  ConfigResource.router
+)
+
+const prefix = "/api/v1"
+
+/** Roles hold here, whatever a page shows. */
+const allowed = HttpRouter.use(router, (handler) =>
+  Effect.gen(function* () {
+    const { route } = yield* HttpRouter.RouteContext
+    const wanted = routes[`${route.method} ${route.path.replace(prefix, "")}`]?.role ?? "administrator"
+    if (wanted !== "anybody" && !mayAs(yield* AdminCaller, wanted)) {
+      const message = `that takes the role ${wanted} in the admin API`
+      return yield* Effect.fail(new AdminError({ status: 403, error: "Forbidden", message }))
+    }
+    return yield* handler
+  })
+).pipe(HttpRouter.prefixAll(prefix))
+
+/** These speak of this node, or say themselves how far what they tell is confirmed. */
+const ownWords = [
+  signInPath,
+  "/api/v1/events",
+  "/api/v1/openapi.json",
+  "/api/v1/status",
+  "/api/v1/cluster",
+  "/api/v1/history",
+  "/api/v1/backup"
+]
+
+/**
+ * Whatever is read here is what the cluster last acknowledged, on whichever node it is asked. Where no majority confirms that, a
+ * change fails at once and a read is answered with what this node knew last, and says so.
+ */
+const confirmed = <E, R>(app: HttpApp.Default<E, R>) =>
+  Effect.gen(function* () {
+    const request = yield* HttpServerRequest.HttpServerRequest
+    // Whoever watches is told of the next change anyhow.
+    const { isWatching = false } = yield* AdminCaller
+    if (isWatching || ownWords.some((path) => request.url.startsWith(path))) return yield* app
+    const metadata = yield* Metadata
+    const synced = yield* Effect.either(metadata.sync)
+    if (Either.isRight(synced)) return yield* app
+    if (request.method !== "GET") return yield* Effect.fail(ofMetadata(synced.left))
+    return HttpServerResponse.setHeader(yield* app, staleHeader, synced.left.message)
+  })
+
+// A client id or topic in a path is as long as its name may be; the router's own bound is 100 characters.
+const routed = HttpRouter.withRouterConfig(allowed, { maxParamLength: headerBytesMax })
+const app = confirmed(routed)
+
+type Request = HttpServerRequest.HttpServerRequest
+type Needs = Exclude<Effect.Effect.Context<typeof app>, Request | Watches.Watches>
+
+/** Files and streams are fetched, not watched. */
+const unwatched = Object.entries(routes).flatMap(([route, { contentType }]) =>
+  contentType === undefined ? [] : [route.replace("GET ", "")]
+)
+
+/** What a path answers, as text. */
+const look =
+  (api: ApiApp): Watches.Look =>
+  (path, role) => {
+    if (unwatched.includes(path.replace(/\?.*/, ""))) {
+      const refusal = { error: "NotWatched", message: `${path} cannot be watched` }
+      return Effect.succeed({ status: 400, text: JSON.stringify(refusal) })
+    }
+    const request = HttpServerRequest.fromWeb(new Request(`http://localhost/api/v1${path}`))
+    return withErrors(api).pipe(
+      Effect.map(({ body, status }) => ({
+        status,
+        text: body._tag === "Uint8Array" ? Buffer.from(body.body).toString() : ""
+      })),
+      Effect.provideService(AdminCaller, { role, user: undefined, isWatching: true }),
+      Effect.provideService(HttpServerRequest.HttpServerRequest, request),
+      Effect.scoped
+    )
+  }
+
+/** Answers `/api/v1` while it lives. */
+export const layer = Layer.scopedDiscard(
+  Effect.gen(function* () {
+    const server = yield* AdminServer
+    const whole = yield* WholeChanges.make
+    const given = yield* Effect.context<Needs>()
+    const watches: Watches.WatchesService = yield* Watches.make((path, role) => look(api)(path, role))
+    const context = Context.add(given, Watches.Watches, watches)
+    const own = Effect.mapInputContext(whole(app), (request: Context.Context<Request>) => Context.merge(context, request))
+    const api = yield* OtherNodes.make(own)
+    yield* server.mount(api)
+  })
+).pipe(Layer.provide(HistoryResource.layer))

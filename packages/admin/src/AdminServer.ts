@@ -1,0 +1,214 @@
+/**
+ * The admin HTTP server. It is the first thing that runs and the last that stops: health and metrics answer while the node
+ * recovers and while it drains. `/api` answers once the parts behind it are there and `mount` was called.
+ */
+import { createServer, type RequestListener, type Server, type ServerOptions } from "node:http"
+import { createServer as createTlsServer, type Server as TlsServer } from "node:https"
+import type { AddressInfo } from "node:net"
+import type { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import type * as HttpApp from "@effect/platform/HttpApp"
+import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
+import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import type { RouteNotFound } from "@effect/platform/HttpServerError"
+import * as FileSystem from "@effect/platform/FileSystem"
+import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import * as Context from "effect/Context"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import type { Scope } from "effect/Scope"
+import { NodeState } from "./NodeState.js"
+import { follow } from "@effectmq/network/TlsCertificates"
+import type { TlsOptions } from "@effectmq/network/TlsOptions"
+import { AdminCaller } from "./AdminCaller.js"
+import { type Gate, guard, type SignInOptions } from "./AdminGuard.js"
+import * as Dashboard from "./Dashboard.js"
+import { AdminError, bodyBytesMax, errorResponse, headerBytesMax } from "./AdminRequest.js"
+import * as Health from "./Health.js"
+import * as Scrape from "./Scrape.js"
+import { SignIns } from "./SignIns.js"
+import { WrongGuesses } from "./WrongGuesses.js"
+
+export interface AdminServerOptions {
+  readonly host: string
+  readonly port: number
+  readonly token: string | undefined
+  /** Whether `/metrics` is served. */
+  readonly metrics: Options<boolean>
+  readonly signIn?: Options<SignInOptions>
+  /** Also listens there, with TLS. */
+  readonly tls?: AdminTls | undefined
+  readonly timeouts?: AdminTimeouts
+}
+
+export interface AdminTls {
+  readonly host: string
+  readonly port: number
+  readonly certificates: TlsOptions
+}
+
+/** How long others may take; nobody holds a connection, or the end of the node, for longer. */
+export interface AdminTimeouts {
+  /** Until the headers of a request have come. */
+  readonly headersMs: number
+  /** Until the whole request has come. */
+  readonly requestMs: number
+  /** Until what is being answered is done, once the server stops. */
+  readonly closeMs: number
+}
+
+export const defaultAdminTimeouts: AdminTimeouts = { headersMs: 10_000, requestMs: 30_000, closeMs: 2000 }
+
+export class AdminListenError extends Data.TaggedError("AdminListenError")<{ readonly message: string }> {}
+
+/** What answers below `/api/v1`. */
+export type ApiApp = HttpApp.Default<AdminError | RouteNotFound>
+
+export interface AdminServerService {
+  readonly host: string
+  /** The port that was bound, also where 0 was asked for. */
+  readonly port: number
+  /** Answers `/api/v1` until the scope ends. */
+  mount(app: ApiApp): Effect.Effect<void, never, Scope>
+  /** For those who sign people in. */
+  readonly gate?: Gate
+  /** Where it listens with TLS. */
+  readonly tls?: { readonly host: string; readonly port: number } | undefined
+}
+
+export class AdminServer extends Context.Tag("@effectmq/server/AdminServer")<AdminServer, AdminServerService>() {}
+
+const apiPrefix = "/api/v1/"
+const connectionsMax = 512
+
+const notServing = new AdminError({ status: 503, error: "NotServing", message: "the node does not serve yet, or no more" })
+
+/** Every failure as JSON; a defect is logged and told as no more than that. */
+export const withErrors = <R>(app: HttpApp.Default<AdminError | RouteNotFound, R>) =>
+  app.pipe(
+    Effect.catchTags({
+      AdminError: (error) => Effect.succeed(errorResponse(error)),
+      RouteNotFound: ({ request }) =>
+        Effect.succeed(
+          errorResponse(
+            new AdminError({ status: 404, error: "NotFound", message: `there is no ${request.method} ${request.url}` })
+          )
+        )
+    }),
+    Effect.catchAllDefect((defect) =>
+      Effect.as(
+        Effect.logError("a request to the admin API failed", defect),
+        errorResponse(
+          new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
+        )
+      )
+    )
+  )
+
+interface Bound {
+  readonly host: string
+  readonly port: number
+  /** Name of its keys. */
+  readonly setting: string
+  readonly timeouts: AdminTimeouts
+}
+
+const bound = ({ host, port, setting, timeouts }: Bound, make: (options: ServerOptions) => Server) => {
+  const { closeMs, headersMs, requestMs } = timeouts
+  return Effect.acquireRelease(
+    Effect.async<Server, AdminListenError>((resume) => {
+      const server = make({
+        maxHeaderSize: headerBytesMax,
+        headersTimeout: headersMs,
+        requestTimeout: requestMs,
+        connectionsCheckingInterval: Math.min(headersMs, 1000)
+      })
+      server.maxConnections = connectionsMax
+      server.once("error", (error: Error & { readonly code?: string }) => {
+        const isTaken = error.code === "EADDRINUSE"
+        const why = isTaken ? `the port is taken (EADDRINUSE); ${setting}.port chooses another` : error.message
+        const message = `the admin API cannot listen on ${host}:${port}: ${why}`
+        resume(Effect.fail(new AdminListenError({ message })))
+      })
+      server.listen({ port, host, exclusive: true }, () => resume(Effect.succeed(server)))
+    }),
+    (server) =>
+      Effect.async<void>((resume) => {
+        server.close(() => resume(Effect.void))
+      }).pipe(
+        // A connection that says nothing is not idle for `close`, which would wait for it. What ends a scope is not interrupted by itself.
+        Effect.interruptible,
+        Effect.timeoutOption(closeMs),
+        Effect.zipRight(Effect.sync(() => server.closeAllConnections()))
+      )
+  )
+}
+
+/** The same with TLS, by certificates that may change. */
+const boundWithTls = ({ certificates, host, port }: AdminTls, timeouts: AdminTimeouts, handler: RequestListener) =>
+  Effect.gen(function* () {
+    let server: TlsServer | undefined
+    const { first, reload } = yield* Effect.mapError(
+      follow(certificates, (context) => server?.setSecureContext(context)),
+      ({ message }) => new AdminListenError({ message: `the admin API cannot use TLS: ${message}` })
+    )
+    ;(yield* NodeState).certificates?.push(reload)
+    return yield* bound({ host, port, setting: "admin.tls", timeouts }, (options) => {
+      server = createTlsServer({ ...options, ...first }, handler)
+      return server
+    })
+  })
+
+const defaultSignIn: SignInOptions = { plainHttp: false, sessionMinutes: 480 }
+
+const make = (options: AdminServerOptions) =>
+  Effect.gen(function* () {
+    const { host, port, timeouts = defaultAdminTimeouts, tls } = options
+    const gate: Gate = {
+      token: options.token,
+      signIn: liveOf<SignInOptions>(options.signIn ?? defaultSignIn),
+      signIns: new SignIns(),
+      guesses: new WrongGuesses()
+    }
+    let api: ApiApp | undefined
+    const metrics = liveOf<boolean>(options.metrics)
+    const dashboard = yield* Effect.provide(Dashboard.make, NodeFileSystem.layer)
+    const healthAndMetrics = HttpRouter.concat(Health.router, Scrape.router)
+    const app = Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
+      request.url.startsWith(apiPrefix)
+        ? Effect.flatMap(guard(gate), (caller) => Effect.provideService(api ?? Effect.fail(notServing), AdminCaller, caller))
+        : (dashboard(request) ?? (metrics.current ? healthAndMetrics : Health.router))
+    )
+    const limited = HttpIncomingMessage.withMaxBodySize(withErrors(app), Option.some(FileSystem.Size(bodyBytesMax)))
+    const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(limited))
+    // Only now: a request that arrives before there is a handler is never answered.
+    const server = yield* bound({ host, port, setting: "admin.http", timeouts }, (options) => createServer(options, handler))
+    const tlsServer = tls && (yield* boundWithTls(tls, timeouts, handler))
+    const address = server.address() as AddressInfo
+    const tlsAddress = tlsServer?.address() as AddressInfo | undefined
+    const service: AdminServerService = {
+      host: address.address,
+      port: address.port,
+      gate,
+      tls: tlsAddress && { host: tlsAddress.address, port: tlsAddress.port },
+      mount: (mounted) =>
+        Effect.acquireRelease(
+          Effect.sync(() => {
+            api = mounted
+          }),
+          () =>
+            Effect.sync(() => {
+              api = undefined
+            })
+        )
+    }
+    return service
+  })
+
+export const layer = (options: AdminServerOptions): Layer.Layer<AdminServer, AdminListenError, NodeState | MetricsExporter> =>
+  Layer.scoped(AdminServer, make(options))

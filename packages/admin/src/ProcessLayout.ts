@@ -1,0 +1,14 @@
+/**
+ * Node ids and data folders of a node that runs in several processes (`effectmq start --processes N`).
+ */
+
+/** Between the numbers of a node's processes: a node's own number is smaller. */
+export const processStep = 100_000
+
+const folderPattern = /^process-(\d+)$/
+
+export const processFolder = (index: number): string => `process-${index}`
+
+/** How many processes have data, by the names in the data directory. */
+export const processesIn = (inDataDir: ReadonlyArray<string>): number =>
+  Math.max(1, ...inDataDir.map((name) => Number(folderPattern.exec(name)?.[1] ?? 1)))

@@ -1,0 +1,4 @@
+/**
+ * Version of this software, as in package.json.
+ */
+export const version = "0.6.0"
