@@ -7,14 +7,12 @@
  * - One timer a group, and none for a group that waits for nothing.
  * - Groups are bounded in number. One that nobody is in goes when its offsets are too old, or were deleted.
  */
-import { BytesError } from "@effectmq/bytes/BytesError"
-import { forEachRecord, type RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { ShardWriter } from "@effectmq/messaging/ShardWriter"
+import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { Time } from "@effectmq/messaging/Time"
-import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import { CoordinatorLog, type KeyedRecord } from "../internal/CoordinatorLog.js"
 import { type CountedGroup, GroupMemory } from "../internal/GroupMemory.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
@@ -89,17 +87,12 @@ interface Kept extends CountedGroup {
 
 type Done = (error: StorageError | undefined) => void
 
-interface Write {
-  readonly records: ReadonlyArray<readonly [key: Buffer, value: Buffer | undefined]>
-  readonly done: Done
-}
-
 const sweepIntervalMs = 60_000
 const removalsPerWrite = 256
 
 export class GroupCoordinator {
   private readonly groupsById = new Map<string, Kept>()
-  private readonly writer: ShardWriter<Write>
+  private readonly log: CoordinatorLog
   private readonly limits: GroupCoordinatorLimits
   private readonly memory: GroupMemory
   private sweptMs = 0
@@ -112,16 +105,7 @@ export class GroupCoordinator {
   ) {
     this.limits = { ...limits }
     this.memory = new GroupMemory(this.limits)
-    this.writer = new ShardWriter<Write>(
-      shard,
-      time,
-      (builder, { records }) => {
-        for (const [key, value] of records) builder.append(time.nowMs(), key, value)
-      },
-      (writes, _baseOffset, error) => {
-        for (const { done } of writes) done(error)
-      }
-    )
+    this.log = new CoordinatorLog(shard, time)
   }
 
   static open(
@@ -132,22 +116,7 @@ export class GroupCoordinator {
     return Effect.gen(function* () {
       const coordinator = new GroupCoordinator(shard, time, limits)
       const storedById = new Map<string, StoredGroup & { readonly sinceMs: number }>()
-      let unreadable = 0
-      yield* replayShard(shard, shard.startOffset(), (batch, fromOffset) =>
-        forEachRecord(batch, (record) => {
-          try {
-            if (record.offset >= fromOffset) coordinator.take(record, storedById)
-          } catch (error) {
-            // Earlier releases stored names that were too long for their field.
-            if (!(error instanceof BytesError)) throw error
-            unreadable++
-          }
-        })
-      )
-      if (unreadable > 0) {
-        const line = Effect.logWarning("records of consumer groups cannot be read, and are skipped")
-        yield* Effect.annotateLogs(line, { tenant: shard.id.tenant, count: unreadable })
-      }
+      yield* coordinator.log.replay("consumer groups", (record) => coordinator.take(record, storedById))
       coordinator.restore(storedById)
       return coordinator
     })
@@ -248,6 +217,13 @@ export class GroupCoordinator {
       if (known === undefined) this.endIfUnused(group)
       return "invalidCommitOffsetSize"
     }
+    this.storeOffsets(groupId, commits, done)
+    return undefined
+  }
+
+  /** Stores offsets that were checked before, also those of a transaction that has committed: nothing is refused any more. */
+  storeOffsets(groupId: string, commits: ReadonlyArray<OffsetCommit>, done: Done): void {
+    const group = this.groupsById.get(groupId) ?? this.begin(groupId)
     const records = commits.map(
       ({ committed, partition, topic }) => [offsetKey(groupId, topic, partition), encodeOffset(committed)] as const
     )
@@ -257,7 +233,6 @@ export class GroupCoordinator {
       this.memory.countOffsets(group)
       done(error)
     })
-    return undefined
   }
 
   /** Deletes an empty group with all its offsets. */
@@ -319,7 +294,7 @@ export class GroupCoordinator {
   close(): void {
     this.isClosed = true
     for (const group of this.groupsById.values()) group.disarm?.()
-    this.writer.flush()
+    this.log.flush()
   }
 
   private expired({ classic, offsets, sinceMs }: Kept, nowMs: number): ReadonlyArray<OffsetPlace> {
@@ -393,19 +368,16 @@ export class GroupCoordinator {
     }
   }
 
-  private write(group: Kept, records: Write["records"], done: Done): void {
+  private write(group: Kept, records: ReadonlyArray<KeyedRecord>, done: Done): void {
     if (records.length === 0) return done(undefined)
     const waiting: Array<() => void> = []
     group.writes++
     group.waiting = waiting
-    this.writer.append({
-      records,
-      done: (error) => {
-        group.writes--
-        if (this.isClosed) return
-        done(error)
-        for (const callback of waiting.splice(0)) callback()
-      }
+    this.log.write(records, (error) => {
+      group.writes--
+      if (this.isClosed) return
+      done(error)
+      for (const callback of waiting.splice(0)) callback()
     })
   }
 

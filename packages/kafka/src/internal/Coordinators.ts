@@ -66,6 +66,9 @@ export class Coordinators {
 
   readonly commit: GroupCoordinator["commit"] = (id, ...rest) => (this.has(id) ? this.of(id)?.commit(id, ...rest) : gone)
 
+  /** Of a group that was looked up in this turn. */
+  readonly storeOffsets: GroupCoordinator["storeOffsets"] = (id, ...rest) => this.of(id)?.storeOffsets(id, ...rest)
+
   readonly remove: GroupCoordinator["remove"] = (id, done) => (this.has(id) ? this.of(id)?.remove(id, done) : "groupIdNotFound")
 
   /** Of a group that was looked up in this turn. */
