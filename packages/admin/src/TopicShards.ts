@@ -4,10 +4,11 @@
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { TopicPartition, TopicRecord, TopicRecords } from "@effectmq/schemas/admin/Topics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { batchBaseOffset, batchIsControl } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import { TopicPartitions } from "@effectmq/messaging/TopicPartitions"
+import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { keyTest } from "@effectmq/storage/KeyPatterns"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -89,7 +90,7 @@ const recordOf = (cursor: RecordCursor, headers = headersOf(cursor)): TopicRecor
 
 /**
  * Up to `limit` records from an offset on; an offset before the first that is kept means that one. `key` is a pattern: others are left out,
- * and where they are many the answer may end before there are `limit`.
+ * and where they are many the answer may end before there are `limit`. It also ends at an open transaction.
  */
 export const read = (
   topic: Topic,
@@ -116,8 +117,9 @@ export const read = (
     const keyPatterns = from.key === undefined ? undefined : [from.key]
     const isWanted = keyPatterns === undefined ? () => true : keyTest(keyPatterns)
     const isRoom = () => records.length < from.limit && bytes < answerBytesMax
-    for (let reads = 0; shard !== undefined && nextOffset < endOffset && isRoom() && reads < readsMax; reads++) {
-      const result = yield* shard.read(nextOffset, { bytesMax: readBytesMax, keyPatterns }).pipe(
+    const reader = shard && new CommittedReader(shard)
+    for (let reads = 0; reader !== undefined && nextOffset < endOffset && isRoom() && reads < readsMax; reads++) {
+      const result = yield* reader.read(nextOffset, { bytesMax: readBytesMax, keyPatterns }).pipe(
         Effect.catchTags({
           StorageError: (error) => Effect.fail(refused(error)),
           OffsetOutOfRange: ({ offset }) => Effect.fail(trimmed(offset))
@@ -127,7 +129,6 @@ export const read = (
       nextOffset = Math.max(result.nextOffset, nextOffset)
       if (result.batches.length === 0 && result.nextOffset <= wanted) break
       reading: for (const batch of result.batches) {
-        if (batchIsControl(batch)) continue
         const cursor = new RecordCursor(yield* unpacked(batch))
         while (cursor.next()) {
           if (cursor.offset < wanted || !isWanted(cursor.key ?? noKey)) continue

@@ -2,7 +2,9 @@
  * Reads on in a shard whenever more of it has committed, whoever appended that, one read at a time.
  *
  * Invariant: the reader is given every committed batch from `position` on, in order, unless somebody else moves `position` past it.
+ * Aborted transactions are left out, and an open one is waited for.
  */
+import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -21,6 +23,7 @@ const retryMs = 1000
 export class ShardFollower {
   private reading = false
   private stopped = false
+  private readonly committed: CommittedReader
   private readonly stopListening: () => void
 
   constructor(
@@ -31,6 +34,7 @@ export class ShardFollower {
     public position: number,
     private readonly reader: ShardReader
   ) {
+    this.committed = new CommittedReader(shard)
     this.stopListening = shard.onCommitted(() => this.wake())
   }
 
@@ -47,12 +51,12 @@ export class ShardFollower {
   }
 
   private get isBehind(): boolean {
-    return !this.stopped && this.position < this.reader.limit()
+    return !this.stopped && this.position < this.reader.limit() && this.committed.hasMore(this.position)
   }
 
   private readonly readOnce: Effect.Effect<void, StorageError | OffsetOutOfRange> = Effect.suspend(() => {
     const from = this.position
-    return Effect.map(this.shard.read(from, readOptions), ({ batches, nextOffset }) => {
+    return Effect.map(this.committed.read(from, readOptions), ({ batches, nextOffset }) => {
       // Somebody else went on meanwhile, or all of it is over.
       if (this.stopped || this.position !== from) return
       const until = Math.min(nextOffset, this.reader.limit())

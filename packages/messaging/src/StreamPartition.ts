@@ -8,7 +8,7 @@
  *   only when all that was read is: the partition's own log holds what has to wait.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { batchIsControl, batchIsRouted, routedAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { batchIsRouted, routedAttribute } from "@effectmq/schemas/record/RecordBatch"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
@@ -148,7 +148,7 @@ export class StreamPartition implements Acknowledger {
   private take(readers: StreamReaders, batches: ReadonlyArray<Uint8Array>, from: number, until: number): void {
     this.safePosition = from
     for (const batch of batches) {
-      if (batchIsRouted(batch) || batchIsControl(batch)) continue
+      if (batchIsRouted(batch)) continue
       try {
         this.relay(readers, decompressBatch(batch), from, until)
       } catch (error) {

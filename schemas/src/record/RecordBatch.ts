@@ -53,6 +53,10 @@ export const batchLayout = {
 /** The bit of `attributes` that says that a batch is routed. */
 export const routedAttribute = 0x4000
 
+/** The bits of `attributes` that say that a batch belongs to a transaction, and that it is the marker that ends one. */
+export const transactionalAttribute = 0x10
+export const controlAttribute = 0x20
+
 /** The bit of `attributes` that says that `baseTimestamp` is the time from which compaction removes the batch's tombstones [KIP-534]. */
 export const deleteHorizonAttribute = 0x40
 
@@ -130,6 +134,12 @@ export const batchIsRouted = (bytes: Uint8Array, at = 0): boolean => (bytes[at +
 
 /** Whether the batch says how a transaction ended, and holds no messages. */
 export const batchIsControl = (bytes: Uint8Array, at = 0): boolean => (bytes[at + batchLayout.attributes + 1] & 0x20) !== 0
+
+/** Whether the batch belongs to a transaction: as records, or as its marker. */
+export const batchIsTransactional = (bytes: Uint8Array, at = 0): boolean =>
+  (bytes[at + batchLayout.attributes + 1] & transactionalAttribute) !== 0
+
+export const batchProducerId = (bytes: Uint8Array, at = 0): number => int64(bytes, at + batchLayout.producerId)
 
 /** The header of the batch that begins at `at`; its 61 bytes must be there, nothing is checked. */
 export const readBatchHeader = (bytes: Uint8Array, at = 0): BatchHeader => {

@@ -4,9 +4,9 @@
  * Each consumer has a place of its own. An acknowledgement makes room for another message and says nothing else; what a consumer gives
  * back it has had.
  */
-import { batchIsControl } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -52,6 +52,7 @@ class StreamReader implements Subscription {
 
   constructor(
     readonly stream: StreamQueue,
+    readonly committed: CommittedReader,
     readonly consumer: Consumer,
     readonly options: ConsumeOptions,
     /** Where the next read begins; undefined until it is found. */
@@ -196,7 +197,7 @@ export class StreamQueue implements Queue, TurnTaker {
 
   consume(consumer: Consumer, options: ConsumeOptions): Subscription {
     const start = options.start ?? { at: "next" }
-    const reader = new StreamReader(this, consumer, options, this.offsetOf(start))
+    const reader = new StreamReader(this, new CommittedReader(this.shard), consumer, options, this.offsetOf(start))
     this.readers.add(reader)
     this.findTime(reader)
     this.wake()
@@ -235,9 +236,9 @@ export class StreamQueue implements Queue, TurnTaker {
     }
     const { shard } = this
     const from = Math.max(reader.nextOffset, shard.startOffset())
-    if (from >= shard.committedOffset()) return
+    if (!reader.committed.hasMore(from)) return
     reader.isReading = true
-    const reading = shard.read(from, { bytesMax: readBytesMax }).pipe(
+    const reading = reader.committed.read(from, { bytesMax: readBytesMax }).pipe(
       // Retention was faster: it goes on with what is left.
       Effect.catchTag("OffsetOutOfRange", () => Effect.succeed({ batches: [], nextOffset: from }))
     )
@@ -248,8 +249,6 @@ export class StreamQueue implements Queue, TurnTaker {
   }
 
   private take(reader: StreamReader, batch: Uint8Array, from: number): void {
-    // The marks that end transactions of Kafka producers are for nobody to read.
-    if (batchIsControl(batch)) return
     const cursor = new RecordCursor(decompressBatch(batch))
     while (cursor.next()) {
       if (cursor.offset < from) continue

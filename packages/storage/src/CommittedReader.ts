@@ -1,0 +1,91 @@
+/**
+ * Reads a shard as a `read_committed` consumer sees it: without markers and aborted batches, and no further than the first batch of an open
+ * transaction. Everything that gives a topic's records to clients reads through one.
+ *
+ * It needs nothing but the shard. At a transactional batch it reads ahead to the producer's next marker, and keeps what it saw on the way
+ * for the batches that follow. A shard without transactions costs one bit test per batch.
+ */
+import {
+  batchBaseOffset,
+  batchEndOffset,
+  batchIsControl,
+  batchIsTransactional,
+  batchProducerId,
+  batchRecordCount
+} from "@effectmq/schemas/record/RecordBatch"
+import * as Effect from "effect/Effect"
+import type { ReadOptions, ReadResult, Shard } from "./Shard.js"
+import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
+import { TransactionIndex, type TransactionOutcome } from "./TransactionIndex.js"
+
+/** Holds fewer transactions than an index keeps, so one read never pushes out the marker that was looked for. */
+const aheadOptions: ReadOptions = { bytesMax: 512 * 1024 }
+
+class Lookahead extends TransactionIndex {
+  endOffset: number
+
+  constructor(first: Uint8Array) {
+    super(batchBaseOffset(first))
+    this.take(first)
+    this.endOffset = batchEndOffset(first)
+  }
+
+  extend({ batches, nextOffset }: ReadResult): void {
+    for (const batch of batches) if (batchBaseOffset(batch) >= this.endOffset) this.take(batch)
+    this.endOffset = Math.max(this.endOffset, nextOffset)
+  }
+
+  outcomeOfBatch(batch: Uint8Array): TransactionOutcome | undefined {
+    const offset = batchBaseOffset(batch)
+    return offset < this.endOffset ? this.outcomeOf(batchProducerId(batch), offset) : undefined
+  }
+}
+
+const concernsTransaction = (batch: Uint8Array): boolean => batchIsTransactional(batch) || batchIsControl(batch)
+
+/** One for each position that is read on its own: readers that share one are served correctly, but read ahead more often. */
+export class CommittedReader {
+  private lookahead: Lookahead | undefined
+  /** Where the last read met an open transaction, and how far its marker was looked for. */
+  private blockedOffset = -1
+  private searchedOffset = -1
+
+  constructor(private readonly shard: Shard) {}
+
+  /** Whether a read from there may get further now. Ask again when the shard has committed more. */
+  hasMore(fromOffset: number): boolean {
+    return (fromOffset === this.blockedOffset ? this.searchedOffset : fromOffset) < this.shard.committedOffset()
+  }
+
+  /** As `Shard.read`, but there may be no batches. `nextOffset` is `fromOffset` while a transaction is open there. */
+  read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+    const reading = this.shard.read(fromOffset, fromOffset === this.blockedOffset ? { bytesMax: 1 } : options)
+    return Effect.flatMap(reading, (result) =>
+      result.batches.some(concernsTransaction) ? this.sift(result, fromOffset) : Effect.succeed(result)
+    )
+  }
+
+  private sift(result: ReadResult, fromOffset: number): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+    return Effect.gen(this, function* () {
+      const batches: Array<Uint8Array> = []
+      let ahead = this.lookahead
+      for (const batch of result.batches) {
+        if (batchIsControl(batch) || batchRecordCount(batch) === 0) continue
+        let outcome = batchIsTransactional(batch) ? ahead?.outcomeOfBatch(batch) : "committed"
+        while (outcome === undefined || outcome === "open") {
+          if (ahead === undefined || outcome === undefined) this.lookahead = ahead = new Lookahead(batch)
+          if (ahead.endOffset >= this.shard.committedOffset()) {
+            this.blockedOffset = Math.max(fromOffset, batchBaseOffset(batch))
+            this.searchedOffset = ahead.endOffset
+            return { batches, nextOffset: this.blockedOffset }
+          }
+          ahead.extend(yield* this.shard.read(ahead.endOffset, aheadOptions))
+          outcome = ahead.outcomeOfBatch(batch)
+        }
+        if (outcome === "committed") batches.push(batch)
+      }
+      if (fromOffset === this.blockedOffset) this.blockedOffset = -1
+      return { batches, nextOffset: result.nextOffset }
+    })
+  }
+}
