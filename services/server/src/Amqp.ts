@@ -5,7 +5,7 @@ import * as AmqpServer from "@effectmq/amqp/AmqpServer"
 import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
 import * as Queues from "@effectmq/amqp/Queues"
 import type { ListenerLimits } from "@effectmq/network/ListenOptions"
-import * as Network from "@effectmq/network/Network"
+import * as Machine from "./Machine.js"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
@@ -42,7 +42,7 @@ export const layer = (live: Live<Settings>, atStart: Resolved) =>
         Layer.provideMerge(server),
         Layer.provide(
           Layer.mergeAll(
-            Network.layer,
+            Machine.network,
             MetadataDefinitions.layer,
             Queues.layer({ durability: live.map((now) => now["amqp.queues.durability"]) })
           )

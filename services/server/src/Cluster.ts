@@ -18,19 +18,17 @@ import { Waits } from "@effectmq/metadata/Waits"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as Relay from "@effectmq/network/Relay"
-import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import { RaftStore } from "@effectmq/raft/RaftStore"
 import * as RpcRaftTransport from "@effectmq/raft/RpcRaftTransport"
-import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import { membersOf } from "@effectmq/schemas/config/ClusterNodes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { times, timesAmongOthers } from "./ClusterTimes.js"
+import * as Machine from "./Machine.js"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { version } from "@effectmq/schemas/Version"
 
@@ -40,7 +38,8 @@ export class ClusterNotConfigured extends Data.TaggedError("ClusterNotConfigured
 /** Of `raft.sqlite` in the data directory. */
 const storeFile = (settings: Settings): string => join(settings["data.dir"], "raft.sqlite")
 
-export const raftStore = (settings: Settings) => SqliteRaftStore.layer({ filename: storeFile(settings) })
+export const raftStore = (settings: Settings) =>
+  Machine.adapter((machine) => machine.raftStore({ filename: storeFile(settings) }))
 
 /** Where the others reach this node. */
 const addressOf = (settings: Settings): string => {
@@ -54,7 +53,7 @@ const addressOf = (settings: Settings): string => {
 const store = (settings: Settings, member: Member) => {
   const isAlone = !settings["cluster.join"] && settings["cluster.nodes"].length <= 1
   const filename = join(settings["data.dir"], "metadata.sqlite")
-  return EventStoreImport.layer({ filename, member, isAlone }, raftStore(settings)).pipe(Layer.provide(NodeDisk.layer))
+  return EventStoreImport.layer({ filename, member, isAlone }, raftStore(settings)).pipe(Layer.provide(Machine.disk))
 }
 
 const nodeOf = (settings: Settings) => ({
@@ -105,13 +104,15 @@ const transport = (settings: Settings, belonging: Belonging) => Layer.provideMer
 
 /** The nodes do not share the limits of clients: a flood of those must not cut a node off. */
 const nodeSockets = (settings: Settings, belonging: Belonging) =>
-  SocketNodeTransport.layer({
-    nodeId: settings["node.id"],
-    belonging: belonging.now,
-    listen: { host: settings["cluster.rpc.host"], port: settings["cluster.rpc.port"], portSetting: "cluster.rpc.port" },
-    secret: settings["cluster.secret"] ?? "",
-    tls: tlsOf(settings)
-  }).pipe(Layer.provide(ConnectionLimits.layer()))
+  Machine.adapter((machine) =>
+    machine.nodeTransport({
+      nodeId: settings["node.id"],
+      belonging: belonging.now,
+      listen: { host: settings["cluster.rpc.host"], port: settings["cluster.rpc.port"], portSetting: "cluster.rpc.port" },
+      secret: settings["cluster.secret"] ?? "",
+      tls: tlsOf(settings)
+    })
+  ).pipe(Layer.provide(ConnectionLimits.layer()))
 
 const told = Layer.effectDiscard(
   Effect.gen(function* () {

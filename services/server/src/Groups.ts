@@ -13,6 +13,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Machine from "./Machine.js"
 import { processStep } from "./ProcessPart.js"
 
 export const layer = (
@@ -22,7 +23,7 @@ export const layer = (
   Layer.unwrapEffect(
     Effect.gen(function* () {
       if (settings["cluster.nodes"].length === 0 && (yield* Metadata).image().groupsById.size === 0) return Layer.empty
-      const MovingGroups = yield* Effect.promise(() => import("@effectmq/cluster/MovingGroups"))
+      const MovingGroups = yield* Machine.load(() => import("@effectmq/cluster/MovingGroups"))
       const nodeId = settings["node.id"]
       const isProcess = settings["cluster.observer"] && nodeId > processStep
       const isFounder = !settings["cluster.join"] && settings["cluster.nodes"].length >= 3

@@ -3,7 +3,7 @@
  */
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
 import type { ListenerLimits } from "@effectmq/network/ListenOptions"
-import * as Network from "@effectmq/network/Network"
+import * as Machine from "./Machine.js"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
@@ -38,6 +38,6 @@ export const layer = (live: Live<Settings>, atStart: Resolved) =>
           configure(limits.current)
         })
       )
-      return Layer.merge(groups, told).pipe(Layer.provide(server), Layer.provide(Network.layer))
+      return Layer.merge(groups, told).pipe(Layer.provide(server), Layer.provide(Machine.network))
     })
   )

@@ -10,7 +10,6 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { AdminServer } from "@effectmq/admin/AdminServer"
 import { Sessions } from "@effectmq/admin/Sessions"
 import { furtherListeners } from "./FurtherListeners.js"
 import { listenerLimits, mqttListeners } from "./MqttListeners.js"
@@ -33,13 +32,10 @@ export const layer = (live: Live<Settings>, atStart: Resolved) =>
     Effect.gen(function* () {
       const settings = live.current
       const state = yield* NodeState
-      const admin = yield* AdminServer
       const authenticator = yield* Authenticator
       const open = authenticator.open()
       const listeners = yield* mqttListeners(settings, open)
       state.authentication = () => (authenticator.open() ? "open" : settings["auth.allowAnonymous"] ? "anonymous" : "users")
-      state.listeners.push({ name: "admin.http", host: admin.host, port: admin.port })
-      if (admin.tls !== undefined) state.listeners.push({ name: "admin.tls", ...admin.tls })
       const opened = [...listeners.map(({ options }) => options), ...furtherListeners(atStart, listeners)]
       const server = MqttServer.layer({ mqtt: live.map(mqttOptions), listeners: opened })
       const limits = live.map(listenerLimits)

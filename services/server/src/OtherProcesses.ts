@@ -6,6 +6,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NodeState } from "@effectmq/admin/NodeState"
+import * as Machine from "./Machine.js"
 
 export interface OtherProcessesService {
   /** Says that this process has started, and waits until all have. */
@@ -31,4 +32,4 @@ export const layerNetwork = Layer.effect(
     }).pipe(Effect.once)
     return Network.Network.of({ listen: (options, acceptor) => Effect.zipRight(wait, network.listen(options, acceptor)) })
   })
-).pipe(Layer.provide(Network.layer))
+).pipe(Layer.provide(Machine.network))

@@ -20,6 +20,7 @@ import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "@effectmq/admin/AdminApi"
 import * as AdminServer from "@effectmq/admin/AdminServer"
@@ -66,6 +67,15 @@ const admin = (settings: Settings, live: Live<Settings>) =>
     metrics: live.map((now) => now["metrics.enabled"])
   })
 
+const adminListeners = Layer.effectDiscard(
+  Effect.gen(function* () {
+    const { host, port, tls } = yield* AdminServer.AdminServer
+    const { listeners } = yield* NodeState.NodeState
+    listeners.push({ name: "admin.http", host, port })
+    if (tls !== undefined) listeners.push({ name: "admin.tls", ...tls })
+  })
+)
+
 /** 0 is no limit. */
 const connectionLimits = (settings: Settings) => ({
   memoryBytesMax: memoryBytesMax(settings),
@@ -80,15 +90,17 @@ export type Replaced = Layer.Layer<
   Security.SecurityParts | Metadata | Controller | Meters | ShardEngines
 >
 
+const common = (serverSettings: ServerSettingsService) =>
+  Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, Layer.succeed(ServerSettings, serverSettings))
+
 /** What may change while the node runs is given as `live`, the rest as it is at start. */
-export const layer = (serverSettings: ServerSettingsService, replaced: Replaced = Layer.empty) => {
+const roles = (serverSettings: ServerSettingsService, replaced: Replaced) => {
   const { live } = serverSettings
   const possible = connectionsPossible(openFilesMax())
   const liveWithRoom = live.map((settings) => withRoom(settings, possible))
   const { settings } = serverSettings.atStart
   const shared = new SharedStores(settings["node.id"])
-  return AdminApi.layer.pipe(
-    Layer.provideMerge(Groups.started),
+  return Groups.started.pipe(
     Layer.provideMerge(
       Layer.mergeAll(AlarmRules.layer(liveWithRoom), ClusterAlarms.layer, StorageFault.layer, TenantRemoval.layer)
     ),
@@ -106,8 +118,21 @@ export const layer = (serverSettings: ServerSettingsService, replaced: Replaced 
     Layer.provideMerge(Cluster.layer(settings)),
     Layer.provideMerge(Storage.layer(live, shared)),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits))),
-    Layer.provideMerge(Layer.mergeAll(admin(settings, live), Alarms.layer(), ProcessMeters.layer())),
-    Layer.provideMerge(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, Layer.succeed(ServerSettings, serverSettings))),
+    Layer.provideMerge(Alarms.layer())
+  )
+}
+
+/** All but the admin API, the meters of the process and the lock of the data directory: what runs on any `Machine`. */
+export const node = (serverSettings: ServerSettingsService, replaced: Replaced = Layer.empty) =>
+  Layer.provideMerge(roles(serverSettings, replaced), common(serverSettings))
+
+export const layer = (serverSettings: ServerSettingsService, replaced: Replaced = Layer.empty) => {
+  const { settings } = serverSettings.atStart
+  return AdminApi.layer.pipe(
+    Layer.provideMerge(roles(serverSettings, replaced)),
+    Layer.provide(adminListeners),
+    Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
+    Layer.provideMerge(common(serverSettings)),
     // Before the first port is bound: a second start on the same data is told so, and not that a port is taken.
     Layer.provideMerge(DirectoryLock.layer(resolve(settings["data.dir"])))
   )

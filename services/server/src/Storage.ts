@@ -11,8 +11,9 @@ import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type * as Layer from "effect/Layer"
+import * as Layer from "effect/Layer"
 import * as HdfsStorage from "./HdfsStorage.js"
+import * as Machine from "./Machine.js"
 import * as S3Storage from "./S3Storage.js"
 import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import { withTier } from "./StorageTier.js"
@@ -27,13 +28,13 @@ const others = (live: Live<Settings>, shared: SharedStores): ReadonlyArray<Layer
   ].filter((engine) => engine !== undefined)
 
 const file = (live: Live<Settings>): Layer.Layer<ShardEngine, StorageError> =>
-  FileEngine.layer(
+  FileEngine.layerDisk(
     live.map((now) => ({
       directory: join(now["data.dir"], "shards"),
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
       segmentBytes: now["storage.segmentBytes"]
     }))
-  )
+  ).pipe(Layer.provide(Machine.disk))
 
 export const layer = (live: Live<Settings>, shared: SharedStores) =>
   ShardEngines.layer({

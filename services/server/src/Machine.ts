@@ -1,0 +1,46 @@
+/**
+ * What a node uses of the machine under it. It is this host, unless a simulation provides another: see docs/simulation.md.
+ */
+import type { Meters } from "@effectmq/metrics/Meters"
+import type { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
+import type { ListenError } from "@effectmq/network/ListenError"
+import * as Network from "@effectmq/network/Network"
+import type { NodeTransport } from "@effectmq/network/NodeTransport"
+import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
+import type { RaftStore, RaftStoreError } from "@effectmq/raft/RaftStore"
+import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
+import type { Disk } from "@effectmq/storage/Disk"
+import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+
+export interface MachineService {
+  readonly disk: Layer.Layer<Disk>
+  /** For clients. */
+  readonly network: Layer.Layer<Network.Network, never, ConnectionLimits | Meters>
+  nodeTransport(options: SocketNodeTransport.SocketNodeTransportOptions): Layer.Layer<NodeTransport, ListenError, Meters>
+  raftStore(options: SqliteRaftStore.SqliteRaftStoreOptions): Layer.Layer<RaftStore, RaftStoreError>
+  /** Runs an `import()`. */
+  load<A>(module: () => Promise<A>): Promise<A>
+}
+
+export class Machine extends Context.Reference<Machine>()("@effectmq/server/Machine", {
+  defaultValue: (): MachineService => ({
+    disk: NodeDisk.layer,
+    network: Network.layer,
+    nodeTransport: SocketNodeTransport.layer,
+    raftStore: SqliteRaftStore.layer,
+    load: (module) => module()
+  })
+}) {}
+
+export const adapter = <A, E, R>(choose: (machine: MachineService) => Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
+  Layer.unwrapEffect(Effect.map(Machine, choose))
+
+export const disk = adapter((machine) => machine.disk)
+
+export const network = adapter((machine) => machine.network)
+
+export const load = <A>(module: () => Promise<A>): Effect.Effect<A> =>
+  Effect.flatMap(Machine, (machine) => Effect.promise(() => machine.load(module)))
