@@ -11,7 +11,7 @@ import { Ledger, type QoS } from "./Ledger.js"
 import { ModelClient } from "./ModelClient.js"
 import { type Action, makePlan, type Plan, retainedTopic } from "./Plan.js"
 import { type PortWraps, SimNode, type SimNodeOptions } from "./SimNode.js"
-import { SlowDisk } from "./SlowDisk.js"
+import { SlowDisk } from "@effectmq/testing/SlowDisk"
 
 /** Anew for every start of the node. */
 export type SimulationOptions = PortWraps

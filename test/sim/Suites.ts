@@ -10,6 +10,7 @@ import { simulateMetadata } from "./metadata/MetadataSimulation.js"
 import { simulateBroker } from "./broker/BrokerSimulation.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
 import { simulateQueue } from "./queues/QueueSimulation.js"
+import { simulateServer } from "./ServerSimulation.js"
 import { simulate } from "./Simulation.js"
 
 export interface Ran {
@@ -31,6 +32,8 @@ type Outcome = Omit<Ran, "simulatedMs" | "cpuSeconds" | "begunAtMs" | "endedAtMs
 }
 
 export const suites = {
+  /** A cluster as the server composes it, with clients of all protocols. */
+  server: simulateServer,
   /** A broker that crashes. */
   node: simulate,
   /** The same with Kafka clients. */

@@ -25,7 +25,7 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   mqtt: waist,
   kafka: [...waist, "metadata"],
   amqp: [...waist, "metadata"],
-  testing: ["bytes", "schemas", "storage", "network", "raft"],
+  testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster"],
   admin: [...waist, "metadata", "kafka", "amqp"],
   server: [...waist, "raft", "metadata", "admin", "mqtt", "kafka", "amqp"],
   cli: ["bytes", "schemas", "server"],

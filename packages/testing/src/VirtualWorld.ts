@@ -46,6 +46,7 @@ export class VirtualWorld implements Surroundings {
   readonly trace: Array<string> = []
   private hash = 0x811c9dc5
   private withoutTime = 0
+  private holds = 0
   private failure: { readonly error: unknown } | undefined
 
   constructor({ seed, startMs = 1_700_000_000_000, drawsOrder = true }: VirtualWorldOptions) {
@@ -78,6 +79,20 @@ export class VirtualWorld implements Surroundings {
       )
     )
     return current.sleep(ms).then(forget)
+  }
+
+  /** For work outside the world, such as `import()`: no task runs until it is done, and the caller goes on in its own process. */
+  outside<A>(work: () => Promise<A>): Promise<A> {
+    const { current } = this
+    this.holds++
+    return new Promise((resolve) => {
+      const outcome = work()
+      const done = () => {
+        this.holds--
+        current.post(() => resolve(outcome))
+      }
+      outcome.then(done, done)
+    })
   }
 
   /** One line of the trace; part of the trace hash. */
@@ -201,6 +216,7 @@ export class VirtualWorld implements Surroundings {
       let running: VirtualProcess | undefined
       const turn = () => {
         if (done) return
+        if (this.holds > 0) return void real.setImmediate(turn)
         try {
           running?.ran()
           running = next()

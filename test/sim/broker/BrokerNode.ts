@@ -32,7 +32,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import { sayFailure } from "../cluster/SayFailure.js"
 import { anybody } from "../SimNode.js"
-import { SlowDisk } from "../SlowDisk.js"
+import { SlowDisk } from "@effectmq/testing/SlowDisk"
 import { watchedTransport } from "./Moments.js"
 
 export interface BrokerNodeParts {

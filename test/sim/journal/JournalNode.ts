@@ -16,7 +16,7 @@ import type { SimulatedNodes } from "@effectmq/testing/SimulatedNodeTransport"
 import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { SlowDisk } from "../SlowDisk.js"
+import { SlowDisk } from "@effectmq/testing/SlowDisk"
 import type { LaggingMetadata } from "./LaggingMetadata.js"
 import { kept, recordsOf, type ShardLedger } from "./ShardLedger.js"
 

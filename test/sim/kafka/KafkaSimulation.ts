@@ -5,7 +5,7 @@
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { VirtualHost } from "@effectmq/testing/VirtualHost"
-import { SlowDisk } from "../SlowDisk.js"
+import { SlowDisk } from "@effectmq/testing/SlowDisk"
 import { type FileOptions, type KafkaNode, startKafkaNode } from "./KafkaNode.js"
 import { KafkaProducer } from "./KafkaProducer.js"
 import { KafkaReader } from "./KafkaReader.js"

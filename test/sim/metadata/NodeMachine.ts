@@ -8,7 +8,7 @@ import type { SeededRandom } from "@effectmq/testing/SeededRandom"
 import type { SimulatedSqlite } from "@effectmq/testing/SimulatedSqlite"
 import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"
 import * as Effect from "effect/Effect"
-import { SlowDisk } from "../SlowDisk.js"
+import { SlowDisk } from "@effectmq/testing/SlowDisk"
 
 const directory = "/data"
 const filename = `${directory}/raft.sqlite`

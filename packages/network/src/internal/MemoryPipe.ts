@@ -16,6 +16,8 @@ export interface MemoryClientOptions {
   readonly chunkBytes?: number
   /** What the broker can send ahead of a client that does not read. Default 64 KiB. */
   readonly windowBytes?: number
+  /** Called when there is more to `take`, and when the connection has closed. */
+  readonly onChange?: () => void
 }
 
 export class MemoryClient {
@@ -38,6 +40,7 @@ export class MemoryClient {
   onFinished: () => void = () => {}
   private readonly chunkBytes: number
   private readonly windowBytes: number
+  private readonly onChange: (() => void) | undefined
 
   /** @internal use `MemoryNetwork.connect` */
   constructor(
@@ -46,6 +49,7 @@ export class MemoryClient {
   ) {
     this.chunkBytes = options.chunkBytes ?? Number.MAX_SAFE_INTEGER
     this.windowBytes = options.windowBytes ?? 64 * 1024
+    this.onChange = options.onChange
   }
 
   /** Sends; after `end` or the connection's end, into nothing. */
@@ -118,6 +122,7 @@ export class MemoryClient {
     this.unsent = undefined
     this.connection?.onClosed()
     this.onFinished()
+    this.onChange?.()
   }
 
   private deliverSoon(): void {
@@ -179,6 +184,7 @@ export class MemoryClient {
     this.receivedChunks.push(...this.incoming)
     this.incoming = []
     this.incomingBytes = 0
+    if (this.receivedChunks.length > 0) this.onChange?.()
     if (this.unsent !== undefined) {
       const rest = this.fill(this.unsent)
       this.unsent = rest.length === 0 ? undefined : rest

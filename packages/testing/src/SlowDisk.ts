@@ -4,7 +4,7 @@
  */
 import type { DiskFile, DiskService } from "@effectmq/storage/Disk"
 import type { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "./SeededRandom.js"
 
 /** One of its own for each: a promise keeps whoever waits for it. */
 const never = () => new Promise<never>(() => {})

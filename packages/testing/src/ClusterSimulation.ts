@@ -1,0 +1,70 @@
+/**
+ * Runs a composition as a cluster, with MQTT, Kafka and AMQP clients that speak their wire protocols, through the faults of a `Scenario`.
+ * Then faults stop: every client must get on again, all that was acknowledged must be there, and the replicas must agree.
+ */
+import { amqpWorkload } from "./internal/cluster/amqpWorkload.js"
+import { compareReplicas } from "./internal/cluster/compareReplicas.js"
+import { kafkaWorkload } from "./internal/cluster/kafkaWorkload.js"
+import { mqttWorkload } from "./internal/cluster/mqttWorkload.js"
+import { Nemesis } from "./internal/cluster/Nemesis.js"
+import { unsettledGroups } from "./internal/cluster/operator.js"
+import { Run } from "./internal/cluster/Run.js"
+import type { Scenario } from "./Scenario.js"
+import type { Composition } from "./SimulatedMachine.js"
+
+const workloads = { mqtt: mqttWorkload, kafka: kafkaWorkload, amqp: amqpWorkload }
+
+export type Protocol = keyof typeof workloads
+
+export interface ClusterSimulationOptions {
+  /** Those that the composition serves; all three. */
+  readonly protocols?: ReadonlyArray<Protocol> | undefined
+}
+
+export interface ClusterOutcome {
+  /** Empty if everything held. */
+  readonly violations: ReadonlyArray<string>
+  /** Faults, the logs of the nodes and what clients saw. */
+  readonly trace: ReadonlyArray<string>
+  /** Equal for two runs of a scenario. */
+  readonly traceHash: string
+  readonly simulatedMs: number
+  /** How often something happened: acknowledgements by protocol, faults by kind, moments that were hit. */
+  readonly counts: Readonly<Record<string, number>>
+}
+
+const drive = async (run: Run, scenario: Scenario, protocols: ReadonlyArray<Protocol>): Promise<void> => {
+  const { world } = run
+  const nemesis = new Nemesis(run)
+  const clients = () => run.clients.filter(({ successes }) => successes < 2).map(({ name }) => name)
+  await run.until("the nodes start", () => run.nodes.flatMap((node) => node.problem ?? []))
+  await run.until("the groups are replicated", () => unsettledGroups(run))
+  const running = protocols.map((protocol) => workloads[protocol](run))
+  await run.until("the clients begin", clients)
+  for (const fault of scenario.faults) await nemesis.inject(fault)
+  await run.until("the faults end", () => nemesis.troubles())
+  world.note("--- faults have stopped")
+  await run.until("the nodes are back", () => run.nodes.flatMap((node) => node.problem ?? []))
+  for (const client of run.clients) client.successes = 0
+  await run.until("every client gets on again", clients)
+  await run.until("the groups reach their targets", () => unsettledGroups(run))
+  run.isWriting = false
+  await run.until("all that was acknowledged arrives", () => running.flatMap((one) => one.missing()))
+  // Duplicates would come now.
+  await compareReplicas(run)
+  for (const one of running) one.judge()
+}
+
+/** One at a time in a process: it takes the place of the host's timers. */
+export const simulateCluster = async (
+  composition: Composition,
+  scenario: Scenario,
+  { protocols = ["mqtt", "kafka", "amqp"] }: ClusterSimulationOptions = {}
+): Promise<ClusterOutcome> => {
+  const run = new Run(composition, scenario)
+  const { counts, violations, world } = run
+  await world
+    .run(() => drive(run, scenario, protocols))
+    .catch((error) => violations.length === 0 && violations.push(`thrown: ${error?.stack ?? error}`))
+  return { violations, trace: [...world.trace], traceHash: world.traceHash, simulatedMs: world.nowMs, counts }
+}

@@ -1,0 +1,39 @@
+/**
+ * What `ClusterSimulation` gives a composition for one start of one node, and what it needs back.
+ */
+import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
+import type { Controller } from "@effectmq/metadata/Controller"
+import type { Metadata } from "@effectmq/metadata/Metadata"
+import type { Meters } from "@effectmq/metrics/Meters"
+import type { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
+import type { Network } from "@effectmq/network/Network"
+import type { NodeTransport } from "@effectmq/network/NodeTransport"
+import type { RaftStore } from "@effectmq/raft/RaftStore"
+import type { Member } from "@effectmq/schemas/raft/Membership"
+import type { Disk } from "@effectmq/storage/Disk"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import type * as Layer from "effect/Layer"
+
+/** It fits `Machine` of the server. */
+export interface SimulatedMachine {
+  readonly disk: Layer.Layer<Disk>
+  /** Clients come to the usual ports: 1883, 9092 and 5672. */
+  readonly network: Layer.Layer<Network, never, ConnectionLimits | Meters>
+  nodeTransport(): Layer.Layer<NodeTransport>
+  raftStore(): Layer.Layer<RaftStore>
+  /** For `import()`, which takes real time. */
+  load<A>(module: () => Promise<A>): Promise<A>
+}
+
+export interface NodeIdentity {
+  readonly nodeId: number
+  /** Where other nodes reach it. */
+  readonly address: string
+  /** The nodes that founded the cluster. A node that is not among them joins. */
+  readonly founders: ReadonlyArray<Member>
+}
+
+/** Through these the simulation acts as an operator, and compares the replicas. */
+export type NodeServices = Metadata | Controller | ClusterControl | ShardEngines
+
+export type Composition = (machine: SimulatedMachine, node: NodeIdentity) => Layer.Layer<NodeServices, unknown>

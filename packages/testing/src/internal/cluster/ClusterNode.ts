@@ -1,0 +1,142 @@
+/**
+ * A machine of a simulated cluster: its disk outlives its process, and a supervisor starts a process again that fails to start.
+ */
+import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
+import { emptyContents } from "@effectmq/raft/MemoryRaftStore"
+import type { Member } from "@effectmq/schemas/raft/Membership"
+import { Disk } from "@effectmq/storage/Disk"
+import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import type { Moment } from "../../Scenario.js"
+import { SeededRandom } from "../../SeededRandom.js"
+import type { Composition, NodeServices, SimulatedMachine } from "../../SimulatedMachine.js"
+import type { SimulatedNodes } from "../../SimulatedNodeTransport.js"
+import * as SimulatedRaftStore from "../../SimulatedRaftStore.js"
+import { SlowDisk } from "../../SlowDisk.js"
+import type { VirtualProcess } from "../../VirtualProcess.js"
+import type { VirtualWorld } from "../../VirtualWorld.js"
+import { watchMoments } from "./watchMoments.js"
+
+export interface NodeSurroundings {
+  readonly world: VirtualWorld
+  readonly links: SimulatedNodes
+  readonly composition: Composition
+  readonly founders: ReadonlyArray<Member>
+  onMoment(moment: Moment, nodeIds: readonly [number, number]): void
+}
+
+export const memberOf = (nodeId: number): Member => ({ nodeId, address: `node-${nodeId}:9645` })
+
+const deadlinesMs = 500
+/** The file engine then takes its smallest log files, so that a run goes through several. */
+const freeBytes = () => 8 * 1024 * 1024
+
+export class ClusterNode {
+  readonly process: VirtualProcess
+  disk: SimulatedDisk
+  /** While it serves. */
+  services: Context.Context<NodeServices> | undefined
+  private failure = "it has not started"
+  private networks: Array<MemoryNetwork.MemoryNetworkService> = []
+  private readonly raftContents = emptyContents()
+  private readonly raftFaults = SimulatedRaftStore.noStoreFaults()
+  private readonly random: SeededRandom
+
+  constructor(
+    readonly nodeId: number,
+    private readonly around: NodeSurroundings
+  ) {
+    const { world } = around
+    this.random = new SeededRandom(world.seed, 500 + nodeId)
+    this.disk = new SimulatedDisk(this.random.next)
+    this.raftFaults.latencyMsMax = this.random.pick([0, 2, 10])
+    this.process = world.process(`node ${nodeId}`)
+    this.process.kill()
+    world.root.post(() => this.start())
+  }
+
+  /** Why it does not serve. */
+  get problem(): string | undefined {
+    return this.services === undefined ? `node ${this.nodeId}: ${this.failure}` : undefined
+  }
+
+  set isFull(isFull: boolean) {
+    this.disk.full = this.raftFaults.full = isFull
+  }
+
+  start(): void {
+    const { around, nodeId, process } = this
+    const { composition, founders, world } = around
+    if (process.alive) return
+    const starting = process.start(Layer.suspend(() => composition(this.machine, { ...memberOf(nodeId), founders })))
+    const { incarnation } = process
+    void starting.then(async (started) => {
+      if (process.incarnation !== incarnation) return
+      if (Exit.isSuccess(started)) this.services = started.value
+      else this.failure = String(Cause.squash(started.cause))
+      world.note(this.problem ?? `node ${nodeId} serves`)
+      if (Exit.isSuccess(started)) return
+      await world.sleep(1000)
+      if (process.incarnation !== incarnation) return
+      this.kill("kept")
+      this.start()
+    })
+  }
+
+  kill(unsynced: "kept" | "lost"): void {
+    this.services = undefined
+    this.networks = []
+    this.process.kill()
+    this.around.links.died(this.process, unsynced === "lost" ? "silence" : "reset")
+    this.disk.crash()
+    this.disk = this.disk.restarted(unsynced)
+    this.disk.full = this.raftFaults.full
+  }
+
+  async stop(): Promise<void> {
+    const isServing = this.services !== undefined
+    this.services = undefined
+    if (isServing) await this.process.stop()
+    this.kill("kept")
+  }
+
+  /** Its Raft store is on another disk. */
+  loseShards(): void {
+    this.kill("lost")
+    this.disk = new SimulatedDisk(this.random.next)
+  }
+
+  listenerOf(port: number): MemoryNetwork.MemoryNetworkService | undefined {
+    return this.networks.find((network) => network.isBound(port))
+  }
+
+  async run<A, E>(effect: Effect.Effect<A, E, NodeServices>): Promise<Exit.Exit<A, unknown>> {
+    return this.services === undefined ? Exit.fail(this.problem) : this.process.run(Effect.provide(effect, this.services))
+  }
+
+  private get machine(): SimulatedMachine {
+    const { around, nodeId, process, raftFaults, random } = this
+    const disk = new SlowDisk(this.disk, process, random, () => raftFaults.latencyMsMax)
+    const listen = (context: Context.Context<MemoryNetwork.MemoryNetwork>) =>
+      Effect.sync(() => {
+        const network = Context.get(context, MemoryNetwork.MemoryNetwork)
+        this.networks.push(network)
+        setInterval(() => network.advance(deadlinesMs), deadlinesMs)
+      })
+    return {
+      disk: Layer.succeed(Disk, Object.assign(disk, { freeBytes })),
+      network: Layer.tap(MemoryNetwork.layer(), listen),
+      nodeTransport: () =>
+        Layer.provide(
+          watchMoments((moment, from) => around.onMoment(moment, [from, nodeId])),
+          around.links.layer(process, nodeId, memberOf(nodeId).address)
+        ),
+      raftStore: () => SimulatedRaftStore.layer(this.raftContents, raftFaults, random),
+      load: (module) => around.world.outside(module)
+    }
+  }
+}

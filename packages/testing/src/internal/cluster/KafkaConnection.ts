@@ -1,0 +1,153 @@
+/**
+ * The Kafka requests that the simulated clients send, in one version each.
+ */
+import { ByteReader } from "@effectmq/bytes/ByteReader"
+import { type ClientSocket, Disconnected } from "./ClientSocket.js"
+import type { Client } from "./Run.js"
+import { type Bytes, int8, int16, int32, int64, sized, text16 } from "./wire.js"
+
+export interface Partition {
+  readonly topic: string
+  readonly index: number
+}
+
+const none = int16(-1)
+const topicExists = 36
+const timeout = int32(4000)
+const only = ({ index, topic }: Partition) => [int32(1), text16(topic), int32(1), int32(index)]
+const skipText = (reader: ByteReader) => reader.skip(Math.max(0, reader.int16()))
+
+const skipPartition = (reader: ByteReader): void => {
+  reader.skip(4)
+  skipText(reader)
+  reader.skip(8)
+}
+
+const check = (request: string, errorCode: number): void => {
+  if (errorCode !== 0) throw new Disconnected(`${request}: error ${errorCode}`)
+}
+
+export class KafkaConnection {
+  private readonly socket: ClientSocket
+
+  constructor(client: Client, nodeId?: number) {
+    this.socket = client.connect(9092, (bytes) => (bytes.length < 4 ? undefined : 4 + bytes.readUInt32BE()), nodeId)
+  }
+
+  /** `replicas` -1: as the cluster has it. */
+  async createTopic(topic: string, partitions: number, replicas: number): Promise<void> {
+    const reader = await this.call(19, 4, int32(1), text16(topic), int32(partitions), int16(replicas), int64(0), timeout, int8(0))
+    reader.skip(8)
+    skipText(reader)
+    const errorCode = reader.int16()
+    if (errorCode !== topicExists) check("CreateTopics", errorCode)
+  }
+
+  async leaderOf({ index, topic }: Partition): Promise<{ readonly nodeId: number; readonly epoch: number }> {
+    const reader = await this.call(3, 7, int32(1), text16(topic), int8(0))
+    reader.skip(4)
+    for (let brokers = reader.int32(); brokers > 0; brokers--) {
+      reader.skip(4)
+      skipText(reader)
+      reader.skip(4)
+      skipText(reader)
+    }
+    skipText(reader)
+    reader.skip(8)
+    check("Metadata", reader.int16())
+    skipText(reader)
+    reader.skip(5)
+    for (;;) {
+      const [errorCode, at, nodeId, epoch] = [reader.int16(), reader.int32(), reader.int32(), reader.int32()]
+      for (let lists = 3; lists > 0; lists--) reader.skip(4 * reader.int32())
+      if (at !== index) continue
+      check("Metadata", errorCode)
+      return { nodeId, epoch }
+    }
+  }
+
+  async coordinatorOf(group: string): Promise<number> {
+    const reader = await this.call(10, 0, text16(group))
+    check("FindCoordinator", reader.int16())
+    return reader.int32()
+  }
+
+  async initProducerId(): Promise<number> {
+    const reader = await this.call(22, 0, none, int32(0))
+    reader.skip(4)
+    check("InitProducerId", reader.int16())
+    return reader.int64()
+  }
+
+  /** With acks=all. Several may be in flight; `produced` gives the answers in order. */
+  produce(partition: Partition, batch: Uint8Array): void {
+    this.send(0, 3, none, int16(-1), timeout, only(partition), sized(int32, batch))
+  }
+
+  async produced(): Promise<{ readonly errorCode: number; readonly baseOffset: number }> {
+    const reader = await this.answer()
+    skipPartition(reader)
+    return { errorCode: reader.int16(), baseOffset: reader.int64() }
+  }
+
+  async fetch(partition: Partition, offset: number) {
+    const bytesMax = int32(20_000)
+    const reader = await this.call(
+      1,
+      4,
+      int32(-1),
+      int32(1000),
+      int32(1),
+      bytesMax,
+      int8(0),
+      only(partition),
+      int64(offset),
+      bytesMax
+    )
+    reader.skip(4)
+    skipPartition(reader)
+    const errorCode = reader.int16()
+    const highWatermark = reader.int64()
+    reader.skip(8)
+    reader.skip(Math.max(0, reader.int32()) * 16)
+    return { errorCode, highWatermark, records: reader.bytes(Math.max(0, reader.int32())) }
+  }
+
+  async commit(group: string, partition: Partition, offset: number): Promise<void> {
+    const reader = await this.call(
+      8,
+      2,
+      text16(group),
+      int32(-1),
+      text16(""),
+      int64(-1),
+      only(partition),
+      int64(offset),
+      text16("")
+    )
+    skipPartition(reader)
+    check("OffsetCommit", reader.int16())
+  }
+
+  async committed(group: string, partition: Partition): Promise<number> {
+    const reader = await this.call(9, 1, text16(group), only(partition))
+    skipPartition(reader)
+    const offset = reader.int64()
+    skipText(reader)
+    check("OffsetFetch", reader.int16())
+    return offset
+  }
+
+  private send(apiKey: number, version: number, ...body: ReadonlyArray<Bytes>): void {
+    this.socket.write(sized(int32, int16(apiKey), int16(version), int32(0), text16("simulation"), body))
+  }
+
+  private async answer(): Promise<ByteReader> {
+    return new ByteReader(await this.socket.next(), 8)
+  }
+
+  private call(apiKey: number, version: number, ...body: ReadonlyArray<Bytes>): Promise<ByteReader> {
+    this.send(apiKey, version, body)
+    return this.answer()
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * The messages of MQTT and AMQP as clients saw them: sent, acknowledged, arrived. A message that was never acknowledged may arrive or not.
+ */
+import type { VirtualWorld } from "../../VirtualWorld.js"
+
+export interface Promised {
+  /** Receivers name the destinations that they are subscribed to. */
+  readonly destination: string
+  /** Acknowledged messages of one sequence arrive in the order in which they were sent. */
+  readonly sequence?: string
+  readonly isOnce?: boolean
+  readonly delayMs?: number
+}
+
+export interface Message extends Promised {
+  readonly label: string
+  readonly number: number
+  readonly sentMs: number
+  isAcknowledged: boolean
+}
+
+export class Ledger {
+  readonly messages = new Map<string, Message>()
+
+  constructor(
+    readonly world: VirtualWorld,
+    readonly violation: (text: string) => void
+  ) {}
+
+  send(publisher: string, promised: Promised): Message {
+    const number = this.messages.size
+    const message = { ...promised, label: `${publisher}#${number}`, number, sentMs: this.world.nowMs, isAcknowledged: false }
+    this.messages.set(message.label, message)
+    return message
+  }
+}
+
+const describe = ({ label, sentMs }: Message) => `${label} (sent at ${(sentMs / 1000).toFixed(4)})`
+
+/** A session or a queue. */
+export class Receiver {
+  /** In the order of their first arrival. */
+  private readonly arrived = new Set<Message>()
+  private sinceMs = Number.POSITIVE_INFINITY
+
+  constructor(
+    private readonly ledger: Ledger,
+    private readonly name: string,
+    private readonly destinations: ReadonlyArray<string>
+  ) {}
+
+  get isSubscribed(): boolean {
+    return this.sinceMs !== Number.POSITIVE_INFINITY
+  }
+
+  /** It is owed what is sent from now on. */
+  subscribed(): void {
+    this.sinceMs = Math.min(this.sinceMs, this.ledger.world.nowMs)
+  }
+
+  /** `isOnce`: the protocol promises that for this delivery, if it does for the message. */
+  arrive(label: string, isOnce = false): void {
+    const { messages, violation, world } = this.ledger
+    const message = messages.get(label)
+    if (message === undefined || !this.destinations.includes(message.destination))
+      return violation(`${this.name} got ${label}, which nobody sent to it`)
+    if (isOnce && message.isOnce === true && this.arrived.has(message)) violation(`${this.name} got ${describe(message)} twice`)
+    if (world.nowMs + 1 < message.sentMs + (message.delayMs ?? 0)) violation(`${this.name} got ${describe(message)} early`)
+    this.arrived.add(message)
+  }
+
+  missing(): ReadonlyArray<string> {
+    return [...this.ledger.messages.values()]
+      .filter((message) => this.isOwed(message) && !this.arrived.has(message))
+      .map((message) => `${this.name} lacks ${describe(message)}`)
+  }
+
+  judgeOrder(): void {
+    const lastBySequence = new Map<string, Message>()
+    for (const message of this.arrived) {
+      if (message.sequence === undefined || !this.isOwed(message)) continue
+      const last = lastBySequence.get(message.sequence)
+      if (last !== undefined && last.number > message.number)
+        return this.ledger.violation(`${this.name} got ${describe(message)} after ${describe(last)}`)
+      lastBySequence.set(message.sequence, message)
+    }
+  }
+
+  private isOwed({ destination, isAcknowledged, sentMs }: Message): boolean {
+    return isAcknowledged && sentMs > this.sinceMs && this.destinations.includes(destination)
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * What the parts of one cluster simulation share. Clients and the nemesis run in the world's root process.
+ */
+import type { Moment, Scenario } from "../../Scenario.js"
+import { SeededRandom } from "../../SeededRandom.js"
+import type { Composition } from "../../SimulatedMachine.js"
+import { SimulatedNetwork } from "../../SimulatedNetwork.js"
+import { SimulatedNodes } from "../../SimulatedNodeTransport.js"
+import { VirtualWorld } from "../../VirtualWorld.js"
+import { ClientSocket, Disconnected, type FrameSize } from "./ClientSocket.js"
+import { ClusterNode, memberOf, type NodeSurroundings } from "./ClusterNode.js"
+import { Ledger } from "./Ledger.js"
+
+export interface Workload {
+  /** What was acknowledged and has not arrived yet. */
+  missing(): ReadonlyArray<string>
+  /** At the end. */
+  judge(): void
+}
+
+export interface Client {
+  readonly name: string
+  successes: number
+  /** To any node, unless one is named. */
+  connect(port: number, frameSize: FrameSize, nodeId?: number): ClientSocket
+  /** The cluster has acknowledged something. */
+  succeeded(what: string): void
+}
+
+const patienceMs = 90_000
+
+export class Run implements NodeSurroundings {
+  readonly world: VirtualWorld
+  readonly random: SeededRandom
+  readonly network: SimulatedNetwork
+  readonly links: SimulatedNodes
+  readonly founders
+  readonly nodes: Array<ClusterNode>
+  readonly clients: Array<Client> = []
+  readonly ledger: Ledger
+  readonly violations: Array<string> = []
+  readonly counts: Record<string, number> = {}
+  isWriting = true
+  onMoment: (moment: Moment, nodeIds: readonly [number, number]) => void = () => {}
+
+  constructor(
+    readonly composition: Composition,
+    { nodes, seed }: Scenario
+  ) {
+    this.world = new VirtualWorld({ seed })
+    this.random = new SeededRandom(seed, 11)
+    this.network = new SimulatedNetwork(this.world)
+    this.links = new SimulatedNodes(this.world, this.network)
+    this.ledger = new Ledger(this.world, (text) => this.violation(text))
+    this.founders = Array.from({ length: nodes }, (_, at) => memberOf(at + 1))
+    this.nodes = this.founders.map(({ nodeId }) => new ClusterNode(nodeId, this))
+  }
+
+  /** Ends the run. */
+  violation(text: string): void {
+    this.violations.push(text)
+    this.world.note(`VIOLATION ${text}`)
+    this.world.fail(new Error(text))
+  }
+
+  count(what: string): void {
+    this.counts[what] = (this.counts[what] ?? 0) + 1
+  }
+
+  async until(what: string, obstacles: () => ReadonlyArray<string>): Promise<void> {
+    const untilMs = this.world.nowMs + patienceMs
+    for (let left = obstacles(); left.length > 0; left = obstacles()) {
+      if (this.world.nowMs > untilMs) this.violation(`not in time: ${what}: ${left.slice(0, 8).join("; ")}`)
+      await this.world.sleep(100)
+    }
+  }
+
+  /** Runs `attempt` again and again. Its connections end with it, and it ends with any of them. */
+  client(name: string, attempt: (client: Client) => Promise<unknown>): void {
+    const { network, nodes, random, world } = this
+    const sockets: Array<ClientSocket> = []
+    const client: Client = {
+      name,
+      successes: 0,
+      connect: (port, frameSize, nodeId = random.pick(nodes).nodeId) => {
+        const node = nodes.find((one) => one.nodeId === nodeId)
+        if (node === undefined) throw new Disconnected(`there is no node ${nodeId}`)
+        const socket = new ClientSocket(world.root, network, node, port, frameSize)
+        sockets.push(socket)
+        return socket
+      },
+      succeeded: (what) => {
+        client.successes++
+        this.count(what)
+      }
+    }
+    this.clients.push(client)
+    const loop = async () => {
+      for (;;) {
+        await attempt(client).catch((error) => {
+          if (!(error instanceof Disconnected)) throw error
+          world.note(`${name} on node ${sockets.at(-1)?.nodeId}: ${error.message}`)
+        })
+        for (const socket of sockets.splice(0)) socket.close()
+        await world.sleep(random.pick([20, 200, 600]))
+      }
+    }
+    loop().catch((error) => world.fail(error))
+  }
+}

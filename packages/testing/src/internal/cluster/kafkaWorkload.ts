@@ -1,0 +1,175 @@
+/**
+ * Kafka clients: for each partition an idempotent producer and a reader, and groups that commit offsets.
+ *
+ * A producer's records are numbered from 0 and it is alone on its partition. So whoever sees record n anywhere but at offset n has found a loss,
+ * a duplicate or a wrong order. Each batch is different when it is sent again, so a read of what was not committed shows too.
+ */
+import { batchSizeBytes } from "@effectmq/schemas/record/RecordBatch"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { Disconnected } from "./ClientSocket.js"
+import { KafkaConnection, type Partition } from "./KafkaConnection.js"
+import type { Client, Run, Workload } from "./Run.js"
+
+const inFlightMax = 5
+/** OUT_OF_ORDER_SEQUENCE_NUMBER, DUPLICATE_SEQUENCE_NUMBER and UNKNOWN_PRODUCER_ID: the leader has forgotten what it acknowledged. */
+const sequenceErrors = [45, 46, 59]
+const offsetOutOfRange = 1
+
+interface Topic {
+  readonly name: string
+  readonly partitions: number
+  readonly replicas: number
+  exists: boolean
+}
+
+const ensure = async (client: Client, topic: Topic): Promise<void> => {
+  if (!topic.exists) await new KafkaConnection(client).createTopic(topic.name, topic.partitions, topic.replicas)
+  topic.exists = true
+}
+
+class PartitionClients {
+  private readonly name: string
+  private readonly partition: Partition
+  private epoch = -1
+  private producerId: number | undefined
+  private readonly batches: Array<{ readonly first: number; readonly count: number }> = []
+  private sent = 0
+  private acknowledged = 0
+  private attempts = 0
+  private readonly values: Array<string> = []
+  private position = 0
+  private isRereading = false
+
+  constructor(
+    private readonly run: Run,
+    private readonly topic: Topic,
+    index: number
+  ) {
+    this.name = `${topic.name}/${index}`
+    this.partition = { topic: topic.name, index }
+    run.client(`producer of ${this.name}`, (client) => this.produce(client))
+    run.client(`reader of ${this.name}`, (client) => this.read(client))
+  }
+
+  missing(): ReadonlyArray<string> {
+    const { batches, isRereading, name, position, sent } = this
+    return isRereading && batches.length === 0 && position === sent ? [] : [`${name} is read to ${position} of ${sent}`]
+  }
+
+  /** Like Kafka's own clients, it never goes back to the leader of an older epoch. */
+  private async leader(client: Client): Promise<KafkaConnection> {
+    await ensure(client, this.topic)
+    const { epoch, nodeId } = await new KafkaConnection(client).leaderOf(this.partition)
+    if (epoch < this.epoch) throw new Disconnected("old metadata")
+    this.epoch = epoch
+    return new KafkaConnection(client, nodeId)
+  }
+
+  private async produce(client: Client): Promise<void> {
+    const { batches, name, run } = this
+    const { random, world } = run
+    if (!run.isWriting && batches.length === 0) return
+    const producerId = (this.producerId ??= await new KafkaConnection(client).initProducerId())
+    const connection = await this.leader(client)
+    do {
+      for (let left = run.isWriting ? random.int(1, 3) : 0; left > 0 && batches.length < inFlightMax; left--) {
+        const count = random.int(1, 3)
+        batches.push({ first: this.sent, count })
+        this.sent += count
+      }
+      for (const { count, first } of batches) {
+        const builder = new RecordBatchBuilder({ sizeBytes: 256 })
+        const value = Buffer.from(`${++this.attempts}`.padEnd(random.chance(0.02) ? 10_000 : 0))
+        for (let at = 0; at < count; at++) builder.append(Date.now(), String(first + at), value)
+        connection.produce(this.partition, builder.finish({ producerId, producerEpoch: 0, baseSequence: first }))
+      }
+      for (const { count, first } of [...batches]) {
+        const { baseOffset, errorCode } = await connection.produced()
+        if (sequenceErrors.includes(errorCode)) run.violation(`${name}: error ${errorCode} for ${first}, the next in sequence`)
+        if (errorCode !== 0) throw new Disconnected(`Produce: error ${errorCode}`)
+        if (baseOffset !== first) run.violation(`${name}: record ${first} was acknowledged at offset ${baseOffset}`)
+        batches.shift()
+        this.acknowledged = first + count
+        client.succeeded("kafka acknowledgements")
+      }
+      await world.sleep(random.pick([5, 300, 1000]))
+    } while (run.isWriting)
+  }
+
+  private async read(client: Client): Promise<void> {
+    const { name, run, values } = this
+    const connection = await this.leader(client)
+    for (;;) {
+      if (!run.isWriting && !this.isRereading) this.position = 0
+      this.isRereading = !run.isWriting
+      const { acknowledged, epoch, position } = this
+      const { errorCode, highWatermark, records } = await connection.fetch(this.partition, position)
+      if (errorCode === offsetOutOfRange) run.violation(`${name}: offset ${position} was read up to, and is out of range`)
+      if (errorCode !== 0) throw new Disconnected(`Fetch: error ${errorCode}`)
+      for (let at = 0; at + 12 <= records.length && at + batchSizeBytes(records, at) <= records.length; ) {
+        forEachRecord(
+          records,
+          ({ key, offset, value }) => {
+            const known = (values[offset] ??= String(value))
+            if (Number(String(key)) !== offset) run.violation(`${name}: record ${key} is at offset ${offset}`)
+            if (offset > this.position) run.violation(`${name}: offset ${this.position} is skipped`)
+            if (offset >= highWatermark) run.violation(`${name}: offset ${offset} is served past the high watermark`)
+            if (known !== String(value)) run.violation(`${name}: what was read at offset ${offset} has been replaced`)
+            this.position = Math.max(this.position, offset + 1)
+          },
+          at
+        )
+        at += batchSizeBytes(records, at)
+      }
+      if (records.length > 0) client.succeeded("kafka fetches")
+      // A leader that was replaced without knowing goes on answering.
+      else if (highWatermark < acknowledged || epoch !== this.epoch) return
+    }
+  }
+}
+
+/** Answers what the group has not confirmed yet since writes stopped. */
+const committer = (run: Run, group: string, topic: Topic): (() => ReadonlyArray<string>) => {
+  const partition = { topic: topic.name, index: 0 }
+  /** A commit without an answer may take effect at any later time. */
+  const unanswered = new Set<number>()
+  let [acknowledged, last, isConfirmed] = [-1, 0, false]
+  run.client(group, async (client) => {
+    if (isConfirmed) return
+    await ensure(client, topic)
+    const connection = new KafkaConnection(client, await new KafkaConnection(client).coordinatorOf(group))
+    do {
+      const isFinal = !run.isWriting
+      const found = await connection.committed(group, partition)
+      unanswered.add(++last)
+      await connection.commit(group, partition, last)
+      // Only now is it certain that the answer came from the coordinator, and not from one that was replaced.
+      if (found !== acknowledged && !unanswered.has(found))
+        run.violation(`${group} is at ${found}, and had committed ${acknowledged}`)
+      unanswered.delete(last)
+      acknowledged = last
+      isConfirmed = isFinal
+      client.succeeded("kafka commits")
+      await run.world.sleep(run.random.pick([5, 300, 1500]))
+    } while (!isConfirmed)
+  })
+  return () => (isConfirmed ? [] : [`${group} cannot confirm its offset`])
+}
+
+export const kafkaWorkload = (run: Run): Workload => {
+  const topics: ReadonlyArray<Topic> = [
+    { name: "orders", partitions: 3, replicas: -1, exists: false },
+    { name: "audit", partitions: 1, replicas: Math.min(3, run.nodes.length), exists: false }
+  ]
+  const partitions = topics.flatMap((topic) =>
+    Array.from({ length: topic.partitions }, (_, index) => new PartitionClients(run, topic, index))
+  )
+  const groups = topics.map((topic) => committer(run, `group-${topic.name}`, topic))
+  return {
+    missing: () => [...partitions.flatMap((one) => one.missing()), ...groups.flatMap((missing) => missing())],
+    judge: () => {
+      for (const text of partitions.flatMap((one) => one.missing())) run.violation(text)
+    }
+  }
+}

@@ -1,0 +1,48 @@
+/**
+ * The transport between nodes as it is, which reports each frame that marks a `Moment`.
+ */
+import { type NodeLinkAcceptor, NodeTransport } from "@effectmq/network/NodeTransport"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Moment } from "../../Scenario.js"
+
+const momentByMessage: Readonly<Record<string, Moment>> = {
+  position: "promised",
+  have: "copying",
+  stored: "copied",
+  follow: "following",
+  synced: "synced",
+  volatile: "handingOver",
+  acks: "forwarded",
+  claim: "claimed"
+}
+
+const openingBrace = 0x7b
+
+export const watchMoments = (
+  report: (moment: Moment, fromNodeId: number) => void
+): Layer.Layer<NodeTransport, never, NodeTransport> => {
+  const watched =
+    (acceptor: NodeLinkAcceptor): NodeLinkAcceptor =>
+    (link) => {
+      const handler = acceptor(link)
+      return {
+        onFrame: (frame) => {
+          const start = frame[0] === openingBrace ? String.fromCharCode(...frame.subarray(0, 48)) : ""
+          const moment = momentByMessage[/"is":"(\w+)"/.exec(start)?.[1] ?? ""]
+          handler.onFrame(frame)
+          if (moment !== undefined) report(moment, link.peerNodeId)
+        },
+        onDrain: () => handler.onDrain?.(),
+        onClose: (reason) => handler.onClose(reason)
+      }
+    }
+  return Layer.effect(
+    NodeTransport,
+    Effect.map(NodeTransport, (transport) => ({
+      ...transport,
+      accept: (channel, acceptor) => transport.accept(channel, watched(acceptor)),
+      connect: (target, channel, acceptor) => transport.connect(target, channel, watched(acceptor))
+    }))
+  )
+}

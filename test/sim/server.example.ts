@@ -1,0 +1,18 @@
+import { resolve } from "@effectmq/schemas/config/Settings"
+import { Machine } from "@effectmq/server/Machine"
+import * as Server from "@effectmq/server/Server"
+import * as ServerSettings from "@effectmq/server/ServerSettings"
+import type { Composition } from "@effectmq/testing/SimulatedMachine"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+
+/** The server as it ships. Parts of your own are the second argument of `Server.node`. */
+export const server: Composition = (machine, { address, founders, nodeId }) => {
+  const flags = [`node.id=${nodeId}`, `node.host=host-${nodeId}`, "data.dir=/simulated", "cluster.rebuildAfterSeconds=4"]
+  if (founders.length > 1) {
+    flags.push(`cluster.nodes=${founders.map((one) => `${one.nodeId}@${one.address}`)}`, `cluster.rpc.advertised=${address}`)
+    flags.push(`cluster.join=${founders.every((one) => one.nodeId !== nodeId)}`)
+  }
+  const settings = ServerSettings.make(Either.getOrThrow(resolve({ flags })))
+  return Layer.provide(Server.node(settings), Layer.succeed(Machine, machine))
+}
