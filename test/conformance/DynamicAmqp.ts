@@ -129,8 +129,13 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       idle.on("blocked", () => told.push("told to who only consumes"))
       // The broker is in this process, which has more than that.
       await set("alarms.memoryPercent", 1)
-      await until(() => told.length > 0, "the publisher is blocked", 25_000)
+      const isRaised = async () => JSON.stringify((await api("GET", "alarms")).active).includes("memory-high")
+      await until(isRaised, "the alarm is raised", 25_000)
+      // Who has only published before goes on.
+      await channel.checkQueue(queue)
+      expect(told).toEqual([])
       const published = publish(2)
+      await until(() => told.length > 0, "the publisher is blocked")
       const reader = await idle.createChannel()
       expect(await reader.get(queue, { noAck: true })).toMatchObject({ content: Buffer.alloc(1) })
       expect(await reader.get(queue)).toBe(false)

@@ -97,26 +97,30 @@ export const framedMessage = (
   exchange: string,
   routingKey: string,
   properties: Buffer,
-  body: Buffer,
+  body: Buffer | ReadonlyArray<Buffer>,
   facts: MessageFacts
 ): AmqpMessage => {
   const propertiesEnd = beforeProperties + properties.length
   const bodyStart = propertiesEnd + betweenFrames
+  const parts = Buffer.isBuffer(body) ? [body] : body
+  let bodySize = 0
+  for (const part of parts) bodySize += part.length
   // Not from the pool, which would keep others' bytes alive in its turn.
-  const bytes = Buffer.allocUnsafeSlow(bodyStart + body.length + 1)
+  const bytes = Buffer.allocUnsafeSlow(bodyStart + bodySize + 1)
   bytes[0] = 2
   bytes.writeUInt16BE(0, 1)
   bytes.writeUInt32BE(12 + properties.length, 3)
   bytes.writeUInt32BE(60 << 16, 7)
   bytes.writeUInt32BE(0, 11)
-  bytes.writeUInt32BE(body.length, 15)
+  bytes.writeUInt32BE(bodySize, 15)
   properties.copy(bytes, beforeProperties)
   bytes[propertiesEnd] = frameEnd
   bytes[propertiesEnd + 1] = 3
   bytes.writeUInt16BE(0, propertiesEnd + 2)
-  bytes.writeUInt32BE(body.length, propertiesEnd + 4)
-  body.copy(bytes, bodyStart)
-  bytes[bodyStart + body.length] = frameEnd
+  bytes.writeUInt32BE(bodySize, propertiesEnd + 4)
+  let at = bodyStart
+  for (const part of parts) at += part.copy(bytes, at)
+  bytes[bodyStart + bodySize] = frameEnd
   const { persistent, priority, expirationMs, publishedAtMs } = facts
   return new AmqpMessage(
     exchange,
@@ -125,7 +129,7 @@ export const framedMessage = (
     beforeProperties,
     propertiesEnd,
     bodyStart,
-    bodyStart + body.length,
+    bodyStart + bodySize,
     true,
     persistent,
     priority,

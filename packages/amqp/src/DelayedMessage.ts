@@ -1,8 +1,10 @@
 /**
  * A message that waits for its delayed exchange, as the payload of a delayed message of the broker:
  *
- *     version u8 = 1 | persistent u8 | priority i16 | expiration i64 | exchange: size u8, text | routing key: size u8, text
+ *     version u8 = 1 | flags u8 | priority i16 | expiration i64 | exchange: size u8, text | routing key: size u8, text
  *     | properties: size u32, bytes | body
+ *
+ * Flags: 1 persistent, 2 it is a dead letter.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
@@ -14,7 +16,7 @@ const version = 1
 export const encodeDelayed = (exchange: string, message: AmqpMessage): Buffer => {
   const writer = new ByteWriter({ sizeBytes: message.sizeBytes + 64 })
   writer.uint8(version)
-  writer.uint8(message.persistent ? 1 : 0)
+  writer.uint8((message.persistent ? 1 : 0) | (message.hasDied ? 2 : 0))
   writer.uint16(message.priority)
   writer.int64(message.expirationMs)
   writeShortText(writer, exchange)
@@ -30,12 +32,15 @@ export const decodeDelayed = (payload: Buffer, nowMs: number): AmqpMessage => {
   const reader = new ByteReader(payload)
   const found = reader.uint8()
   if (found !== version) throw new Error(`a delayed message of version ${found}`)
-  const persistent = reader.uint8() === 1
+  const flags = reader.uint8()
   const priority = reader.int16()
   const expirationMs = reader.int64()
   const exchange = reader.utf8(reader.uint8())
   const routingKey = reader.utf8(reader.uint8())
   const properties = reader.bytes(reader.uint32())
   const body = reader.bytes(reader.remaining)
-  return framedMessage(exchange, routingKey, properties, body, { persistent, priority, expirationMs, publishedAtMs: nowMs })
+  const facts = { persistent: (flags & 1) !== 0, priority, expirationMs, publishedAtMs: nowMs }
+  const message = framedMessage(exchange, routingKey, properties, body, facts)
+  message.hasDied = (flags & 2) !== 0
+  return message
 }

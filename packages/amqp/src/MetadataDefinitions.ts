@@ -104,9 +104,32 @@ const equalBindings = (image: Image, tenant: string, changes: ReadonlyArray<Defi
   return keys
 }
 
+/** Characters of the keys that one command deletes. */
+const portionLengthMax = 64 * 1024
+
+/**
+ * A queue or exchange comes before its bindings, so it is in the first portion. That is submitted last: an interrupted deletion leaves an
+ * object with fewer bindings, and never bindings that the next object of the name would get.
+ */
+const portionsOf = (keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> => {
+  const portions: Array<Array<string>> = []
+  let length = Number.POSITIVE_INFINITY
+  for (const key of keys) {
+    length += key.length
+    if (length > portionLengthMax) {
+      portions.push([])
+      length = key.length
+    }
+    portions.at(-1)?.push(key)
+  }
+  return portions
+}
+
 const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Effect.gen(function* () {
   const metadata = yield* Metadata
   const controller = yield* Controller
+  /** Tenants in which a deletion takes several commands. Later changes wait, or its last command could undo them. */
+  const deleting = new Map<string, Effect.Latch>()
   return {
     of: (tenant) => ofTenant(metadata.image(), tenant),
     tenants: () => [...metadata.image().tenantsById.keys()],
@@ -124,7 +147,22 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
           .filter(({ change }) => change === "deleted")
           .map(({ definition }) => amqpDefinitionKey(definition))
           .concat(equalBindings(metadata.image(), tenant, changes))
-        yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put, deleted })
+        const change = (putNow: typeof put, deletedNow: ReadonlyArray<string>) =>
+          Effect.flatMap(stamp, (stamped) =>
+            controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put: putNow, deleted: deletedNow })
+          )
+        const [last = [], ...others] = portionsOf(deleted)
+        for (let latch = deleting.get(tenant); latch !== undefined; latch = deleting.get(tenant)) yield* latch.await
+        if (others.length === 0) yield* change(put, last)
+        else {
+          const latch = Effect.unsafeMakeLatch()
+          deleting.set(tenant, latch)
+          const all = Effect.zipRight(
+            Effect.forEach(others, (portion) => change([], portion)),
+            change(put, last)
+          )
+          yield* Effect.ensuring(all, Effect.sync(() => deleting.delete(tenant)).pipe(Effect.zipRight(latch.open)))
+        }
         for (const change of changes) yield* warnOfReplicas(metadata.image(), tenant, change)
       }).pipe(Effect.mapError((error) => new DefinitionsError({ message: error.message }))),
     onChange: (listener) =>

@@ -22,9 +22,12 @@ import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
 import { QueueHandover } from "./internal/QueueHandover.js"
 import { noProgress } from "./queue/Progress.js"
-import type { Progress, Publisher } from "./queue/Queue.js"
+import type { Progress, Publisher, Queue } from "./queue/Queue.js"
 import { filterOfKey, fromTopicMessage, toTopicMessage, topicOfKey } from "./TopicMessage.js"
 import type { SharedTopics } from "./VirtualHosts.js"
+import { DueMessages } from "./internal/DueMessages.js"
+import { limits } from "./internal/limits.js"
+import { work, workUnits } from "./internal/Work.js"
 
 /** The user property of a waiting message that names a key under which it may not enter `amq.topic`. */
 const deniedKey = "denied-key"
@@ -64,6 +67,7 @@ class Joined implements SharedTopics {
   /** Of delayed messages that somebody has refused. */
   private readonly progressByMessage = new WeakMap<Message, Progress>()
   private readonly handover: QueueHandover
+  private readonly dueMessages: DueMessages
   private droppedCount = 0
   private warnedAtMs = Number.NEGATIVE_INFINITY
 
@@ -76,6 +80,7 @@ class Joined implements SharedTopics {
       (name) => this.host?.topology.queue(name),
       () => space.streams.isStopped
     )
+    this.dueMessages = new DueMessages(space.time, () => space.streams.isStopped)
   }
 
   rewritten(topic: string): string | undefined {
@@ -111,6 +116,8 @@ class Joined implements SharedTopics {
     tag: number,
     deniedKeys: ReadonlyArray<string> = []
   ): void {
+    if (message.sizeBytes > limits.delayedBytesMax) return publisher?.settled(tag, false)
+    work.units += workUnits.rewrite
     const nowMs = this.space.time.nowMs()
     const payload = encodeDelayed(exchange, message)
     const properties =
@@ -129,7 +136,9 @@ class Joined implements SharedTopics {
   start(host: VirtualHost): void {
     this.host = host
     this.space.delayed.startExchanges((message, acknowledger) =>
-      this.due(message, { done: (error) => acknowledger.acknowledged(0, error, 0, -1, -1) })
+      this.dueMessages.add((answered) =>
+        this.due(message, { done: (error) => acknowledger.acknowledged(0, error, 0, -1, -1) }, answered)
+      )
     )
   }
 
@@ -169,35 +178,52 @@ class Joined implements SharedTopics {
   }
 
   /** A message of a delayed exchange has waited for long enough. */
-  private due(waiting: Message, pending: Pending): void {
+  private due(waiting: Message, pending: PendingTake, answered: (full: Queue | undefined) => void): void {
     const { host } = this
+    work.units += workUnits.rewrite + (waiting.sizeBytes >> 8)
     // Only what `delay` has made is for an exchange.
     const given = waiting.publisher === self ? decodeDelayed(waiting.payload, this.space.time.nowMs()) : undefined
     const exchange = given && host?.topology.exchange(given.exchange)
-    if (host === undefined || given === undefined || exchange === undefined) {
-      pending?.done(undefined)
+    if (host === undefined || given === undefined || exchange === undefined || !this.space.delayed.has(waiting.origin ?? "")) {
+      answered(undefined)
+      pending.done(undefined)
       return
     }
     const { message, routingKeys } = new RoutedMessage(given, given.routingKey).addressed()
     const denied = new Set(waiting.properties?.userProperties?.map(([, key]) => key))
-    const route = host.router.allowedRoute(exchange, message, routingKeys, { writeTopic: (_, key) => !denied.has(key) })
-    this.deliverDelayed(waiting, message, host.router.forAnybody(route), pending)
+    const { router } = host
+    const route = message.hasDied
+      ? router.deadLetterRoute(exchange, message, routingKeys)
+      : router.forAnybody(router.allowedRoute(exchange, message, routingKeys, { writeTopic: (_, key) => !denied.has(key) }))
+    this.deliverRest(waiting, message, route, (hasFailed, full) => {
+      answered(full)
+      if (full === undefined) pending.done(hasFailed ? refusal : undefined)
+    })
   }
 
-  /** Its publisher has been answered long ago: an error for `pending` makes the delayed delivery try again. */
+  /** One of MQTT does not wait for room: each try would go to its MQTT subscribers again. */
   private deliverDelayed(waiting: Message, message: AmqpMessage, route: Route, pending: Pending): void {
+    this.deliverRest(waiting, message, route, (hasFailed, full) => {
+      if (hasFailed && this.last === waiting) this.last = undefined
+      if (full !== undefined) this.dropped(message)
+      pending?.done(hasFailed ? refusal : undefined)
+    })
+  }
+
+  /** To those that an earlier try did not reach. `hasFailed`: a store has; the delayed delivery tries again on an error. */
+  private deliverRest(
+    waiting: Message,
+    message: AmqpMessage,
+    route: Route,
+    done: (hasFailed: boolean, full: Queue | undefined) => void
+  ): void {
     const progress = this.progressByMessage.get(waiting) ?? noProgress()
     const settled = (_: number, accepted: boolean): void => {
-      // One of MQTT does not wait for room: each try would go to its MQTT subscribers again.
-      const stays =
-        !accepted && (progress.hasFailed || (waiting.publisher === self && this.space.delayed.hasRoomToRetry(waiting)))
-      if (stays) {
-        this.progressByMessage.set(waiting, progress)
-        if (this.last === waiting) this.last = undefined
-      } else if (!accepted) this.dropped(message)
-      pending?.done(stays ? refusal : undefined)
+      if (!accepted) this.progressByMessage.set(waiting, progress)
+      const isFull = !accepted && !progress.hasFailed
+      done(!accepted && !isFull, isFull ? route.queues.find((queue) => !progress.reached.has(queue)) : undefined)
     }
-    if (this.host?.router.deliverRest(message, route, progress, { settled }, 0) === 0) pending?.done(undefined)
+    if (this.host?.router.deliverRest(message, route, progress, { settled }, 0) === 0) done(false, undefined)
   }
 
   private dropped({ exchange, routingKey }: AmqpMessage): void {

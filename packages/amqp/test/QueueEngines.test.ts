@@ -82,3 +82,19 @@ it("frees what a queue left behind when it is declared and deleted again, also a
   }).pipe(Effect.provide(restarted), Effect.runPromise)
   expect(shards.filter(({ topic }) => topic.startsWith("__amqp."))).toEqual([])
 })
+
+it.each([
+  ["a new queue of its name gets none of it", emptyTable, 0],
+  ["x-effectmq-recover brings it back", new Map([["x-effectmq-recover", { type: "t", value: true }]]) as FieldTable, 1]
+])("where a queue's deletion was cut short, %s", async (_, fields, ready) => {
+  await keptIn("left")
+  const restarted = Queues.layer().pipe(Layer.provide(Layer.succeed(ShardEngines.ShardEngines, ShardEngines.make(engines))))
+  for (const isNew of [true, false]) {
+    const counts = await Effect.gen(function* () {
+      const { declaration, open, prepare } = yield* Queues.Queues
+      if (isNew) yield* prepare?.("default", "left") ?? Effect.void
+      return (yield* open("default", declaration(definitionOf("left", fields), undefined), new QueueWorld())).counts()
+    }).pipe(Effect.provide(Layer.fresh(restarted)), Effect.runPromise)
+    expect(counts.ready).toBe(ready)
+  }
+})

@@ -144,6 +144,10 @@ export class Delayed {
     return this.sizeBytes
   }
 
+  has(id: string): boolean {
+    return this.entriesById.has(id)
+  }
+
   ids(): IterableIterator<string> {
     return this.entriesById.keys()
   }

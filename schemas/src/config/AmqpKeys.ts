@@ -51,11 +51,11 @@ export const amqpKeys = {
     doc: "Heartbeat that clients are told; they choose, and 0 turns it off [heartbeat]."
   }),
   "amqp.maxMessageBytes": integer({
-    fallback: 15 * 1024 * 1024,
+    fallback: 16 * 1024 * 1024,
     min: 1024,
-    max: 15 * 1024 * 1024,
+    max: 128 * 1024 * 1024,
     unit: "bytes",
-    doc: "Largest body of a message [max_message_size]. Queues store no more than 16 MiB at once, properties included."
+    doc: "Largest body of a message [max_message_size]. Streams and delayed exchanges take up to 15 MiB."
   }),
   "amqp.queues.durability": oneOf(["fsync", "interval", "os"], {
     fallback: "fsync",

@@ -153,18 +153,38 @@ describe("a delayed message", () => {
     expect([topics, space.delayed.count]).toEqual([["a"], 0])
   })
 
-  it("is not held up by those for a queue that stays full", async () => {
-    const { bound, counts, lines, pass, send, space } = await start()
-    space.delayed.limits = { countMax: 20, bytesMax: 1_000_000 }
-    await bound("full", "later", "a", holding(0))
+  it("is kept for a full queue however many wait, and further ones are refused at the limit", async () => {
+    const { bound, channel, counts, lines, pass, send, space } = await start()
+    const count = 12_000
+    space.delayed.limits = { countMax: count + 1, bytesMax: 100_000_000 }
+    await bound("full", "later", "a", holding(1000))
     await bound("other", "later", "b")
-    for (let sent = 0; sent < 20; sent++) await send("later", "a", delayed)
-    await pass(2)
-    expect(space.delayed.count).toBe(2)
+    for (let sent = 1; sent < count; sent++) channel.publish("later", "a", Buffer.from("x"), delayed)
+    await send("later", "a", delayed)
     await send("later", "b", delayed)
+    await expect(send("later", "b", delayed)).rejects.toThrow()
     await pass()
-    expect(await counts("other")).toEqual([1])
-    expect(lines.filter((line) => line.includes("dropped"))).toHaveLength(1)
+    await until(async () => (await counts("other"))[0] === 1, "the message for the other queue has passed them")
+    await pass(2)
+    expect([await counts("full"), space.delayed.count]).toEqual([[1000], count - 1000])
+    let received = 0
+    await channel.consume("full", () => received++, { noAck: true })
+    await until(() => pass().then(() => received === count), "all have arrived")
+    expect([space.delayed.count, lines.filter((line) => line.includes("dropped"))]).toEqual([0, []])
+  })
+
+  it("can be a dead letter, which keeps its history", async () => {
+    const { bound, channel, counts, pass, send } = await start()
+    await bound("work", "later", "work", { deadLetterExchange: "later" })
+    await send("", "work", delayed)
+    for (const count of [undefined, 1, 2]) {
+      const message = await channel.get("work")
+      if (message === false) throw new Error("it has not come back")
+      expect(message.properties.headers?.["x-death"]?.[0]?.count).toBe(count)
+      channel.reject(message, false)
+      expect(await counts("work")).toEqual([0])
+      await pass(2)
+    }
   })
 
   it("waits for a failing disk, however many do", async () => {

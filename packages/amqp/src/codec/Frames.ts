@@ -61,6 +61,11 @@ export class FrameSplitter {
     this.split(chunk, at)
   }
 
+  /** Called by the sink: what follows the frames that it has just taken is kept for `resume`. */
+  stop(): void {
+    this.held = true
+  }
+
   /** Gives what came while frames were held, which is then no longer here. */
   takeHeld(): ReadonlyArray<Buffer> {
     return this.waiting.splice(0)
@@ -93,12 +98,12 @@ export class FrameSplitter {
         start,
         end
       )
-      if (next < 0) {
+      at = next < 0 ? end + 1 : next
+      if (next < 0 || this.held) {
         this.held = true
-        if (end + 1 < length) this.waiting.push(chunk.subarray(end + 1))
+        if (at < length) this.waiting.push(chunk.subarray(at))
         return
       }
-      at = next
     }
     if (at === length) return
     const rest = length - at

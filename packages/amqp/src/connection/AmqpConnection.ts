@@ -22,24 +22,19 @@ import type { ConnectionContext, OpenedHost, RelayedClient } from "./ConnectionC
 import { Handshake } from "./Handshake.js"
 import { methodHandlers } from "./methodHandlers.js"
 import type { PublishTarget } from "./publish.js"
+import { type ConnectionBudget, budgetOf } from "@effectmq/network/ConnectionBudget"
+import { Intake, waitsFor } from "../internal/Intake.js"
+import { work, workUnits } from "../internal/Work.js"
 
 const reader = new ByteReader()
 const writer = new ByteWriter({ sizeBytes: 4096 })
-
-/** Reasons to stop reading, one bit each. */
-const pausedByHold = 1
-const pausedByAlarm = 2
-const pausedByPressure = 4
-const pausedByRate = 8
-const pausedByTopics = 16
-
-/** How long a publisher waits before it is looked whether storage has caught up. */
-const storageWaitMs = 10
 
 /** A frame before the client has agreed to a size; tokens in start-ok may be long. */
 const firstFrameMax = 16_384
 
 const ackFrame = Buffer.from([1, 0, 0, 0, 0, 0, 13, 0, 60, 0, 80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xce])
+
+const noMemory = () => new AmqpError("resourceError", "no memory is left for unfinished messages and transactions")
 
 export class AmqpConnection implements ConnectionHandler, FrameSink {
   /** When the newest chunk came, wall-clock ms. */
@@ -57,11 +52,15 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   rightsEpoch = 0
   lastTarget: PublishTarget | undefined = undefined
   isClosed = false
+  consumerCount = 0
+  streamConsumerCount = 0
+  readonly budget: ConnectionBudget
+  readonly intake: Intake
   /** Everything but close-ok is passed over. */
   private isClosing = false
   private holds = 0
-  private isSplitterHeld = false
-  private publishes = false
+  /** Why publishers have to wait. */
+  private alarm: string | undefined
   private isBlocked = false
   private heartbeatMs = 0
   private heartbeatDueMs = 0
@@ -83,6 +82,9 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.sinceMs = context.nowMs()
     this.frameMax = firstFrameMax
     this.splitter = new FrameSplitter(this, firstFrameMax)
+    this.budget = budgetOf(output)
+    this.intake = new Intake(this, this.splitter, (error) => this.failed(undefined, error, undefined))
+    this.alarm = context.blockedBy()
     this.handshake = new Handshake(this)
     context.counters.connections++
     if (relayed === undefined) this.handshake.begin()
@@ -98,46 +100,11 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   }
 
   onData(chunk: Buffer): void {
-    this.receivedAtMs = this.context.nowMs()
-    const { counters } = this.context
-    const publishedBefore = counters.published
-    const load = this.opened?.host.topicsLoad
-    const givenBefore = load?.givenCount
-    load?.takeCongested?.()
-    this.context.pressure.takeHigh()
-    this.taking(() => this.splitter.feed(chunk))
-    const topic = load?.takeCongested?.()
-    if (topic !== undefined || (load !== undefined && load.givenCount !== givenBefore && load.isCongested()))
-      this.waitForTopics(topic)
-    this.limitRate(counters.published - publishedBefore, chunk.length)
-    const pressure = this.context.pressure.takeHigh()
-    // Consumers go on: their acknowledgements make room.
-    if (counters.published === publishedBefore || pressure === undefined) return
-    this.output.pause(pausedByPressure)
-    pressure.wait(() => this.output.resume(pausedByPressure))
-  }
-
-  /** What it published went to the tenant's topics, whose storage is behind. */
-  private waitForTopics(topic: { isCongested?(): boolean } | undefined): void {
-    this.output.pause(pausedByTopics)
-    this.context.after(storageWaitMs, () => {
-      const isBehind = topic?.isCongested?.() === true || this.opened?.host.topicsLoad?.isCongested() === true
-      if (!this.isClosed && isBehind) this.waitForTopics(topic)
-      else this.output.resume(pausedByTopics)
-    })
-  }
-
-  /** Clients of a tenant that publish more than it may are not read from for a while. */
-  private limitRate(messages: number, bytes: number): void {
-    const rate = this.opened?.rate
-    if (messages === 0 || rate === undefined || rate.unlimited) return
-    const waitMs = rate.take(this.receivedAtMs, messages, bytes)
-    if (waitMs === 0) return
-    this.output.pause(pausedByRate)
-    this.context.after(waitMs, () => this.output.resume(pausedByRate))
+    this.intake.take(chunk)
   }
 
   frame(type: number, channelId: number, bytes: Buffer, start: number, end: number): number {
+    const workBefore = work.units
     let next = end + 1
     let channel = this.recent
     if (channel === undefined || channel.id !== channelId) {
@@ -145,11 +112,16 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
       this.recent = channel
     }
     try {
+      if (type !== FrameType.heartbeat && (type < FrameType.method || type > FrameType.body))
+        throw new AmqpError("frameError", `a frame of the unknown type ${type}`)
       if (channel !== undefined && !channel.isClosing && !this.isClosing) {
         if (type === FrameType.method) {
-          if (isPublish(bytes, start) && !channel.publishing.isOpen)
-            next = channel.publishing.begin(bytes, start, end, this.frameMax)
-          else this.method(channel, bytes, start, end)
+          if (!isPublish(bytes, start) || channel.publishing.isOpen) this.method(channel, bytes, start, end)
+          else if (this.alarm === undefined) next = channel.publishing.begin(bytes, start, end, this.frameMax)
+          else {
+            channel.publishing.beginApart(bytes, start, end)
+            this.block(this.alarm)
+          }
         } else if (type === FrameType.header) channel.publishing.header(bytes, start, end)
         else if (type === FrameType.body) channel.publishing.body(bytes, start, end)
         else throw new AmqpError("unexpectedFrame", `a frame of type ${type} on channel ${channelId}`)
@@ -157,14 +129,25 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     } catch (error) {
       this.failed(channel, error, isPublish(bytes, start) ? "basic.publish" : undefined)
     }
-    if (this.holds === 0) return next
-    this.isSplitterHeld = true
-    this.output.pause(pausedByHold)
-    return -1
+    if (this.holds > 0) this.intake.pause(waitsFor.answer)
+    this.intake.charge(work.units - workBefore + workUnits.frame + ((next - start) >> 8))
+    return next
   }
 
+  /** Whoever was served longest ago comes first: the first may fill the output again. */
   onDrain(): void {
-    for (const channel of this.channelsById.values()) channel.resumeConsumers()
+    const waiting = [...this.channelsById.values()].filter(({ stalled }) => stalled.size > 0)
+    for (const channel of waiting.sort((left, right) => left.servedAt - right.servedAt)) channel.resumeConsumers()
+    this.intake.resume(waitsFor.drain)
+  }
+
+  onEvicted(): void {
+    this.fail(undefined, noMemory(), undefined)
+  }
+
+  /** Draws on the node's memory budget. @throws AmqpError */
+  takeMemory(bytes: number): void {
+    if (!this.budget.memory.take(bytes)) throw noMemory()
   }
 
   onIdle(): void {
@@ -204,7 +187,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.output.established()
     this.output.setIdleTimeout(0)
     this.output.handTo?.(take(this.splitter.takeHeld()))
-    this.output.resume(pausedByHold)
+    this.intake.resume(waitsFor.answer)
   }
 
   /** Frames wait from now on, until `release` was called as often. */
@@ -213,10 +196,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   }
 
   release(): void {
-    if (--this.holds > 0 || !this.isSplitterHeld || this.isClosed) return
-    this.isSplitterHeld = false
-    this.output.resume(pausedByHold)
-    this.taking(() => this.splitter.resume())
+    if (--this.holds === 0) this.intake.resume(waitsFor.answer)
   }
 
   send<Name extends MethodName>(channelId: number, name: Name, fields: FieldsOf<Name>): void {
@@ -296,23 +276,19 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     }
   }
 
-  hasPublished(): void {
-    if (this.publishes) return
-    this.publishes = true
-    this.followAlarm()
+  /** While memory or disk are short a connection goes on until it publishes. So consumers can still acknowledge. */
+  followAlarm(): void {
+    this.alarm = this.context.blockedBy()
+    if (this.alarm !== undefined || !this.isBlocked) return
+    this.isBlocked = false
+    if (this.can("connection.blocked") && !this.isClosing) this.send(0, "connection.unblocked", {})
+    this.budget.yield(() => this.isBlocked || this.intake.resume(waitsFor.alarm))
   }
 
-  /** Publishers wait while memory or disk are short; told to those who understand, and to nobody who only consumes. */
-  followAlarm(): void {
-    const reason = this.context.blockedBy()
-    if (!this.publishes || (reason !== undefined) === this.isBlocked) return
-    this.isBlocked = reason !== undefined
-    if (reason !== undefined) this.output.pause(pausedByAlarm)
-    if (this.can("connection.blocked")) {
-      if (reason !== undefined) this.send(0, "connection.blocked", { reason })
-      else this.send(0, "connection.unblocked", {})
-    }
-    if (reason === undefined) this.output.resume(pausedByAlarm)
+  private block(reason: string): void {
+    this.isBlocked = true
+    this.intake.pause(waitsFor.alarm)
+    if (this.can("connection.blocked")) this.send(0, "connection.blocked", { reason })
   }
 
   /** The client's rights may be others now. */
@@ -391,6 +367,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.output.flush()
     // Who does not answer with close-ok is not waited for.
     this.output.setIdleTimeout(2000)
+    this.intake.resume(waitsFor.alarm | waitsFor.drain)
   }
 
   private logError(error: AmqpError, level: "debug" | "info", what: string): void {
@@ -400,6 +377,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   private method(channel: Channel, bytes: Buffer, start: number, end: number): void {
     if (channel.publishing.isOpen)
       throw new AmqpError("unexpectedFrame", "expected content header for class 60, got a method frame instead")
+    work.units += workUnits.method + ((end - start) >> 3)
     const method = readMethod(reader.reset(bytes, start, end))
     const handler = methodHandlers[method.name] as ((channel: Channel, method: Method) => void) | undefined
     if (handler === undefined)
@@ -420,6 +398,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     start: number,
     end: number
   ): void {
+    work.units += workUnits.method + ((end - start) >> 3)
     if (type === FrameType.heartbeat) {
       if (channelId !== 0) throw new AmqpError("unexpectedFrame", `a heartbeat on channel ${channelId}`)
       return
@@ -459,14 +438,6 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   private whileClosing(channel: Channel, method: Method): void {
     if (method.name === "channel.close") this.send(channel.id, "channel.close-ok", {})
     else if (method.name === "channel.close-ok") this.removeChannel(channel)
-  }
-
-  private taking(take: () => void): void {
-    try {
-      take()
-    } catch (error) {
-      this.failed(undefined, error, undefined)
-    }
   }
 
   /** @throws what is a bug */

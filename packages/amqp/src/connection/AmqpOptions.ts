@@ -30,7 +30,7 @@ export const defaultAmqpOptions: AmqpOptions = {
   frameMax: 131_072,
   channelMax: 2047,
   heartbeatSeconds: 60,
-  messageSizeMax: 15 * 1024 * 1024,
+  messageSizeMax: 16 * 1024 * 1024,
   transactionBytesMax: 128 * 1024 * 1024,
   anonymous: false,
   defaultTenant: "default"

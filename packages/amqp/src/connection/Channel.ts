@@ -11,10 +11,13 @@ import { patternOfFilter } from "../TopicMessage.js"
 import type { AmqpConnection } from "./AmqpConnection.js"
 import type { ChannelConsumer } from "./ChannelConsumer.js"
 import { Confirms } from "./Confirms.js"
-import type { NameRights } from "./ConnectionContext.js"
+import type { NameRights, ReplyTaker } from "./ConnectionContext.js"
 import { Publishing } from "./Publishing.js"
 import type { Transaction } from "./Transaction.js"
-import { type Holder, Unacked } from "./Unacked.js"
+import { Unacked } from "./Unacked.js"
+import { checkLimit, limits } from "../internal/limits.js"
+import { SharedPrefetch } from "../internal/SharedPrefetch.js"
+import { work, workUnits } from "../internal/Work.js"
 
 /** Deliveries that may wait for their acknowledgement where a client set no prefetch: each costs the broker memory. */
 const unackedMax = 1_000_000
@@ -33,6 +36,10 @@ export class Channel {
   readonly consumersByTag = new Map<string, ChannelConsumer>()
   /** Told that there is no room, to be told when there is. */
   readonly stalled = new Set<ChannelConsumer>()
+  /** The node's count of deliveries at the last one to a consumer of this channel. */
+  servedAt = 0
+  /** Made when consumers first wait for the channel's prefetch. */
+  rounds: SharedPrefetch<ChannelConsumer> | undefined = undefined
   confirms: Confirms | undefined = undefined
   transaction: Transaction | undefined = undefined
   /** The address on which it waits for replies, while it does. */
@@ -57,6 +64,7 @@ export class Channel {
   /** Begins what takes time; frames of this connection wait until `done` is called, at once or later. */
   wait(begin: (done: (error?: AmqpError, answer?: () => void) => void) => void, culprit: MethodName): void {
     const { connection } = this
+    work.units += workUnits.slowMethod
     connection.hold()
     let isDone = false
     const done = (error?: AmqpError, answer?: () => void): void => {
@@ -111,17 +119,53 @@ export class Channel {
     return connection.refused("read", `topic '${filter}'`)
   }
 
-  hasRoom(): boolean {
+  /** The channel's prefetch does not hold back consumers that acknowledge nothing. */
+  hasRoom(consumer?: ChannelConsumer): boolean {
     if (this.connection.isFull() || this.unacked.size >= unackedMax) return false
-    return this.prefetchShared === 0 || this.unacked.consumed < this.prefetchShared
+    if (this.prefetchShared === 0 || consumer?.noAck === true) return true
+    return this.unacked.consumed < this.prefetchShared && (consumer === undefined || this.rounds?.allows(consumer) !== false)
   }
 
   /** There may be room again. */
   resumeConsumers(): void {
-    if (this.stalled.size === 0 || !this.hasRoom()) return
-    const waiting = [...this.stalled]
-    this.stalled.clear()
-    for (const { subscription } of waiting) subscription?.resume()
+    const { connection, prefetchShared, stalled, unacked } = this
+    if (connection.isFull() || unacked.size >= unackedMax) return
+    if (prefetchShared > 0) {
+      if (stalled.size === 0 && this.rounds === undefined) return
+      this.rounds ??= new SharedPrefetch({
+        resume: ({ subscription }) => subscription?.resume(),
+        afterTick: (task) => connection.context.afterTick(task),
+        roundEnded: () => this.resumeConsumers()
+      })
+      work.units += stalled.size >> 4
+      for (const consumer of stalled) if (consumer.noAck && stalled.delete(consumer)) consumer.subscription?.resume()
+      this.rounds.offer(stalled, prefetchShared - unacked.consumed)
+    } else if (stalled.size > 0) {
+      const waiting = [...stalled].sort((left, right) => left.servedAt - right.servedAt)
+      stalled.clear()
+      for (const { subscription } of waiting) subscription?.resume()
+    }
+  }
+
+  /** @throws AmqpError where the connection may have no further consumer of this queue */
+  checkRoomForConsumer({ kind }: Queue): void {
+    const { consumerCount, streamConsumerCount } = this.connection
+    checkLimit(consumerCount + 1, limits.consumersPerConnectionMax, "consumers on a connection")
+    if (kind === "stream")
+      checkLimit(streamConsumerCount + 1, limits.streamConsumersPerConnectionMax, "stream consumers on a connection")
+  }
+
+  addConsumer(consumer: ChannelConsumer): void {
+    this.consumersByTag.set(consumer.tag, consumer)
+    this.connection.consumerCount++
+    if (consumer.queue.kind === "stream") this.connection.streamConsumerCount++
+  }
+
+  removeConsumer(consumer: ChannelConsumer): void {
+    this.consumersByTag.delete(consumer.tag)
+    this.stalled.delete(consumer)
+    this.connection.consumerCount--
+    if (consumer.queue.kind === "stream") this.connection.streamConsumerCount--
   }
 
   enableConfirms(): void {
@@ -140,8 +184,15 @@ export class Channel {
     this.replyTag = tag
     this.replyName = name
     connection.context.repliesByName.set(name, {
+      host: this.host,
       reply: (message) => connection.deliver(writer, message, id, ++this.lastDeliveryTag, false)
     })
+  }
+
+  /** Who waits for replies under this name, in this virtual host. */
+  replyTaker(name: string): ReplyTaker | undefined {
+    const taker = this.connection.context.repliesByName.get(name)
+    return (taker?.host ?? this.host) === this.host ? taker : undefined
   }
 
   stopReplies(): void {
@@ -153,8 +204,7 @@ export class Channel {
   consumerCancelled(consumer: ChannelConsumer, reason: "deleted" | "timeout"): void {
     if (reason === "timeout") this.unacked.disown(consumer)
     if (this.consumersByTag.get(consumer.tag) !== consumer) return
-    this.consumersByTag.delete(consumer.tag)
-    this.stalled.delete(consumer)
+    this.removeConsumer(consumer)
     if (this.isClosing) return
     if (this.connection.can("consumer_cancel_notify")) {
       this.send("basic.cancel", { consumerTag: consumer.tag, nowait: true })
@@ -168,16 +218,14 @@ export class Channel {
 
   /** Ends all that it has: consumers first, so that what they held goes to others. `failed`: the client did not say goodbye. */
   end(failed: boolean): void {
-    for (const { subscription } of this.consumersByTag.values()) subscription?.cancel()
-    this.consumersByTag.clear()
-    this.stalled.clear()
+    for (const consumer of this.consumersByTag.values()) {
+      this.removeConsumer(consumer)
+      consumer.subscription?.cancel()
+    }
+    this.publishing.drop()
     this.stopReplies()
     this.transaction?.rollback()
     this.transaction = undefined
-    const held: Array<{ readonly release: () => void }> = []
-    this.unacked.takeUpTo(0, (delivery, holder: Holder) => {
-      held.push({ release: () => holder.queue.release(delivery, failed) })
-    })
-    for (const { release } of held) release()
+    this.unacked.takeUpTo(0, (delivery, { queue }) => queue.release(delivery, failed))
   }
 }

@@ -10,18 +10,21 @@ import type { Holder } from "./Unacked.js"
 export class ChannelConsumer implements Consumer, Holder {
   readonly isConsumer = true
   subscription: Subscription | undefined = undefined
+  /** As `Channel.servedAt`. */
+  servedAt = 0
   private readonly writer: DeliverWriter
 
   constructor(
     private readonly channel: Channel,
     readonly tag: string,
-    readonly queue: Queue
+    readonly queue: Queue,
+    readonly noAck = false
   ) {
     this.writer = new DeliverWriter(channel.id, tag)
   }
 
   hasRoom(): boolean {
-    if (this.channel.hasRoom()) return true
+    if (this.channel.hasRoom(this)) return true
     this.channel.stalled.add(this)
     return false
   }
@@ -30,6 +33,8 @@ export class ChannelConsumer implements Consumer, Holder {
     const { channel } = this
     const tag = ++channel.lastDeliveryTag
     if (delivery !== undefined) channel.unacked.add(tag, delivery, this)
+    channel.rounds?.delivered(this)
+    this.servedAt = channel.servedAt = channel.connection.context.counters.delivered + 1
     channel.connection.deliver(this.writer, message, channel.id, tag, redelivered)
   }
 

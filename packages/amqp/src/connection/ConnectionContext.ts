@@ -95,6 +95,8 @@ export interface OpenRefusal {
 
 /** Somebody who waits for an answer on `amq.rabbitmq.reply-to`. */
 export interface ReplyTaker {
+  /** Only clients of this virtual host reach it. */
+  readonly host?: VirtualHost
   reply(message: AmqpMessage): void
 }
 

@@ -4,7 +4,6 @@
 import { bool, tableOf, text, table, type FieldTable } from "../codec/FieldTable.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { budgetOf } from "@effectmq/network/ConnectionBudget"
 import { parsePlain } from "@effectmq/security/core/SaslPlain"
 import { readTable, writeTable } from "../codec/FieldTable.js"
 import type { Method, MethodOf } from "../codec/Methods.js"
@@ -228,7 +227,7 @@ export class Handshake {
         opened.left()
       } else {
         connection.opened = opened
-        budgetOf(connection.output).tenant = opened.tenant ?? ""
+        connection.budget.tenant = opened.tenant ?? ""
         connection.context.counters.connectionsOpened++
         this.stage = "running"
         connection.output.established()

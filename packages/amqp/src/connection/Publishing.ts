@@ -25,7 +25,12 @@ interface Partial {
   bodySize: number
   readonly parts: Array<Buffer>
   received: number
+  /** Taken from the memory budget. */
+  heldBytes: number
 }
+
+/** What keeping a part costs beside its bytes. */
+const partOverheadBytes = 256
 
 export class Publishing {
   private readonly reader = new PublishReader()
@@ -43,8 +48,36 @@ export class Publishing {
     const head = this.reader.read(bytes, start, end)
     const next = this.whole(head, bytes, end + 1, frameMax)
     if (next > 0) return next
-    this.partial = { head, properties: undefined, bodySize: 0, parts: [], received: 0 }
+    this.open(head)
     return end + 1
+  }
+
+  /** As `begin`, but takes no further frame. */
+  beginApart(bytes: Buffer, start: number, end: number): void {
+    this.open(this.reader.read(bytes, start, end))
+  }
+
+  private open(head: PublishHead): void {
+    this.partial = { head, properties: undefined, bodySize: 0, parts: [], received: 0, heldBytes: 0 }
+  }
+
+  /** Forgets the unfinished message. */
+  drop(): void {
+    this.channel.connection.budget.memory.give(this.partial?.heldBytes ?? 0)
+    this.partial = undefined
+  }
+
+  /** A small part is copied: it would keep the whole chunk alive. */
+  private keep(partial: Partial, part: Buffer): Buffer {
+    const chunkBytes = part.buffer.byteLength
+    const isCopied = part.length < chunkBytes - partOverheadBytes
+    const bytes = (isCopied ? part.length : chunkBytes) + partOverheadBytes
+    this.channel.connection.takeMemory(bytes)
+    partial.heldBytes += bytes
+    if (!isCopied) return part
+    const copy = Buffer.allocUnsafeSlow(part.length)
+    part.copy(copy)
+    return copy
   }
 
   header(bytes: Buffer, start: number, end: number): void {
@@ -56,8 +89,8 @@ export class Publishing {
       throw new AmqpError("unexpectedFrame", "expected content header for class 60", "basic.publish")
     }
     partial.bodySize = bytes.readUInt32BE(start + 4) * 0x100000000 + bytes.readUInt32BE(start + 8)
-    partial.properties = Buffer.from(bytes.subarray(start + headerBytes, end))
     this.checkSize(partial.bodySize)
+    partial.properties = this.keep(partial, bytes.subarray(start + headerBytes, end))
     if (partial.bodySize === 0) this.finish(partial)
   }
 
@@ -66,29 +99,25 @@ export class Publishing {
     if (partial?.properties === undefined) {
       throw new AmqpError("unexpectedFrame", "expected method frame, got content body frame instead")
     }
-    partial.parts.push(bytes.subarray(start, end))
     partial.received += end - start
     if (partial.received > partial.bodySize) {
       throw new AmqpError("frameError", "the body is longer than its header says", "basic.publish")
     }
-    if (partial.received === partial.bodySize) this.finish(partial)
+    const isLast = partial.received === partial.bodySize
+    const part = bytes.subarray(start, end)
+    partial.parts.push(isLast ? part : this.keep(partial, part))
+    if (isLast) this.finish(partial)
   }
 
   private finish({ head, parts, properties = Buffer.alloc(0) }: Partial): void {
-    this.partial = undefined
+    this.drop()
     header.scan(properties, 0, properties.length)
-    const message = framedMessage(
-      head.exchange,
-      head.routingKey,
-      properties,
-      parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts),
-      {
-        persistent: header.persistent,
-        priority: header.priority,
-        expirationMs: expirationOf(header.expiration),
-        publishedAtMs: this.channel.connection.receivedAtMs
-      }
-    )
+    const message = framedMessage(head.exchange, head.routingKey, properties, parts, {
+      persistent: header.persistent,
+      priority: header.priority,
+      expirationMs: expirationOf(header.expiration),
+      publishedAtMs: this.channel.connection.receivedAtMs
+    })
     publish(this.channel, head, message, header)
   }
 

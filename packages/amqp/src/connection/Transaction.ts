@@ -1,6 +1,7 @@
 /**
  * tx: publishes and acknowledgements of a channel that count when it commits, and not at all when it rolls back.
  *
+ * What it holds draws on the node's memory budget, and a large commit takes several turns.
  * The commit is answered when every queue has the messages as durably as it promises, and would know after a restart what was settled.
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
@@ -10,6 +11,7 @@ import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
 import type { Channel } from "./Channel.js"
 import { give, returnMessage } from "./publish.js"
 import type { Holder } from "./Unacked.js"
+import { work, workUnits } from "../internal/Work.js"
 
 /** `retry`: it goes back because something went wrong with it. */
 export type Settling = "ack" | "reject" | "requeue" | "retry"
@@ -48,12 +50,14 @@ export class Transaction {
   }
 
   settle(tag: number, delivery: Delivery, holder: Holder, how: Settling): void {
-    this.grow(128)
+    // First, so that the rollback after a refusal gives it back too.
     this.settled.push({ tag, delivery, holder, how })
+    this.grow(128)
   }
 
   commit(done: (error?: AmqpError) => void): void {
-    const { publishes, settled, channel } = this
+    const { publishes, settled, channel, sizeBytes } = this
+    const { budget, intake } = channel.connection
     this.clear()
     let open = 1
     let refused = false
@@ -67,30 +71,45 @@ export class Transaction {
         finish()
       }
     }
-    for (const { exchange, hasHeaders, mandatory, message } of publishes) {
-      open++
-      if (give(channel, exchange, message, hasHeaders, publisher, 0) > 0) continue
-      if (mandatory) returnMessage(channel, message)
+    const queues = new Set<Queue>()
+    const steps = function* (): Generator<void> {
+      for (const { exchange, hasHeaders, mandatory, message } of publishes) {
+        open++
+        if (give(channel, exchange, message, hasHeaders, publisher, 0) === 0) {
+          if (mandatory && !channel.isClosing) returnMessage(channel, message)
+          finish()
+        }
+        yield
+      }
+      for (const { delivery, holder, how } of settled) {
+        settle(holder.queue, delivery, how)
+        queues.add(holder.queue)
+        yield
+      }
+    }
+    const remaining = steps()
+    // It goes on if the connection ends meanwhile: half a transaction would be worse.
+    const proceed = (): void => {
+      for (let before = work.units; remaining.next().done !== true; before = work.units) {
+        if (budget.charge(work.units - before + workUnits.frame)) return intake.later(proceed)
+      }
+      budget.memory.give(sizeBytes)
+      for (const queue of queues) {
+        open++
+        queue.whenSettled((isDurable) => {
+          if (!isDurable) refused = true
+          finish()
+        })
+      }
       finish()
     }
-    const queues = new Set<Queue>()
-    for (const { delivery, holder, how } of settled) {
-      settle(holder.queue, delivery, how)
-      queues.add(holder.queue)
-    }
-    for (const queue of queues) {
-      open++
-      queue.whenSettled((isDurable) => {
-        if (!isDurable) refused = true
-        finish()
-      })
-    }
-    finish()
+    proceed()
   }
 
   /** What was acknowledged is held again, as before. */
   rollback(): void {
     const { settled } = this
+    this.channel.connection.budget.memory.give(this.sizeBytes)
     this.clear()
     if (settled.length > 0) this.channel.unacked.putBack(settled)
   }
@@ -102,9 +121,10 @@ export class Transaction {
   }
 
   private grow(bytes: number): void {
+    const { connection } = this.channel
+    const bytesMax = connection.context.options.transactionBytesMax
+    if (this.sizeBytes + bytes > bytesMax) throw new AmqpError("resourceError", `a transaction may hold ${bytesMax} bytes`)
+    connection.takeMemory(bytes)
     this.sizeBytes += bytes
-    const { transactionBytesMax } = this.channel.connection.context.options
-    if (this.sizeBytes <= transactionBytesMax) return
-    throw new AmqpError("resourceError", `a transaction may hold ${transactionBytesMax} bytes`)
   }
 }

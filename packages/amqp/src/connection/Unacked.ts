@@ -5,6 +5,7 @@
  * first one's. An entry that is taken from the middle leaves a gap, and gaps go when they are half of all.
  */
 import type { Delivery, Queue } from "../queue/Queue.js"
+import { work, workUnits } from "../internal/Work.js"
 
 /** Where a delivery is settled. */
 export interface Holder {
@@ -93,6 +94,7 @@ export class Unacked {
     this.deliveries[at] = undefined
     while (this.head < this.tags.length && this.deliveries[this.head] === undefined) this.head++
     if (delivery === undefined) return
+    work.units += workUnits.settle
     this.size--
     if (holder.isConsumer) this.consumed--
     settle(delivery, holder, this.tags[at] as number)

@@ -7,9 +7,10 @@ import { readProperties, type ScannedHeader, writeProperties } from "../codec/Co
 import type { PublishHead } from "../codec/PublishReader.js"
 import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
-import { RoutedMessage } from "../exchanges/RoutedMessage.js"
+import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
 import type { Publisher } from "../queue/Queue.js"
 import type { Channel } from "./Channel.js"
+import { checkLimit, limits } from "../internal/limits.js"
 
 export const replyAddress = "amq.rabbitmq.reply-to"
 
@@ -49,22 +50,28 @@ const checkKey = ({ connection, rights }: Channel, exchange: string, key: string
 }
 
 /** The keys in CC and BCC. */
-const checkCopies = (channel: Channel, message: AmqpMessage): void => {
-  const { routingKeys } = new RoutedMessage(message, message.routingKey).addressed()
-  for (const key of routingKeys) checkKey(channel, message.exchange, key)
+const checkCopies = (channel: Channel, message: AmqpMessage, limitsKeys: boolean): void => {
+  const routed = new RoutedMessage(message, message.routingKey)
+  for (const name of ["CC", "BCC"]) {
+    const type = routed.headers().get(name)?.type ?? "A"
+    if (type !== "A")
+      throw new AmqpError("preconditionFailed", `invalid message: {unacceptable_type_in_header,"${name}",${type}}`)
+  }
+  const routingKeys = routed.copyKeys()
+  checkLimit(routingKeys.length, limits.copyKeysMax, "keys in CC and BCC")
+  if (limitsKeys) for (const key of routingKeys) checkKey(channel, message.exchange, key)
 }
 
 export const publish = (channel: Channel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {
   const { connection } = channel
   const { exchange, limitsKeys } = targetOf(channel, head)
-  if (limitsKeys && header.hasHeaders) checkCopies(channel, given)
+  if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
   const { counters } = connection.context
   counters.published++
   counters.publishedBytes += given.bodyEnd - given.bodyStart
   if (header.userId !== undefined) checkUser(channel, header.userId)
   const { hasHeaders } = header
   const message = header.replyTo === replyAddress ? withReplyName(channel, given) : given
-  connection.hasPublished()
   const { transaction, confirms } = channel
   if (transaction !== undefined) {
     transaction.publish(exchange, message, hasHeaders, head.mandatory)
@@ -90,7 +97,7 @@ export const give = (
     return channel.host.router.publish(exchange, message, hasHeaders, publisher, tag, channel.rights)
   }
   // At most once.
-  const taker = channel.connection.context.repliesByName.get(message.routingKey)
+  const taker = channel.replyTaker(message.routingKey)
   if (taker === undefined) return 0
   taker.reply(message)
   publisher?.settled(tag, true)

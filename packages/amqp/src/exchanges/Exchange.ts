@@ -119,4 +119,8 @@ export class Exchange {
     if (this.routesByKey.size >= routesMax) this.routesByKey.clear()
     this.routesByKey.set(routingKey, route)
   }
+
+  forgetRoutes(): void {
+    this.routesByKey.clear()
+  }
 }

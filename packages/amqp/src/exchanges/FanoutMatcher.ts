@@ -4,6 +4,7 @@ import type { Matcher, Routed } from "./Matcher.js"
 
 export class FanoutMatcher implements Matcher {
   readonly byKeyOnly = true
+  readonly ignoresKey = true
   private readonly bindings = new Set<Binding>()
 
   check(): void {}

@@ -9,7 +9,8 @@ import { crc32c } from "@effectmq/bytes/Crc32c"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
-import type { Matcher, Routed } from "./Matcher.js"
+import { BindingSet, type Matcher, type Routed } from "./Matcher.js"
+import { work } from "../internal/Work.js"
 
 const properties = ["correlation_id", "message_id", "timestamp"]
 
@@ -34,7 +35,7 @@ export class HashMatcher implements Matcher {
   readonly byKeyOnly: boolean
   private readonly hashed: (routed: Routed) => string
   /** One binding of a queue counts: the first. */
-  private readonly bindings: Array<Binding> = []
+  private readonly bindings = new BindingSet()
 
   constructor(given: FieldTable) {
     const hashed = hashedBy(given)
@@ -52,11 +53,11 @@ export class HashMatcher implements Matcher {
   }
 
   add(binding: Binding): void {
-    this.bindings.push(binding)
+    this.bindings.add(binding)
   }
 
   remove(binding: Binding): void {
-    this.bindings.splice(this.bindings.indexOf(binding), 1)
+    this.bindings.remove(binding)
   }
 
   match(routed: Routed, found: (binding: Binding) => void): void {
@@ -64,7 +65,8 @@ export class HashMatcher implements Matcher {
     let best: Binding | undefined
     let bestScore = Number.NEGATIVE_INFINITY
     const seen = new Set<string>()
-    for (const binding of this.bindings) {
+    for (const binding of this.bindings.list) {
+      work.units += 4 + (key.length >> 6)
       const name = `${binding.destinationKind}/${binding.destination}`
       if (seen.has(name)) continue
       seen.add(name)

@@ -8,6 +8,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import { type Field, type FieldTable, sameField } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
+import { work } from "../internal/Work.js"
 
 const kinds = ["all", "any", "all-with-x", "any-with-x"]
 
@@ -49,6 +50,7 @@ export class HeadersMatcher implements Matcher {
   match(routed: Routed, found: (binding: Binding) => void): void {
     const headers = routed.headers()
     for (const [binding, { any, fields }] of this.wantedByBinding) {
+      work.units += 1 + fields.length
       const fits = ([name, field]: readonly [string, Field]) => isThere(headers, name, field)
       if (any ? fields.some(fits) : fields.every(fits)) found(binding)
     }

@@ -4,6 +4,7 @@
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
+import { work } from "../internal/Work.js"
 
 /** What an exchange may look at, beside the routing key. */
 export interface Routed {
@@ -19,6 +20,8 @@ export interface Routed {
 export interface Matcher {
   /** The answer follows from the routing key alone, so that it can be kept. */
   readonly byKeyOnly: boolean
+  /** Every key gives the same answer. */
+  readonly ignoresKey?: boolean
   /** @throws AmqpError where the arguments or the key make no sense */
   check(binding: Binding): void
   add(binding: Binding): void
@@ -30,22 +33,45 @@ export interface Matcher {
 
 /** Lists by key; an empty one goes. */
 export class BindingLists {
-  private readonly listsByKey = new Map<string, Array<Binding>>()
+  private readonly listsByKey = new Map<string, Set<Binding>>()
 
   add(key: string, binding: Binding): void {
     const list = this.listsByKey.get(key)
-    if (list === undefined) this.listsByKey.set(key, [binding])
-    else list.push(binding)
+    if (list === undefined) this.listsByKey.set(key, new Set([binding]))
+    else list.add(binding)
   }
 
   remove(key: string, binding: Binding): void {
     const list = this.listsByKey.get(key)
-    if (list === undefined) return
-    list.splice(list.indexOf(binding), 1)
-    if (list.length === 0) this.listsByKey.delete(key)
+    list?.delete(binding)
+    if (list?.size === 0) this.listsByKey.delete(key)
   }
 
   each(key: string, found: (binding: Binding) => void): void {
     for (const binding of this.listsByKey.get(key) ?? []) found(binding)
+  }
+}
+
+/** Bindings, and a list made of them when it is first needed after a change: changing many in a row costs no more than each alone. */
+export class BindingSet {
+  private readonly bindings = new Set<Binding>()
+  private listed: ReadonlyArray<Binding> | undefined = undefined
+
+  constructor(private readonly listOf: (bindings: ReadonlyArray<Binding>) => ReadonlyArray<Binding> = (all) => all) {}
+
+  add(binding: Binding): void {
+    this.bindings.add(binding)
+    this.listed = undefined
+  }
+
+  remove(binding: Binding): void {
+    this.bindings.delete(binding)
+    this.listed = undefined
+  }
+
+  get list(): ReadonlyArray<Binding> {
+    if (this.listed === undefined) work.units += this.bindings.size
+    this.listed ??= this.listOf([...this.bindings])
+    return this.listed
   }
 }

@@ -4,35 +4,33 @@
  */
 import type { Binding } from "./Binding.js"
 import { hashOf } from "./HashMatcher.js"
-import type { Matcher, Routed } from "./Matcher.js"
+import { BindingSet, type Matcher, type Routed } from "./Matcher.js"
 
 const nameOf = ({ destination, destinationKind }: Binding): string => `${destinationKind}/${destination}`
 
+/** One binding of each destination, in the order of their names: the same after a restart. */
+const destinationsOf = (bindings: ReadonlyArray<Binding>): ReadonlyArray<Binding> => {
+  const byName = new Map(bindings.map((binding) => [nameOf(binding), binding]))
+  return [...byName].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, binding]) => binding)
+}
+
 export class ModulusMatcher implements Matcher {
   readonly byKeyOnly = true
-  private readonly bindings: Array<Binding> = []
-  /** One binding of each destination, in the order of their names: the same after a restart. */
-  private destinations: ReadonlyArray<Binding> = []
+  private readonly bindings = new BindingSet(destinationsOf)
 
   check(): void {}
 
   add(binding: Binding): void {
-    this.bindings.push(binding)
-    this.order()
+    this.bindings.add(binding)
   }
 
   remove(binding: Binding): void {
-    this.bindings.splice(this.bindings.indexOf(binding), 1)
-    this.order()
+    this.bindings.remove(binding)
   }
 
   match({ routingKey }: Routed, found: (binding: Binding) => void): void {
-    const binding = this.destinations[hashOf(routingKey) % this.destinations.length]
+    const { list } = this.bindings
+    const binding = list[hashOf(routingKey) % list.length]
     if (binding !== undefined) found(binding)
-  }
-
-  private order(): void {
-    const byName = new Map(this.bindings.map((binding) => [nameOf(binding), binding]))
-    this.destinations = [...byName].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, binding]) => binding)
   }
 }

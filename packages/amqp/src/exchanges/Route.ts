@@ -6,6 +6,7 @@ import type { Queue } from "../queue/Queue.js"
 import type { Binding } from "./Binding.js"
 import type { Exchange } from "./Exchange.js"
 import type { Routed } from "./Matcher.js"
+import { work, workUnits } from "../internal/Work.js"
 
 export interface Route {
   /** Of the virtual host when it was found: another one since then may lead elsewhere. */
@@ -54,13 +55,16 @@ export interface RouteOptions {
 export const findRoute = (topology: Topology, from: Exchange, routed: Routed, options: RouteOptions = {}): Route => {
   const { copies = [], counts, rights } = options
   const queues = new Set<Queue>()
-  const visited = new Set<Exchange>()
+  const reached = new Set([from])
   let isKept = true
   let isShared = false
   let hasForeignTopic = false
-  const visit = (exchange: Exchange | undefined): void => {
-    if (exchange === undefined || visited.has(exchange)) return
-    visited.add(exchange)
+  const reach = (name: string): void => {
+    const exchange = topology.exchange(name)
+    if (exchange !== undefined) reached.add(exchange)
+  }
+  const visit = (exchange: Exchange): void => {
+    work.units += workUnits.frame * (1 + copies.length)
     const { matcher, name } = exchange
     if (!matcher.byKeyOnly) isKept = false
     const isAllowed = ({ routingKey }: Routed) => name !== sharedExchange || rights?.writeTopic(name, routingKey) !== false
@@ -75,16 +79,18 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
       isTaken = true
     }
     const follow = (binding: Binding): void => {
+      work.units++
       if (name === sharedExchange && counts?.(binding) === false) return
       isTaken = true
-      if (binding.destinationKind === "exchange") visit(topology.exchange(binding.destination))
+      if (binding.destinationKind === "exchange") reach(binding.destination)
       else enter(topology.queue(binding.destination))
     }
     const match = (one: Routed): void => (name === "" ? enter(topology.queue(one.routingKey)) : matcher.match(one, follow))
     match(routed)
-    if (matcher.byKeyOnly) for (const copy of copies) if (isAllowed(copy)) match(copy)
-    if (!isTaken && exchange.alternate !== undefined) visit(topology.exchange(exchange.alternate))
+    if (matcher.byKeyOnly && matcher.ignoresKey !== true) for (const copy of copies) if (isAllowed(copy)) match(copy)
+    if (!isTaken && exchange.alternate !== undefined) reach(exchange.alternate)
   }
-  visit(from)
+  // The set grows while it is walked: chains of any length need no recursion.
+  for (const exchange of reached) visit(exchange)
   return { epoch: topology.epoch, queues: [...queues], isShared, hasForeignTopic, isKept }
 }

@@ -5,6 +5,7 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
 import type { Routed } from "./Matcher.js"
+import { work, workUnits } from "../internal/Work.js"
 
 export class RoutedMessage implements Routed {
   private decoded: Properties | undefined = undefined
@@ -15,7 +16,11 @@ export class RoutedMessage implements Routed {
   ) {}
 
   get properties(): Properties {
-    this.decoded ??= readProperties(this.message.properties)
+    if (this.decoded === undefined) {
+      const { properties } = this.message
+      work.units += workUnits.method + (properties.length >> 3)
+      this.decoded = readProperties(properties)
+    }
     return this.decoded
   }
 
@@ -36,20 +41,32 @@ export class RoutedMessage implements Routed {
     return Number.isFinite(value) ? Math.min(Math.max(0, Math.floor(value)), delayMsMax) : 0
   }
 
+  /** Those in CC and BCC. */
+  copyKeys(): ReadonlyArray<string> {
+    const headers = this.headers()
+    return [...keysOf(headers.get("CC")), ...keysOf(headers.get("BCC"))]
+  }
+
   /** More routing keys of the sender, from the headers CC and BCC, and the message as its readers may see it: without BCC. */
   addressed(): { readonly message: AmqpMessage; readonly routingKeys: ReadonlyArray<string> } {
     const { message } = this
-    // Most headers have neither: then nothing is decoded.
-    if (message.bytes.subarray(message.propertiesStart, message.propertiesEnd).indexOf("CCA", 0, "latin1") < 0) {
-      return { message, routingKeys: [] }
-    }
+    if (!mayHaveCopies(message)) return { message, routingKeys: [] }
     const headers = this.headers()
-    const routingKeys = [...keysOf(headers.get("CC")), ...keysOf(headers.get("BCC"))]
+    const routingKeys = this.copyKeys()
     if (!headers.has("BCC")) return { message, routingKeys }
     const shown = new Map([...headers].filter(([name]) => name !== "BCC"))
     const properties = writeProperties({ ...this.properties, headers: shown })
     return { message: message.withProperties(properties, message.exchange, message.routingKey), routingKeys }
   }
+}
+
+/** Most headers have neither CC nor BCC: then nothing is decoded. */
+export const mayHaveCopies = ({ bytes, propertiesEnd, propertiesStart }: AmqpMessage): boolean => {
+  for (let at = propertiesStart + 2; at < propertiesEnd; at++) {
+    if (bytes[at] !== 0x43 || bytes[at - 1] !== 0x43) continue
+    if (bytes[at - 2] === 2 || (bytes[at - 2] === 0x42 && bytes[at - 3] === 3)) return true
+  }
+  return false
 }
 
 /** As RabbitMQ's plugin has it. */

@@ -10,6 +10,7 @@ import type { Exchange } from "./Exchange.js"
 import { Gathering } from "./Gathering.js"
 import { findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
 import { RoutedMessage } from "./RoutedMessage.js"
+import { work, workUnits } from "../internal/Work.js"
 
 export interface PublisherRights extends TopicRights {
   /** The same without a trace in the audit log. */
@@ -32,7 +33,13 @@ export interface RouterPorts {
   readonly anybody?: TopicRights | undefined
 }
 
+/** About 8 bytes each: what the kept routes of a virtual host may weigh before all are forgotten. */
+const keptWeightMax = 2_000_000
+
 export class Router {
+  private readonly keepers = new Set<Exchange>()
+  private keptWeight = 0
+
   constructor(
     private readonly topology: Topology,
     private readonly ports: RouterPorts
@@ -43,8 +50,19 @@ export class Router {
     const kept = exchange.keptRoute(routingKey, this.topology.epoch)
     if (kept !== undefined) return kept
     const route = findRoute(this.topology, exchange, new RoutedMessage(message, routingKey))
-    if (route.isKept) exchange.keepRoute(routingKey, route)
+    if (route.isKept) this.keep(exchange, routingKey, route)
     return route
+  }
+
+  private keep(exchange: Exchange, routingKey: string, route: Route): void {
+    this.keptWeight += 24 + (routingKey.length >> 2) + route.queues.length
+    if (this.keptWeight > keptWeightMax) {
+      for (const keeper of this.keepers) keeper.forgetRoutes()
+      this.keepers.clear()
+      this.keptWeight = 0
+    }
+    this.keepers.add(exchange)
+    exchange.keepRoute(routingKey, route)
   }
 
   /** The route of a message by its own key and by `moreKeys`, as far as the rights allow. */
@@ -137,15 +155,30 @@ export class Router {
   }
 
   /** Rights keep a dead letter from other protocols, not from queues: a rule against one user must not lose the letters of all. */
-  deadLetter({ mayEnter, message, progress, routingKeys }: DeadLetter, publisher: Publisher | undefined, tag: number): void {
+  deadLetterRoute(exchange: Exchange, message: AmqpMessage, moreKeys: ReadonlyArray<string>): Route {
+    const found = this.forAnybody(this.allowedRoute(exchange, message, moreKeys, undefined))
+    return { ...found, isShared: found.isShared && this.ports.anybody?.writeTopic(sharedExchange, message.routingKey) !== false }
+  }
+
+  deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
+    const { message } = letter
+    const exchange = this.topology.exchange(message.exchange)
+    const delayMs = exchange?.isDelayed === true ? new RoutedMessage(message, message.routingKey).delayMs() : 0
+    if (delayMs === 0) return this.routeDeadLetter(letter, publisher, tag)
+    // Nobody would try it again: where it cannot wait, early is better than lost.
+    const early: Publisher = { settled: (_, accepted) => accepted || this.routeDeadLetter(letter, undefined, 0) }
+    this.ports.delay(message.exchange, message, delayMs, publisher ?? early, tag)
+  }
+
+  private routeDeadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
+    const { mayEnter, message, progress, routingKeys } = letter
     const exchange = this.topology.exchange(message.exchange)
     if (exchange === undefined) {
       publisher?.settled(tag, false)
       return
     }
-    const found = this.forAnybody(this.allowedRoute(exchange, message, routingKeys.slice(1), undefined))
-    const isShared = found.isShared && this.ports.anybody?.writeTopic(sharedExchange, message.routingKey) !== false
-    const route = { ...found, isShared, queues: found.queues.filter(({ name }) => mayEnter(name)) }
+    const found = this.deadLetterRoute(exchange, message, routingKeys.slice(1))
+    const route = { ...found, queues: found.queues.filter(({ name }) => mayEnter(name)) }
     const taken =
       progress === undefined || publisher === undefined
         ? this.deliver(message, route, publisher, tag)
@@ -157,6 +190,7 @@ export class Router {
   deliverRest(message: AmqpMessage, route: Route, progress: Progress, publisher: Publisher, tag: number): number {
     const { reached } = progress
     progress.hasFailed = false
+    work.units += workUnits.enqueue * route.queues.length
     const queues = route.queues.filter((queue) => !reached.has(queue))
     const shares = route.isShared && !reached.has("topics")
     // Held up by one until it is known that anybody takes it.
@@ -177,6 +211,7 @@ export class Router {
   deliver(message: AmqpMessage, route: Route, publisher: Publisher | undefined, tag: number): number {
     const { queues } = route
     const { length } = queues
+    work.units += (workUnits.enqueue + (message.bodySize >> 10)) * length
     if (route.isShared && message.persistent && publisher !== undefined) return this.deliverShared(message, route, publisher, tag)
     const shared = route.isShared ? this.ports.share(message) : 0
     if (length === 1) {

@@ -1,17 +1,21 @@
 /**
  * `topic`: words between dots; `*` is one word, `#` any number of them, also none [AMQP 3.1.3.3].
  *
- * Patterns are a tree of words, so that a key is compared with those only that begin as it does.
+ * Patterns are a tree of words, so that a key is compared with those only that begin as it does. The key is read once, with the set of
+ * nodes that its words so far lead to: the time is linear in its length, however many `#` the patterns have.
  */
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
+import { work } from "../internal/Work.js"
 
 interface Node {
+  /** It stands for `#`, and so takes any further word. */
+  readonly repeats: boolean
   readonly nextByWord: Map<string, Node>
   readonly bindings: Set<Binding>
 }
 
-const newNode = (): Node => ({ nextByWord: new Map(), bindings: new Set() })
+const newNode = (repeats = false): Node => ({ repeats, nextByWord: new Map(), bindings: new Set() })
 
 const wordsOf = (key: string): ReadonlyArray<string> => (key === "" ? [] : key.split("."))
 
@@ -26,7 +30,7 @@ export class TopicMatcher implements Matcher {
     for (const word of wordsOf(binding.routingKey)) {
       let next = node.nextByWord.get(word)
       if (next === undefined) {
-        next = newNode()
+        next = newNode(word === "#")
         node.nextByWord.set(word, next)
       }
       node = next
@@ -39,28 +43,26 @@ export class TopicMatcher implements Matcher {
   }
 
   match({ routingKey }: Routed, found: (binding: Binding) => void): void {
-    const words = wordsOf(routingKey)
-    // `#.#` comes to the same place in many ways: each place counts once.
-    const seen = new Map<Node, Set<number>>()
-    const visit = (node: Node, at: number): void => {
-      const places = seen.get(node)
-      if (places?.has(at) === true) return
-      if (places === undefined) seen.set(node, new Set([at]))
-      else places.add(at)
-      if (at === words.length) for (const binding of node.bindings) reached.add(binding)
-      const hash = node.nextByWord.get("#")
-      if (hash !== undefined) for (let next = at; next <= words.length; next++) visit(hash, next)
-      if (at === words.length) return
-      const star = node.nextByWord.get("*")
-      if (star !== undefined) visit(star, at + 1)
-      const word = words[at] as string
-      const exact = word === "*" || word === "#" ? undefined : node.nextByWord.get(word)
-      if (exact !== undefined) visit(exact, at + 1)
+    let nodes = new Set<Node>()
+    enter(nodes, this.root)
+    for (const word of wordsOf(routingKey)) {
+      const next = new Set<Node>()
+      for (const node of nodes) {
+        if (node.repeats) enter(next, node)
+        enter(next, node.nextByWord.get("*"))
+        if (word !== "#") enter(next, node.nextByWord.get(word))
+      }
+      work.units += 1 + nodes.size
+      if (next.size === 0) return
+      nodes = next
     }
-    const reached = new Set<Binding>()
-    visit(this.root, 0)
-    reached.forEach(found)
+    for (const { bindings } of nodes) for (const binding of bindings) found(binding)
   }
+}
+
+/** With the `#` behind it, which may stand for no word. */
+const enter = (nodes: Set<Node>, first: Node | undefined): void => {
+  for (let node = first; node !== undefined && !nodes.has(node); node = node.nextByWord.get("#")) nodes.add(node)
 }
 
 /** Takes nodes away that lead nowhere now. */

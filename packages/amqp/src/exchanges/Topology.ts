@@ -9,6 +9,8 @@ import { type Binding, bindingKey } from "./Binding.js"
 import type { QueueDefinition } from "./Definitions.js"
 import { Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import type { Topology as Routes } from "./Route.js"
+import type { Field, FieldTable } from "../codec/FieldTable.js"
+import { checkLimit, limits } from "../internal/limits.js"
 
 export interface HostedQueue {
   readonly definition: QueueDefinition
@@ -29,8 +31,25 @@ const bornExchanges: ReadonlyArray<readonly [name: string, type: string]> = [
 
 const destinationKey = (kind: Binding["destinationKind"], name: string): string => `${kind}/${name}`
 
+const fieldBytesOf = (field: Field): number => {
+  if (field.type === "F") return 64 + argumentBytesOf(field.value)
+  if (field.type === "A") return field.value.reduce((sum, one) => sum + fieldBytesOf(one), 64)
+  return 64 + (typeof field.value === "string" || Buffer.isBuffer(field.value) ? field.value.length : 0)
+}
+
+/** About what a decoded table costs to keep. */
+const argumentBytesOf = (table: FieldTable): number => {
+  let bytes = 0
+  for (const [name, field] of table) bytes += name.length + fieldBytesOf(field)
+  return bytes
+}
+
 export class Topology implements Routes {
   epoch = 1
+  bindingCount = 0
+  /** Of all objects, by `argumentBytesOf`. */
+  argumentBytes = 0
+  private readonly queuesByOwner = new Map<object, Set<HostedQueue>>()
   readonly exchangesByName = new Map<string, Exchange>()
   readonly queuesByName = new Map<string, HostedQueue>()
   private readonly bindingsByDestination = new Map<string, Map<string, Binding>>()
@@ -52,13 +71,32 @@ export class Topology implements Routes {
   addExchange(declaration: ExchangeDeclaration): Exchange {
     const exchange = new Exchange(declaration, this.random)
     this.exchangesByName.set(declaration.name, exchange)
+    this.argumentBytes += argumentBytesOf(declaration.arguments)
     this.epoch++
     return exchange
   }
 
   addQueue(hosted: HostedQueue): void {
     this.queuesByName.set(hosted.definition.name, hosted)
+    this.argumentBytes += argumentBytesOf(hosted.definition.arguments)
+    const { owner } = hosted
+    if (owner !== undefined) this.queuesByOwner.set(owner, (this.queuesByOwner.get(owner) ?? new Set<HostedQueue>()).add(hosted))
     this.epoch++
+  }
+
+  /** The exclusive queues of a connection. */
+  queuesOf(owner: object): ReadonlyArray<HostedQueue> {
+    return [...(this.queuesByOwner.get(owner) ?? [])]
+  }
+
+  /** @throws AmqpError where the virtual host has no room for another such object */
+  checkRoom(kind: "queue" | "exchange" | "binding", given: FieldTable, isDurable: boolean): void {
+    if (given.size > 0)
+      checkLimit(this.argumentBytes + argumentBytesOf(given), limits.argumentBytesMax, "bytes of arguments in a vhost")
+    if (isDurable) return
+    if (kind === "queue") checkLimit(this.queuesByName.size + 1, limits.queuesMax, "queues in a vhost")
+    else if (kind === "exchange") checkLimit(this.exchangesByName.size + 1, limits.exchangesMax, "exchanges in a vhost")
+    else checkLimit(this.bindingCount + 1, limits.bindingsMax, "bindings in a vhost")
   }
 
   /** Answers the bindings that went with it. */
@@ -68,13 +106,21 @@ export class Topology implements Routes {
     const gone = [...exchange.bindingsByKey.values(), ...this.bindingsTo("exchange", name)]
     for (const binding of gone) this.unbind(binding)
     this.exchangesByName.delete(name)
+    this.argumentBytes -= argumentBytesOf(exchange.declaration.arguments)
     this.epoch++
     return gone
   }
 
   /** Answers the bindings that went with it. */
   removeQueue(name: string): ReadonlyArray<Binding> {
-    if (!this.queuesByName.delete(name)) return []
+    const hosted = this.queuesByName.get(name)
+    if (hosted === undefined) return []
+    this.queuesByName.delete(name)
+    this.argumentBytes -= argumentBytesOf(hosted.definition.arguments)
+    const { owner } = hosted
+    const owned = owner && this.queuesByOwner.get(owner)
+    owned?.delete(hosted)
+    if (owner !== undefined && owned?.size === 0) this.queuesByOwner.delete(owner)
     const gone = this.bindingsTo("queue", name)
     for (const binding of gone) this.unbind(binding)
     this.epoch++
@@ -93,6 +139,8 @@ export class Topology implements Routes {
     const key = destinationKey(destinationKind, destination)
     const bindings = this.bindingsByDestination.get(key) ?? new Map<string, Binding>()
     this.bindingsByDestination.set(key, bindings.set(bindingKey(binding), binding))
+    this.bindingCount++
+    this.argumentBytes += argumentBytesOf(binding.arguments)
     this.epoch++
     return true
   }
@@ -102,6 +150,8 @@ export class Topology implements Routes {
     const key = destinationKey(binding.destinationKind, binding.destination)
     const bindings = this.bindingsByDestination.get(key)
     bindings?.delete(bindingKey(binding))
+    this.bindingCount--
+    this.argumentBytes -= argumentBytesOf(binding.arguments)
     if (bindings?.size === 0) this.bindingsByDestination.delete(key)
     this.epoch++
     return true

@@ -63,6 +63,8 @@ export class VirtualHost implements QueueHost {
   isRestoring = false
   /** Queues that are being opened, with who waits for them. */
   private readonly openingByName = new Map<string, Array<Done<HostedQueue>>>()
+  /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
+  private readonly unbound = new Set<string>()
   private readonly deletions = new Deletions()
   /** Who is told when a queue has ended whose deletion is being stored. */
   private readonly endedByQueue = new Map<HostedQueue, Done<number>>()
@@ -136,6 +138,7 @@ export class VirtualHost implements QueueHost {
       return
     }
     checkExchange(declaration)
+    this.topology.checkRoom("exchange", declaration.arguments, declaration.durable)
     this.change({ change: "put", definition: { kind: "exchange", exchange: declaration } }, declaration.durable, done)
   }
 
@@ -174,6 +177,7 @@ export class VirtualHost implements QueueHost {
     if ([this.topology.exchange(source), targets.get(destination)].some((end) => this.deletions.defers(end, done, again))) return
     const binding = this.asKnown(given)
     this.exchangeNamed(binding.source).matcher.check(binding)
+    if (binding === given) this.topology.checkRoom("binding", binding.arguments, this.isDurable(binding))
     const { whenRouted } = this.ports
     const isShared = binding.source === sharedExchange && whenRouted !== undefined
     const bound: Done = isShared ? (error) => whenRouted(() => done(error)) : done
@@ -229,6 +233,7 @@ export class VirtualHost implements QueueHost {
     this.ports.settingsOf(definition, undefined)
     if (owner !== undefined) checkExclusive(definition)
     this.ports.checkQueue?.(definition)
+    this.topology.checkRoom("queue", definition.arguments, definition.durable && owner === undefined)
     if (!definition.durable || owner !== undefined) {
       this.openQueue(definition, owner, done)
       return
@@ -271,7 +276,7 @@ export class VirtualHost implements QueueHost {
 
   /** The connection ends: its exclusive queues are gone when this returns. */
   release(connection: object): void {
-    for (const hosted of this.topology.queuesByName.values()) if (hosted.owner === connection) this.deleteQueue(hosted, () => {})
+    for (const hosted of this.topology.queuesOf(connection)) this.deleteQueue(hosted, () => {})
   }
 
   /** Takes a change that is kept already, or need not be: at the start, from another node, or from this one. */
@@ -382,10 +387,15 @@ export class VirtualHost implements QueueHost {
   /** Bindings went: an exchange with auto-delete goes with its last one. */
   private leave(bindings: ReadonlyArray<Binding>): void {
     for (const binding of bindings) if (binding.source === sharedExchange) this.ports.changed(binding, -1)
-    for (const { source } of bindings) {
-      const exchange = this.topology.exchange(source)
+    const { unbound } = this
+    const isWalking = unbound.size > 0
+    for (const { source } of bindings) unbound.add(source)
+    if (isWalking) return
+    for (const name of unbound) {
+      const exchange = this.topology.exchange(name)
       if (exchange?.declaration.autoDelete === true && exchange.bindingsByKey.size === 0)
-        this.deleteExchange(source, false, () => {})
+        this.deleteExchange(name, false, () => {})
+      unbound.delete(name)
     }
   }
 

@@ -13,6 +13,7 @@ import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { noProgress } from "./Progress.js"
 import type { Progress, Publisher, QueueHost } from "./Queue.js"
 import type { QueueSettings } from "./QueueSettings.js"
+import { work, workUnits } from "../internal/Work.js"
 
 /** Letters on their way at a time, at least once. */
 const sentMax = 64
@@ -20,6 +21,8 @@ const sentMax = 64
 const waitingMax = 1024
 /** Refused letters, which are held in memory, before no others are tried. */
 const refusedMax = 1024
+/** Letters that may wait for a later turn's work budget. */
+const postponedMax = 100_000
 const retryMs = 1000
 
 /** What dead letters need of their queue. */
@@ -45,6 +48,8 @@ export class DeadLetters implements Publisher {
   private refused: Array<Letter> = []
   private nextTag = 0
   private isFetching = false
+  /** The last turn's work budget ran out before all letters were sent. */
+  isBehind = false
 
   constructor(
     private readonly owner: DeadLetterOwner,
@@ -78,6 +83,7 @@ export class DeadLetters implements Publisher {
   /** Sends what waits, in order. */
   send(nowMs: number): void {
     const { deadLetterAtLeastOnce } = this.owner.settings
+    this.isBehind = false
     while (!this.isFetching && this.waiting.length > 0 && this.sentByTag.size < sentMax && this.refused.length < refusedMax) {
       const letter = this.waiting.at(0) as Letter
       if (letter.message === undefined) {
@@ -92,6 +98,12 @@ export class DeadLetters implements Publisher {
       }
       this.hand(letter.message, letter, nowMs, isAwaited ? this.nextTag : 0)
       if (!isAwaited && letter.entry !== undefined) this.owner.settle(letter.entry)
+      work.units += workUnits.rewrite
+      if (work.isTickSpent && this.waiting.length > 0 && this.waiting.length < postponedMax) {
+        this.isBehind = true
+        this.owner.wake()
+        return
+      }
     }
   }
 

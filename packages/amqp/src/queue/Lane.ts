@@ -20,6 +20,9 @@ const readBytesMax = 192 * 1024
 /** Messages that the window has when the next read begins. */
 const windowLow = 1024
 
+/** What a waiting message costs beside its bytes. */
+const entryBytes = 256
+
 const orderOf = ({ order }: Entry): number => order
 
 /** What a lane needs of its queue. */
@@ -99,7 +102,7 @@ export class Lane implements LaneStoreOwner {
   private enter(entry: Entry, message: AmqpMessage): void {
     const size = message.sizeBytes
     this.windowBytes += size
-    this.budget.usedBytes += size
+    this.budget.usedBytes += size + entryBytes
     this.window.push(entry)
   }
 
@@ -161,7 +164,7 @@ export class Lane implements LaneStoreOwner {
   private left(entry: Entry): void {
     const size = (entry.message as AmqpMessage).sizeBytes
     this.windowBytes -= size
-    this.budget.usedBytes -= size
+    this.budget.usedBytes -= size + entryBytes
     if (this.keptCount > 0) this.keptCount--
   }
 

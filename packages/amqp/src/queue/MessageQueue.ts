@@ -185,6 +185,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   takeTurn(nowMs: number): void {
     this.isMarked = false
+    const wasBehind = this.deadLetters.isBehind && !this.isRemoved
     if (!this.isRemoved && this.host.isRestoring !== true) {
       this.resting.takeDue(nowMs, this.giveBackRested)
       this.serve(nowMs)
@@ -192,10 +193,11 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       this.keepWithinLimits(nowMs)
       for (const lane of this.lanes) lane.endTurn()
       this.deadLetters.send(nowMs)
+      if (wasBehind) this.wake()
       this.lookAhead(nowMs)
     }
     this.receipts.send()
-    if (this.observers?.isEmpty === false)
+    if (this.observers?.isEmpty === false && !this.deadLetters.isBehind && !wasBehind)
       this.observers.notify(this.waitsForStore() ? this.enteredCount - this.readyCount : undefined)
   }
 
@@ -286,7 +288,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   private keepWithinLimits(nowMs: number): void {
     const { overflow, lengthMax = Number.POSITIVE_INFINITY, lengthBytesMax = Number.POSITIVE_INFINITY } = this.settings
-    if (overflow !== "drop-head") return
+    if (overflow !== "drop-head" || this.deadLetters.isBehind) return
     while (this.readyCount > lengthMax || this.readyBytes > lengthBytesMax) {
       const before = this.readyCount
       const entry = this.first(nowMs)

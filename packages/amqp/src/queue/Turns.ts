@@ -2,6 +2,7 @@
  * Runs the queues in which something happened, once, at the end of the tick, and then what they have to write.
  */
 import type { Time } from "@effectmq/messaging/Time"
+import { work } from "../internal/Work.js"
 
 export interface TurnTaker {
   /** `nowMs`: wall clock. */
@@ -51,6 +52,7 @@ export class Turns {
     const takers = this.waiting
     this.waiting = this.spare
     const nowMs = this.time.nowMs()
+    work.beginTick()
     for (let index = 0; index < takers.length; index++) (takers[index] as TurnTaker).takeTurn(nowMs)
     takers.length = 0
     this.spare = takers

@@ -3,9 +3,8 @@ import type { Handler } from "../methodHandlers.js"
 
 export const basicCancel: Handler<"basic.cancel"> = (channel, { consumerTag, nowait }) => {
   const consumer = channel.consumersByTag.get(consumerTag)
-  channel.consumersByTag.delete(consumerTag)
   if (consumer !== undefined) {
-    channel.stalled.delete(consumer)
+    channel.removeConsumer(consumer)
     consumer.subscription?.cancel()
   }
   if (consumerTag === channel.replyTag && channel.replyName !== undefined) channel.stopReplies()

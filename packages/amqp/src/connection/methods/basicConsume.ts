@@ -40,7 +40,8 @@ export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
       )
     }
   }
-  const consumer = new ChannelConsumer(channel, tag, queue)
+  channel.checkRoomForConsumer(queue)
+  const consumer = new ChannelConsumer(channel, tag, queue, noAck)
   const subscription = queue.consume(consumer, {
     noAck,
     exclusive,
@@ -52,7 +53,7 @@ export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
   })
   if (subscription === undefined) throw new AmqpError("accessRefused", `queue '${name}' in vhost '${host.name}' in exclusive use`)
   consumer.subscription = subscription
-  channel.consumersByTag.set(tag, consumer)
+  channel.addConsumer(consumer)
   if (!nowait) channel.send("basic.consume-ok", { consumerTag: tag })
 }
 

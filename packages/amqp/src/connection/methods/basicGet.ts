@@ -4,6 +4,7 @@ import type { Handler } from "../methodHandlers.js"
 import { queueNameOf } from "../names.js"
 import type { Queue } from "../../queue/Queue.js"
 import type { Channel } from "../Channel.js"
+import { waitsFor } from "../../internal/Intake.js"
 
 export const basicGet: Handler<"basic.get"> = (channel, { noAck, queue: given }) => {
   const { connection, host, rights } = channel
@@ -39,6 +40,8 @@ const get = (channel: Channel, queue: Queue, noAck: boolean): void => {
         channel.send("basic.get-ok", { deliveryTag, redelivered, exchange, routingKey, messageCount: left })
         connection.context.counters.delivered++
         connection.sendContent(channel.id, message)
+        // Further gets would pile up messages that the client does not read.
+        if (connection.output.saturated) connection.intake.pause(waitsFor.drain)
       })
     })
   }, "basic.get")

@@ -15,7 +15,7 @@ const bindingOf = (channel: Channel, method: MethodOf<"exchange.bind"> | MethodO
   checkNotDefault(destination)
   checkNotDefault(source)
   if (!rights.write(destination)) throw connection.refused("write", `exchange '${destination}'`)
-  host.exchangeNamed(destination)
+  if (method.name === "exchange.bind") host.exchangeNamed(destination)
   checkSource(channel, source, method.routingKey)
   return { source, destination, destinationKind: "exchange", routingKey: method.routingKey, arguments: method.arguments }
 }

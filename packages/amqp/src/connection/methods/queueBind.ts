@@ -1,8 +1,8 @@
 /**
  * queue.bind and queue.unbind. Rights: write on the queue, read on the exchange, and on the topic where it is a topic exchange.
  *
- * Binding twice is binding once, and unbinding what is not bound is done already. Where queue and key are both empty, the key is the
- * name of the queue as well.
+ * Binding twice is binding once, and unbinding what is not bound is done already, also where one end is missing.
+ * Where queue and key are both empty, the key is the name of the queue as well.
  */
 import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
@@ -12,10 +12,9 @@ import type { Handler } from "../methodHandlers.js"
 import { checkNotDefault, cleanName, queueNameOf } from "../names.js"
 
 export const checkSource = ({ connection, host, rights }: Channel, source: string, routingKey: string): void => {
-  const exchange = host.exchangeNamed(source)
   if (!rights.read(source)) throw connection.refused("read", `exchange '${source}'`)
   if (
-    exchange.declaration.type === "topic" &&
+    host.topology.exchange(source)?.declaration.type === "topic" &&
     (!rights.readTopic(source, routingKey) || rights.readKey?.(source, routingKey) === false)
   ) {
     throw connection.refused("read", `topic '${routingKey}' in exchange '${source}'`)
@@ -29,7 +28,7 @@ const bindingOf = (channel: Channel, method: MethodOf<"queue.bind"> | MethodOf<"
   const destination = queueNameOf(channel, method.queue)
   const routingKey = method.queue === "" && method.routingKey === "" ? destination : method.routingKey
   if (!rights.write(destination)) throw connection.refused("write", `queue '${destination}'`)
-  host.queueNamed(destination, connection)
+  if (method.name === "queue.bind" || host.topology.queue(destination) !== undefined) host.queueNamed(destination, connection)
   checkSource(channel, source, routingKey)
   return { source, destination, destinationKind: "queue", routingKey, arguments: method.arguments }
 }

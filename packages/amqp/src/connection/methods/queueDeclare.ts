@@ -82,8 +82,8 @@ export const queueDeclare: Handler<"queue.declare"> = (channel, method) => {
 
 /** Asks whether somebody still waits for a reply. The bare name always exists: Spring AMQP detects direct reply-to by it. */
 const declareReply = (channel: Channel, name: string, nowait: boolean): void => {
-  const { host, connection } = channel
-  const isThere = name === replyAddress || connection.context.repliesByName.has(name)
+  const { host } = channel
+  const isThere = name === replyAddress || channel.replyTaker(name) !== undefined
   if (!isThere) throw new AmqpError("notFound", `no queue '${name}' in vhost '${host.name}'`)
   if (!nowait) channel.send("queue.declare-ok", { queue: name, messageCount: 0, consumerCount: 1 })
 }

@@ -1,0 +1,119 @@
+/**
+ * Decides when a connection's frames are taken. They wait while a method is being answered, while the work budget is spent, and while a
+ * publisher is ahead of storage, its rate or an alarm.
+ *
+ * Invariant: while there is any reason to wait, the socket is paused and the splitter stops after the frame at hand.
+ */
+import type { Connection } from "@effectmq/network/Connection"
+import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
+import type { FrameSplitter } from "../codec/Frames.js"
+import type { ConnectionContext, OpenedHost } from "../connection/ConnectionContext.js"
+
+/** One bit each. */
+export const waitsFor = { answer: 1, alarm: 2, pressure: 4, rate: 8, topics: 16, turn: 32, drain: 64 } as const
+
+/** How often a waiting publisher checks whether storage has caught up. */
+const storageWaitMs = 10
+
+interface IntakeOwner {
+  readonly output: Connection
+  readonly budget: ConnectionBudget
+  readonly context: ConnectionContext
+  readonly opened: OpenedHost | undefined
+  readonly isClosed: boolean
+  receivedAtMs: number
+}
+
+export class Intake {
+  private reasons = 0
+  private isStopped = false
+
+  constructor(
+    private readonly owner: IntakeOwner,
+    private readonly splitter: FrameSplitter,
+    private readonly failed: (error: unknown) => void
+  ) {}
+
+  /** Without a chunk it goes on with what has waited. */
+  take(chunk?: Buffer): void {
+    const { owner, splitter } = this
+    const { counters, pressure } = owner.context
+    const { published, publishedBytes } = counters
+    const load = owner.opened?.host.topicsLoad
+    const givenBefore = load?.givenCount
+    owner.receivedAtMs = owner.context.nowMs()
+    load?.takeCongested?.()
+    pressure.takeHigh()
+    try {
+      if (chunk === undefined) splitter.resume()
+      else splitter.feed(chunk)
+    } catch (error) {
+      this.failed(error)
+    }
+    const topic = load?.takeCongested?.()
+    if (topic !== undefined || (load !== undefined && load.givenCount !== givenBefore && load.isCongested()))
+      this.waitForTopics(topic)
+    const high = pressure.takeHigh()
+    // Consumers go on: their acknowledgements make room.
+    if (counters.published === published) return
+    this.limitRate(counters.published - published, counters.publishedBytes - publishedBytes)
+    if (high === undefined) return
+    this.pause(waitsFor.pressure)
+    high.wait(() => owner.budget.yield(() => this.resume(waitsFor.pressure)))
+  }
+
+  /** Called after each frame with the work that it caused. */
+  charge(units: number): void {
+    const { budget } = this.owner
+    if (budget.charge(units) && (this.reasons & waitsFor.turn) === 0) {
+      this.pause(waitsFor.turn)
+      budget.yield(() => this.resume(waitsFor.turn))
+    }
+    if (this.reasons === 0) return
+    this.isStopped = true
+    this.splitter.stop()
+  }
+
+  /** Continues a method that has spent the budget: in a later turn, once storage has caught up. */
+  later(task: () => void): void {
+    const { budget, context } = this.owner
+    const high = context.pressure.takeHigh()
+    if (high === undefined) budget.yield(task)
+    else high.wait(() => budget.yield(task))
+  }
+
+  pause(reason: number): void {
+    this.reasons |= reason
+    this.owner.output.pause(reason)
+  }
+
+  resume(reason: number): void {
+    if ((this.reasons & reason) === 0) return
+    this.reasons &= ~reason
+    if (this.reasons === 0 && this.isStopped && !this.owner.isClosed) {
+      this.isStopped = false
+      this.take()
+    }
+    // Only now: the frames that waited may have paused it again, and the peer's end must not overtake them.
+    this.owner.output.resume(reason & ~this.reasons)
+  }
+
+  /** What it published went to the tenant's topics, whose storage is behind. */
+  private waitForTopics(topic: { isCongested?(): boolean } | undefined): void {
+    const { owner } = this
+    this.pause(waitsFor.topics)
+    owner.context.after(storageWaitMs, () => {
+      const isBehind = topic?.isCongested?.() === true || owner.opened?.host.topicsLoad?.isCongested() === true
+      if (!owner.isClosed && isBehind) this.waitForTopics(topic)
+      else this.resume(waitsFor.topics)
+    })
+  }
+
+  private limitRate(messages: number, bytes: number): void {
+    const { context, opened, receivedAtMs } = this.owner
+    const waitMs = opened?.rate === undefined || opened.rate.unlimited ? 0 : opened.rate.take(receivedAtMs, messages, bytes)
+    if (waitMs === 0) return
+    this.pause(waitsFor.rate)
+    context.after(waitMs, () => this.resume(waitsFor.rate))
+  }
+}
