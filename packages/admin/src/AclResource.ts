@@ -1,7 +1,7 @@
 /**
  * `/acl`: rules and default.
  */
-import { hostOfTenant } from "@effectmq/amqp/VirtualHostName"
+import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import type { AclView } from "@effectmq/schemas/admin/Acl"
 import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
@@ -13,9 +13,9 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "./ServerSettings.js"
-import { sessionsOf } from "./SessionsResource.js"
+import { ServedProtocols } from "./Protocol.js"
 import { connectedTo } from "./ConnectionsResource.js"
-import { judge, shutOut, shutOutConnections } from "./AclTrial.js"
+import { judge, shutOutConnections, trialOf } from "./AclTrial.js"
 import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
 
 /** Room between positions, so that a rule can be put between two. */
@@ -103,11 +103,12 @@ const tryRule = Effect.gen(function* () {
   const refused = ruleError(image, rule)
   if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
   const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true
-  const ofMqtt = yield* shutOut((yield* sessionsOf(tenantId)).values(), { rules, defaultEffect }, rule, isSuperuser)
+  const trial = trialOf({ rules, defaultEffect }, rule, isSuperuser)
   const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
   const connected = yield* connectedTo(tenantId)
-  const ofOthers = yield* shutOutConnections(connected(), { rules, defaultEffect }, rule, isSuperuser, virtualHost)
-  return ok({ clients: [...ofMqtt.clients, ...ofOthers.clients], more: ofMqtt.more || ofOthers.more })
+  const ofSessions = [...(yield* ServedProtocols).values()].flatMap((one) => one.shutOut?.(tenantId, trial) ?? [])
+  const all = yield* Effect.all([...ofSessions, shutOutConnections(connected(), trial, virtualHost)])
+  return ok({ clients: all.flatMap(({ clients }) => clients), more: all.some(({ more }) => more) })
 })
 
 export const router = HttpRouter.empty.pipe(

@@ -1,16 +1,15 @@
 /**
  * What rules say before anybody does it, and what a rule would change before it holds. Nothing here changes anything.
  */
-import { sharedExchange } from "@effectmq/amqp/exchanges/Route"
-import { filterOfKey, topicOfKey } from "@effectmq/amqp/TopicMessage"
+import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import type { AclVerdict, ShutOut, ShutOutClient, TryAclBody } from "@effectmq/schemas/admin/Acl"
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect } from "@effectmq/schemas/metadata/Tenant"
+import { filterOfKey, sharedExchange, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { User } from "@effectmq/schemas/metadata/User"
 import {
   AclRules,
-  type AclSubject,
   deliveredFilter,
   judgeName,
   judgeOtherSide,
@@ -22,9 +21,7 @@ import {
 } from "@effectmq/security/core/AclRules"
 import { KeyRules, type KeySubject } from "@effectmq/security/core/KeyRules"
 import * as Effect from "effect/Effect"
-import type { Connected } from "./ConnectionsResource.js"
 import { lookThrough } from "./NamePages.js"
-import type { SessionFacts } from "./Sessions.js"
 
 /** The rules of a tenant, in order, and what holds where none applies. */
 export interface RulesOfTenant {
@@ -82,69 +79,33 @@ export const judge = (
   return { allowed, by: rule === undefined ? "default" : "rule", rule: rule ?? null, ...whom }
 }
 
-const clientsShownMax = 100
-const subscriptionsShownMax = 5
-/** Sessions looked at in one turn. */
-const turnMax = 200
+export const clientsShownMax = 100
+export const subscriptionsShownMax = 5
 
 const withRule = (rules: ReadonlyArray<AclRule>, rule: AclRule): ReadonlyArray<AclRule> =>
   [...rules.filter(({ id }) => id !== rule.id), rule].sort(
     (left, right) => left.position - right.position || (left.id < right.id ? -1 : 1)
   )
 
-const subjectOf = ({ address, client, clientId, user }: SessionFacts): AclSubject => ({
-  user,
-  clientId,
-  address: client === undefined ? undefined : address
-})
+/** The rules of a tenant without and with the one that is tried. */
+export interface RuleTrial {
+  readonly before: AclRules
+  readonly after: AclRules
+  /** Where no rule applies. */
+  readonly isAllowed: boolean
+  readonly isSuperuser: (user: string) => boolean
+}
 
-/** Which clients that are there, or have a session, would lose a subscription or the topic that they publish to. */
-export const shutOut = (
-  sessions: Iterable<SessionFacts>,
+export const trialOf = (
   { defaultEffect, rules }: RulesOfTenant,
   rule: AclRule,
-  isSuperuser: (user: string) => boolean
-): Effect.Effect<ShutOut> =>
-  Effect.gen(function* () {
-    const isAllowed = defaultEffect === "allow"
-    const before = new AclRules(rules)
-    const after = new AclRules(withRule(rules, rule))
-    const clients: Array<ShutOutClient> = []
-    let more = false
-    yield* lookThrough(sessions, turnMax, (session) => {
-      const { client, clientId, subscriptions, user = null } = session
-      const subject = subjectOf(session)
-      const [had, has] = [before.of(subject), after.of(subject)]
-      const isSame = had.length === has.length && had.every((each, at) => each.rule === has[at]?.rule)
-      if (isSame || (user !== null && isSuperuser(user))) return true
-      const lost: Array<string> = []
-      for (const [text, { subscription }] of subscriptions) {
-        const filter = deliveredFilter(subscription.filter ?? text)
-        if (judgeSubscribe(had, filter, isAllowed).allowed && !judgeSubscribe(has, filter, isAllowed).allowed) lost.push(text)
-      }
-      const { lastRetain = false, lastTopic = "" } = client ?? {}
-      const topic = publishedTopic(lastTopic)
-      const publishesNoMore =
-        topic !== "" &&
-        judgePublish(had, topic, lastRetain, isAllowed).allowed &&
-        !judgePublish(has, topic, lastRetain, isAllowed).allowed
-      if (lost.length === 0 && !publishesNoMore) return true
-      if (clients.length === clientsShownMax) {
-        more = true
-        return false
-      }
-      clients.push({
-        clientId,
-        user,
-        connected: client !== undefined,
-        subscriptions: lost.slice(0, subscriptionsShownMax),
-        subscriptionCount: lost.length,
-        publishes: publishesNoMore ? lastTopic : null
-      })
-      return true
-    })
-    return { clients, more }
-  })
+  isSuperuser: RuleTrial["isSuperuser"]
+): RuleTrial => ({
+  before: new AclRules(rules),
+  after: new AclRules(withRule(rules, rule)),
+  isAllowed: defaultEffect === "allow",
+  isSuperuser
+})
 
 const allows = (used: UsedRight, rules: ReadonlyArray<SubjectRule>, isAllowed: boolean, subject: KeySubject): boolean => {
   const { action, key, kind, target } = used
@@ -156,17 +117,13 @@ const allows = (used: UsedRight, rules: ReadonlyArray<SubjectRule>, isAllowed: b
 /** Each may have used hundreds of rights. */
 const connectionsPerTurn = 20
 
-/** Which Kafka and AMQP clients would lose a right that they have recently used. */
+/** Which connected clients would lose a right that they have recently used. */
 export const shutOutConnections = (
-  connections: Iterable<Connected>,
-  { defaultEffect, rules }: RulesOfTenant,
-  rule: AclRule,
-  isSuperuser: (user: string) => boolean,
+  connections: Iterable<{ readonly protocol: string; readonly client: ConnectedClient }>,
+  { after, before, isAllowed, isSuperuser }: RuleTrial,
   virtualHost: string
 ): Effect.Effect<ShutOut> =>
   Effect.gen(function* () {
-    const isAllowed = defaultEffect === "allow"
-    const [before, after] = [new AclRules(rules), new AclRules(withRule(rules, rule))]
     const clients: Array<ShutOutClient> = []
     yield* lookThrough(connections, connectionsPerTurn, ({ client, protocol }) => {
       const { clientId, user } = client

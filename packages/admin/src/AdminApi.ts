@@ -14,8 +14,6 @@ import * as Layer from "effect/Layer"
 import * as AclResource from "./AclResource.js"
 import { AdminCaller, mayAs } from "./AdminCaller.js"
 import { AdminError, headerBytesMax, ofMetadata } from "./AdminRequest.js"
-import * as AmqpResource from "./AmqpResource.js"
-import * as GroupsResource from "./GroupsResource.js"
 import { signInPath } from "./AdminGuard.js"
 import { AdminServer, type ApiApp, withErrors } from "./AdminServer.js"
 import * as AlarmsResource from "./AlarmsResource.js"
@@ -23,6 +21,7 @@ import * as BackupResource from "./BackupResource.js"
 import * as BacklogResource from "./BacklogResource.js"
 import * as BansResource from "./BansResource.js"
 import * as ChangesResource from "./ChangesResource.js"
+import * as ClientErrorsResource from "./ClientErrorsResource.js"
 import * as ClusterResource from "./ClusterResource.js"
 import * as ConfigResource from "./ConfigResource.js"
 import * as ConnectionsResource from "./ConnectionsResource.js"
@@ -32,8 +31,8 @@ import * as HistoryResource from "./HistoryResource.js"
 import * as OpenApi from "./OpenApi.js"
 import * as OtherNodes from "./OtherNodes.js"
 import * as RetainedResource from "./RetainedResource.js"
-import * as SessionsResource from "./SessionsResource.js"
-import { routes } from "./Routes.js"
+import { type Resources, ServedProtocols } from "./Protocol.js"
+import { routes as ownRoutes, type Routes } from "./Routes.js"
 import * as SignInResource from "./SignInResource.js"
 import * as StatusResource from "./StatusResource.js"
 import * as StorageResource from "./StorageResource.js"
@@ -43,10 +42,8 @@ import * as UsersResource from "./UsersResource.js"
 import * as Watches from "./Watches.js"
 import * as WholeChanges from "./WholeChanges.js"
 
-/** Every route there is, in the words of `Routes`. */
-export const router = HttpRouter.concatAll(
+const ownRouter = HttpRouter.concatAll(
   SignInResource.router,
-  OpenApi.router,
   EventsResource.router,
   StatusResource.router,
   ClusterResource.router,
@@ -57,9 +54,7 @@ export const router = HttpRouter.concatAll(
   BansResource.router,
   TopicsResource.router,
   StorageResource.router,
-  GroupsResource.router,
-  AmqpResource.router,
-  SessionsResource.router,
+  ClientErrorsResource.router,
   ConnectionsResource.router,
   BacklogResource.router,
   ChangesResource.router,
@@ -70,20 +65,30 @@ export const router = HttpRouter.concatAll(
   ConfigResource.router
 )
 
+/** Every route there is with these resources of protocols, and its description. */
+export const withResources = (resources: ReadonlyArray<Resources>) => {
+  const routes: Routes = Object.assign({}, ownRoutes, ...resources.map((one) => one.routes))
+  const ofProtocols = HttpRouter.concatAll(...resources.map((one) => one.router))
+  return { routes, router: HttpRouter.concatAll(ownRouter, OpenApi.router(routes), ofProtocols) }
+}
+
+type Api = ReturnType<typeof withResources>
+
 const prefix = "/api/v1"
 
 /** Roles hold here, whatever a page shows. */
-const allowed = HttpRouter.use(router, (handler) =>
-  Effect.gen(function* () {
-    const { route } = yield* HttpRouter.RouteContext
-    const wanted = routes[`${route.method} ${route.path.replace(prefix, "")}`]?.role ?? "administrator"
-    if (wanted !== "anybody" && !mayAs(yield* AdminCaller, wanted)) {
-      const message = `that takes the role ${wanted} in the admin API`
-      return yield* Effect.fail(new AdminError({ status: 403, error: "Forbidden", message }))
-    }
-    return yield* handler
-  })
-).pipe(HttpRouter.prefixAll(prefix))
+const allowed = ({ router, routes }: Api) =>
+  HttpRouter.use(router, (handler) =>
+    Effect.gen(function* () {
+      const { route } = yield* HttpRouter.RouteContext
+      const wanted = routes[`${route.method} ${route.path.replace(prefix, "")}`]?.role ?? "administrator"
+      if (wanted !== "anybody" && !mayAs(yield* AdminCaller, wanted)) {
+        const message = `that takes the role ${wanted} in the admin API`
+        return yield* Effect.fail(new AdminError({ status: 403, error: "Forbidden", message }))
+      }
+      return yield* handler
+    })
+  ).pipe(HttpRouter.prefixAll(prefix))
 
 /** These speak of this node, or say themselves how far what they tell is confirmed. */
 const ownWords = [
@@ -114,22 +119,17 @@ const confirmed = <E, R>(app: HttpApp.Default<E, R>) =>
   })
 
 // A client id or topic in a path is as long as its name may be; the router's own bound is 100 characters.
-const routed = HttpRouter.withRouterConfig(allowed, { maxParamLength: headerBytesMax })
-const app = confirmed(routed)
+const appOf = (api: Api) => confirmed(HttpRouter.withRouterConfig(allowed(api), { maxParamLength: headerBytesMax }))
 
 type Request = HttpServerRequest.HttpServerRequest
-type Needs = Exclude<Effect.Effect.Context<typeof app>, Request | Watches.Watches>
-
-/** Files and streams are fetched, not watched. */
-const unwatched = Object.entries(routes).flatMap(([route, { contentType }]) =>
-  contentType === undefined ? [] : [route.replace("GET ", "")]
-)
+type Needs = Exclude<Effect.Effect.Context<ReturnType<typeof appOf>>, Request | Watches.Watches>
 
 /** What a path answers, as text. */
 const look =
-  (api: ApiApp): Watches.Look =>
+  (api: ApiApp, routes: Routes): Watches.Look =>
   (path, role) => {
-    if (unwatched.includes(path.replace(/\?.*/, ""))) {
+    // Files and streams are fetched, not watched.
+    if (routes[`GET ${path.replace(/\?.*/, "")}`]?.contentType !== undefined) {
       const refusal = { error: "NotWatched", message: `${path} cannot be watched` }
       return Effect.succeed({ status: 400, text: JSON.stringify(refusal) })
     }
@@ -145,16 +145,20 @@ const look =
     )
   }
 
-/** Answers `/api/v1` while it lives. */
+/** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
 export const layer = Layer.scopedDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
+    const resources = [...(yield* ServedProtocols).values()].flatMap((one) => one.resources ?? [])
+    const served = withResources(resources)
     const whole = yield* WholeChanges.make
     const given = yield* Effect.context<Needs>()
-    const watches: Watches.WatchesService = yield* Watches.make((path, role) => look(api)(path, role))
+    const watches: Watches.WatchesService = yield* Watches.make((path, role) => look(api, served.routes)(path, role))
     const context = Context.add(given, Watches.Watches, watches)
-    const own = Effect.mapInputContext(whole(app), (request: Context.Context<Request>) => Context.merge(context, request))
-    const api = yield* OtherNodes.make(own)
+    const own = Effect.mapInputContext(whole(appOf(served)), (request: Context.Context<Request>) =>
+      Context.merge(context, request)
+    )
+    const api = yield* OtherNodes.make(own, resources, served.routes)
     yield* server.mount(api)
   })
 ).pipe(Layer.provide(HistoryResource.layer))

@@ -207,6 +207,9 @@ const make = (options: AdminServerOptions) =>
             })
         )
     }
+    const { listeners } = yield* NodeState
+    listeners.push({ name: "admin.http", host: service.host, port: service.port })
+    if (service.tls !== undefined) listeners.push({ name: "admin.tls", ...service.tls })
     return service
   })
 

@@ -1,19 +1,12 @@
 /**
- * `/backlog`: where most messages wait: MQTT sessions, queues of AMQP and consumer groups of Kafka clients.
+ * `/backlog`: where most messages wait, in all protocols.
  */
-import { AmqpServer } from "@effectmq/amqp/AmqpServer"
 import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { knownTenant, ok, query } from "./AdminRequest.js"
-import { ConsumerGroups } from "./ConsumerGroups.js"
-import { lookThrough } from "./NamePages.js"
+import { ServedProtocols } from "./Protocol.js"
 import { BacklogQuery } from "./Queries.js"
-import { Sessions } from "./Sessions.js"
-
-/** Looked at in one turn. */
-const turnMax = 10_000
 
 /** Of all that it is given it keeps those with most messages. */
 class Largest {
@@ -46,26 +39,8 @@ export const router = HttpRouter.empty.pipe(
       const { limit, tenant } = yield* query(BacklogQuery)
       yield* knownTenant(tenant)
       const largest = new Largest(limit)
-      yield* lookThrough((yield* Sessions).ofTenant(tenant)?.values() ?? [], turnMax, ({ clientId, outbound }) => {
-        largest.add("session", clientId, outbound.queuedCount)
-        return true
-      })
-      const amqp = Option.getOrUndefined(yield* Effect.serviceOption(AmqpServer))
-      for (const [owner, { topology }] of amqp?.hosts.all() ?? []) {
-        if (owner !== tenant) continue
-        yield* lookThrough(topology.queuesByName.values(), turnMax, ({ definition, queue }) => {
-          largest.add("queue", definition.name, queue.counts().ready)
-          return true
-        })
-      }
-      const kafka = Option.getOrUndefined(yield* Effect.serviceOption(ConsumerGroups))
-      // What cannot be read now is told of by the page of the groups.
-      const operations = kafka && Option.getOrUndefined(yield* Effect.option(kafka.groups(tenant)))
-      if (operations !== undefined) {
-        for (const group of [...operations.coordinator.groups()]) {
-          const { lag } = yield* operations.reachableProgress(group)
-          largest.add("group", group.classic.groupId, lag)
-        }
+      for (const protocol of (yield* ServedProtocols).values()) {
+        yield* protocol.backlog?.(tenant, (kind, name, messages) => largest.add(kind, name, messages)) ?? Effect.void
       }
       return ok(largest.inOrder())
     })

@@ -1,15 +1,14 @@
 /**
- * `/connections`: the clients of Kafka and AMQP that are connected now.
+ * `/connections`: the clients that are connected now, of the protocols that list theirs.
  */
-import { AmqpServer } from "@effectmq/amqp/AmqpServer"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import type { ConnectionProtocol, ConnectionSummary } from "@effectmq/schemas/admin/Connections"
+import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { ServerSettings } from "./ServerSettings.js"
-import { audited, done, knownTenant, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
-import { ConsumerGroups } from "./ConsumerGroups.js"
+import { audited, badRequest, done, knownTenant, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
+import { ServedProtocols } from "./Protocol.js"
 import { firstOf } from "./NamePages.js"
 import { ConnectionsQuery } from "./Queries.js"
 
@@ -22,15 +21,12 @@ export interface Connected {
 /** Those of one tenant on this node. */
 export const connectedTo = (tenantId: string) =>
   Effect.gen(function* () {
-    const kafka = Option.getOrUndefined(yield* Effect.serviceOption(ConsumerGroups))
-    const amqp = Option.getOrUndefined(yield* Effect.serviceOption(AmqpServer))
+    const served = yield* ServedProtocols
     const nodeId = (yield* ServerSettings).atStart.settings["node.id"]
-    const named = function* (protocol: ConnectionProtocol, clients: Iterable<ConnectedClient>): Iterable<Connected> {
-      for (const client of clients) yield { id: `${protocol}-${nodeId}-${client.id}`, protocol, client }
-    }
     return function* (): Iterable<Connected> {
-      yield* named("kafka", kafka?.clients?.(tenantId) ?? [])
-      yield* named("amqp", amqp?.clients?.(tenantId) ?? [])
+      for (const [protocol, admin] of served) {
+        for (const client of admin.clients?.(tenantId) ?? []) yield { id: `${protocol}-${nodeId}-${client.id}`, protocol, client }
+      }
     }
   })
 
@@ -46,6 +42,10 @@ const summaryOf = ({ client, id, protocol }: Connected): ConnectionSummary => ({
 const listConnections = Effect.gen(function* () {
   const { contains = "", limit, protocol, tenant: tenantId } = yield* query(ConnectionsQuery)
   yield* knownTenant(tenantId)
+  // Another node may serve what this one does not.
+  const known = new Set<string>([...listenerProtocols, ...(yield* ServedProtocols).keys()])
+  if (protocol !== undefined && !known.has(protocol))
+    return yield* badRequest(`protocol: expected one of ${[...known].join(", ")}`)
   const connected = yield* connectedTo(tenantId)
   const sought = contains.toLowerCase()
   const isWanted = (one: Connected) =>

@@ -14,8 +14,7 @@ import * as Schedule from "effect/Schedule"
 import { NodeState } from "./NodeState.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { ok } from "./AdminRequest.js"
-import { lookThrough } from "./NamePages.js"
-import { Sessions } from "./Sessions.js"
+import { ServedProtocols } from "./Protocol.js"
 import { sumHistory } from "./sumFigures.js"
 
 const intervalMs = 5000
@@ -26,36 +25,6 @@ export interface HistoryService {
 }
 
 export class History extends Context.Tag("@effectmq/server/History")<History, HistoryService>() {}
-
-/** What clients send and get, as each protocol counts it: without the broker's own `$SYS` messages. */
-const inNames = [
-  'effectmq_mqtt_packets_received_total{type="publish"}',
-  "effectmq_amqp_published_total",
-  "effectmq_kafka_records_in_total"
-]
-const outNames = [
-  'effectmq_mqtt_packets_sent_total{type="publish"}',
-  "effectmq_amqp_delivered_total",
-  "effectmq_kafka_records_out_total"
-]
-
-/** Sessions looked at in one turn. */
-const turnMax = 10_000
-
-/** What waits for the clients of all tenants. */
-const waitingNow = (now: ReadonlyMap<string, number>) =>
-  Effect.gen(function* () {
-    let waiting = now.get("effectmq_amqp_messages_ready") ?? 0
-    for (const [name, lag] of now) if (name.startsWith("effectmq_kafka_group_lag{")) waiting += lag
-    const sessions = yield* Sessions
-    for (const tenant of (yield* Metadata).image().tenantsById.keys()) {
-      yield* lookThrough(sessions.ofTenant(tenant)?.values() ?? [], turnMax, ({ outbound }) => {
-        waiting += outbound.queuedCount
-        return true
-      })
-    }
-    return waiting
-  })
 
 /** How long a sync took since it was asked last; undefined where there was none. */
 const meanSyncMs = (meters: typeof Meters.Service) => {
@@ -68,12 +37,15 @@ const meanSyncMs = (meters: typeof Meters.Service) => {
   }
 }
 
-export const layer: Layer.Layer<History, never, Meters | Sessions | Metadata | ServerSettings> = Layer.scoped(
+export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metadata | ServerSettings> = Layer.scoped(
   History,
   Effect.gen(function* () {
     const meters = yield* Meters
     const samples: Array<HistorySample> = []
     const { settings } = (yield* ServerSettings).atStart
+    const metadata = yield* Metadata
+    const protocols = [...(yield* ServedProtocols).values()]
+    const counters = protocols.flatMap((one) => one.meters ?? [])
     const syncMsNow = meanSyncMs(meters)
     const take = Effect.gen(function* () {
       const now = meters.snapshot()
@@ -81,13 +53,14 @@ export const layer: Layer.Layer<History, never, Meters | Sessions | Metadata | S
       const syncMs = syncMsNow()
       const eventLoopSeconds = meters.value("effectmq_event_loop_delay_seconds", { statistic: "p99" })
       const disk = yield* diskSpace(settings["data.dir"])
+      const waiting = yield* Effect.all(protocols.flatMap((one) => one.waiting?.(now, metadata.image().tenantsById.keys()) ?? []))
       samples.push({
         atMs: Date.now(),
-        messagesIn: sum(inNames),
-        messagesOut: sum(outNames),
+        messagesIn: sum(counters.map(({ messagesIn }) => messagesIn)),
+        messagesOut: sum(counters.map(({ messagesOut }) => messagesOut)),
         connections: now.get("effectmq_connections") ?? 0,
         residentMemoryBytes: memoryUsage.rss(),
-        waiting: yield* waitingNow(now),
+        waiting: waiting.reduce((total, count) => total + count, 0),
         ...(syncMs === undefined ? {} : { syncMs }),
         ...(eventLoopSeconds === undefined ? {} : { eventLoopMs: 1000 * eventLoopSeconds }),
         ...(disk === undefined ? {} : { diskFreeBytes: disk.freeBytes, diskTotalBytes: disk.totalBytes })

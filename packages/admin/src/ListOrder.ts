@@ -4,13 +4,20 @@
  */
 import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
 import type { ChangeSummary } from "@effectmq/schemas/admin/Changes"
-import type { GroupSummary } from "@effectmq/schemas/admin/Groups"
 import type { DelayedSummary } from "@effectmq/schemas/admin/Messages"
 import type { ClientError, SessionSummary } from "@effectmq/schemas/admin/Sessions"
 
 export type ListOrder = (left: unknown, right: unknown) => number
 
-const by =
+/** A resource of which each node has a part. */
+export interface MergedList {
+  /** undefined: as the nodes answer. */
+  order?(query: URLSearchParams): ListOrder | undefined
+  /** Where the query has none; 100 unless given. */
+  readonly limit?: number
+}
+
+export const by =
   <A>(keyOf: (item: A) => string | number): ListOrder =>
   (left, right) => {
     const [one, other] = [keyOf(left as A), keyOf(right as A)]
@@ -20,11 +27,10 @@ const by =
 export const byClientId = by<SessionSummary>(({ clientId }) => clientId)
 
 /** By the first part of the path. */
-export const listOrders: Readonly<Record<string, ListOrder>> = {
-  backlog: by<BacklogEntry>(({ messages }) => -messages),
-  changes: by<ChangeSummary>(({ atMs }) => -atMs),
-  "client-errors": by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)),
-  delayed: by<DelayedSummary>(({ dueMs }) => dueMs),
-  groups: by<GroupSummary>(({ group }) => group),
-  "slow-subscribers": by<{ readonly latencyMs: number }>(({ latencyMs }) => -latencyMs)
+export const mergedLists: Readonly<Record<string, MergedList>> = {
+  backlog: { order: () => by<BacklogEntry>(({ messages }) => -messages), limit: 10 },
+  changes: { order: () => by<ChangeSummary>(({ atMs }) => -atMs) },
+  "client-errors": { order: () => by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)) },
+  connections: {},
+  delayed: { order: () => by<DelayedSummary>(({ dueMs }) => dueMs) }
 }

@@ -9,7 +9,7 @@ import type * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { version } from "@effectmq/schemas/Version"
 import { ok } from "./AdminRequest.js"
-import { type RouteWords, routes } from "./Routes.js"
+import type { Routes, RouteWords } from "./Routes.js"
 
 /** Named schemas that others refer to. */
 const definitions: Record<string, JSONSchema.JsonSchema7> = {}
@@ -83,7 +83,7 @@ const operationOf = (method: string, path: string, words: RouteWords): object =>
   ...(words.role === "anybody" ? { security: [] } : {})
 })
 
-export const openApi = (): unknown => {
+export const openApi = (routes: Routes): unknown => {
   const paths: Record<string, Record<string, object>> = {}
   for (const [route, words] of Object.entries(routes)) {
     const [method = "", path = ""] = route.split(" ")
@@ -104,14 +104,11 @@ export const openApi = (): unknown => {
   })
 }
 
-let made: unknown
-
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get(
-    "/openapi.json",
-    Effect.sync(() => {
-      made ??= openApi()
-      return ok(made)
-    })
-  )
-)
+export const router = (routes: Routes) => {
+  let made: unknown
+  const describe = Effect.sync(() => {
+    made ??= openApi(routes)
+    return ok(made)
+  })
+  return HttpRouter.get(HttpRouter.empty, "/openapi.json", describe)
+}

@@ -8,7 +8,8 @@
  * | deleting a retained message | all nodes, since each has a copy |
  * | reading retained messages, on a node without a shard group | another node |
  * | shard groups | their owners |
- * | AMQP | the node that has the tenant's virtual host; a large import is done here, through the metadata |
+ * | what has a home, such as a virtual host | the node that has it; a large import is done here, through the metadata |
+ * | a protocol's resource, on a node without protocols | a broker, which goes by this table |
  *
  * Nodes ask each other by `admin/1`; who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
  */
@@ -17,7 +18,6 @@ import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
 import { groupsOf } from "@effectmq/metadata/core/Groups"
 import { stateOf } from "@effectmq/cluster/GroupControl"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { AmqpServer } from "@effectmq/amqp/AmqpServer"
 import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
 import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
 import * as NodeQuestions from "@effectmq/network/NodeQuestions"
@@ -37,7 +37,9 @@ import { processStep } from "./ProcessLayout.js"
 import { AdminCaller, type AdminCallerService, administrator } from "./AdminCaller.js"
 import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { withErrors } from "./AdminServer.js"
-import { byClientId, type ListOrder, listOrders } from "./ListOrder.js"
+import { byClientId, type ListOrder, mergedLists } from "./ListOrder.js"
+import type { Resources } from "./Protocol.js"
+import type { Routes } from "./Routes.js"
 
 const channel = "admin/1"
 
@@ -47,6 +49,8 @@ interface Asked {
   readonly body: string
   /** Whose role holds on the node that answers; absent: a node asks for itself. */
   readonly caller?: AdminCallerService
+  /** To be answered for the whole cluster. */
+  readonly isForwarded?: boolean
 }
 
 interface Answered {
@@ -59,33 +63,12 @@ interface Answered {
 type App<R> = HttpApp.Default<AdminError | RouteNotFound, R>
 type Api = App<HttpServerRequest.HttpServerRequest>
 
-/** By the first part of the path. */
-const lists: ReadonlySet<string> = new Set([
-  "sessions",
-  "connections",
-  "backlog",
-  "changes",
-  "subscriptions",
-  "slow-subscribers",
-  "groups",
-  "delayed",
-  "client-errors"
-])
-
-/** Where it is not 100. */
-const defaultLimits: Readonly<Record<string, number>> = {
-  backlog: 10,
-  groups: Number.POSITIVE_INFINITY,
-  "slow-subscribers": Number.POSITIVE_INFINITY
-}
-
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
 
 const answerMsMax = 10_000
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
 
-const importPath = "/api/v1/amqp/definitions"
 const importMsMax = 600_000
 
 /** What this node itself answers, refusals included. */
@@ -154,7 +137,9 @@ export const together = (answers: ReadonlyArray<Listed>, limit: number, order: L
   return merged
 }
 
-export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
+const resourceOf = (path: string): string => path.split("/")[1] ?? ""
+
+export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Routes): Effect.Effect<Api, never, Scope> =>
   Effect.gen(function* () {
     const nodes = yield* brokerNodes
     if (nodes === undefined) return app
@@ -168,15 +153,24 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         )
       ]
     }
-    const amqp = Option.getOrUndefined(yield* Effect.serviceOption(AmqpServer))
+    const lists = new Map([mergedLists, ...resources.map((one) => one.lists ?? {})].flatMap((one) => Object.entries(one)))
+    const homesByResource = new Map(resources.flatMap((one) => Object.entries(one.homes ?? {})))
+    const served = new Set(Object.keys(routes).map(resourceOf))
     const state = Option.getOrUndefined(yield* Effect.serviceOption(NodeState))
     const exporter = Option.getOrUndefined(yield* Effect.serviceOption(MetricsExporter))
     const run = Runtime.runFork(yield* Effect.runtime<never>())
     const metrics = Effect.map(exporter?.scrape() ?? Effect.succeed(""), (body): Answered => ({ status: 200, body }))
+    // Until the routing below exists.
+    let ofCluster = app
     const questions = yield* NodeQuestions.make(nodes.transport, channel, (asked, _, answer) => {
-      const { url } = asked as Asked
+      const { isForwarded, url } = asked as Asked
       if (url === "/fault") return answer({ status: 200, body: (state && faultOf(state)) ?? "" })
-      run(Effect.map(url === "/metrics" ? metrics : answerOf(app, asked as Asked), answer))
+      run(
+        Effect.map(
+          url === "/metrics" ? metrics : answerOf(isForwarded === true && resources.length > 0 ? ofCluster : app, asked as Asked),
+          answer
+        )
+      )
     })
     const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> =>
       Effect.async<Answered | undefined>((resume) =>
@@ -258,13 +252,25 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
         return responseOf(answers.find((answer) => answer?.status === 204) ?? own)
       })
 
-    return Effect.gen(function* () {
+    /** The first broker that answers does so for all. A change is sent once: a silent broker may have made it. */
+    const forwarded = (asked: Asked) =>
+      Effect.gen(function* () {
+        const isRead = asked.method === "GET"
+        for (const target of others().slice(0, isRead ? undefined : 1)) {
+          const answer = yield* ask(target, { ...asked, isForwarded: true }, isRead ? answerMsMax : importMsMax)
+          if (answer !== undefined) return responseOf(answer)
+        }
+        return yield* Effect.fail(unavailable("this node serves no protocol, and no broker answers: try again later"))
+      })
+
+    ofCluster = Effect.gen(function* () {
       const request = yield* HttpServerRequest.HttpServerRequest
       const { pathname, searchParams } = new URL(request.url, "http://localhost")
-      // A definitions file may be larger than a frame between nodes.
-      const bytes = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)
-      if (pathname === importPath && bytes > bodyBytesMax) return yield* app
       const [resource = "", ...rest] = pathname.split("/").slice(3)
+      const homes = homesByResource.get(resource)
+      const isImport = pathname === homes?.importPath
+      const bytes = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)
+      if (isImport && bytes > bodyBytesMax) return yield* app
       if (resource === "retained" && request.method === "DELETE") {
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
       }
@@ -274,22 +280,24 @@ export const make = (app: Api): Effect.Effect<Api, never, Scope> =>
       const retained = standIn && (yield* ask(standIn, read))
       if (retained !== undefined) return responseOf(retained)
       const isTrial = pathname === "/api/v1/acl/try/rule"
-      const isList = isTrial || lists.has(resource)
-      const home = resource === "amqp" ? amqp?.home?.(searchParams.get("tenant") ?? defaultTenant) : undefined
-      if (!isList && (home === undefined || home.is === "here" || home.is === "undecided")) return yield* app
+      const list = lists.get(resource)
+      const home = homes?.of(searchParams.get("tenant") ?? defaultTenant)
+      const isElsewhere = resources.length === 0 && !served.has(resource) && others().length > 0
+      if (!isTrial && list === undefined && home === undefined && !isElsewhere) return yield* app
       if (home?.is === "lost") {
-        return yield* Effect.fail(unavailable(`the virtual host is on node ${home.nodeId}, which is lost: try again later`))
+        return yield* Effect.fail(unavailable(`the ${homes?.noun} is on node ${home.nodeId}, which is lost: try again later`))
       }
       const body = yield* Effect.mapError(request.text, () => unavailable("the body could not be read"))
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
+      if (isElsewhere) return yield* forwarded(asked)
       if (home?.is === "there") {
-        const answer = yield* ask(home.target, asked, pathname === importPath ? importMsMax : answerMsMax)
+        const answer = yield* ask(home.target, asked, isImport ? importMsMax : answerMsMax)
         if (answer !== undefined) return responseOf(answer)
-        return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the virtual host, does not answer`))
+        return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the ${homes?.noun}, does not answer`))
       }
       if (rest.length > 0 && !isTrial) return yield* found(asked, resource === "connections" ? [] : unserved())
-      const limit = Number(searchParams.get("limit") ?? defaultLimits[resource] ?? 100)
-      const isPage = resource === "sessions" && (searchParams.has("contains") || searchParams.has("after"))
-      return yield* listed(asked, limit > 0 ? limit : 100, listOrders[resource] ?? isPage)
+      const limit = Number(searchParams.get("limit") ?? list?.limit ?? 100)
+      return yield* listed(asked, limit > 0 ? limit : 100, list?.order?.(searchParams) ?? false)
     })
+    return ofCluster
   })

@@ -1,25 +1,21 @@
 /**
- * The whole admin API at a glance: what each route is for, who may use it, and the schemas that check what comes and describe what goes.
+ * The admin API at a glance, less what protocols add: what each route is for, who may use it, and the schemas that check what comes and describe what goes.
  *
  * The roles hold on the server by this table, and `openapi.json` is made of it. A route that does not stand here is for administrators.
  */
 import * as ShardGroups from "@effectmq/schemas/admin/ShardGroups"
 import * as Acl from "@effectmq/schemas/admin/Acl"
 import * as Alarms from "@effectmq/schemas/admin/Alarms"
-import * as Amqp from "@effectmq/schemas/admin/Amqp"
 import { Backlog } from "@effectmq/schemas/admin/Backlog"
 import * as Bans from "@effectmq/schemas/admin/Bans"
 import { ChangeList } from "@effectmq/schemas/admin/Changes"
 import * as Cluster from "@effectmq/schemas/admin/Cluster"
 import * as Config from "@effectmq/schemas/admin/Config"
 import { ConnectionList } from "@effectmq/schemas/admin/Connections"
-import * as Groups from "@effectmq/schemas/admin/Groups"
 import * as History from "@effectmq/schemas/admin/History"
 import * as Messages from "@effectmq/schemas/admin/Messages"
-import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
 import * as Sessions from "@effectmq/schemas/admin/Sessions"
 import * as SignIn from "@effectmq/schemas/admin/SignIn"
-import * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
 import * as Status from "@effectmq/schemas/admin/Status"
 import { OpenedTopicList } from "@effectmq/schemas/admin/Storage"
 import * as Tenants from "@effectmq/schemas/admin/Tenants"
@@ -44,6 +40,9 @@ export interface RouteWords {
   readonly contentType?: string
 }
 
+/** By method and path below `/api/v1`. */
+export type Routes = Readonly<Record<string, RouteWords>>
+
 type More = Omit<RouteWords, "about" | "role">
 
 const by =
@@ -51,15 +50,14 @@ const by =
   (about: string, more: More = {}): RouteWords => ({ about, role, ...more })
 
 const anybody = by("anybody")
-const viewer = by("viewer")
-const operator = by("operator")
-const administrator = by("administrator")
+export const viewer = by("viewer")
+export const operator = by("operator")
+export const administrator = by("administrator")
 
 /** What most routes take: the tenant that they are about. */
 const query = Queries.TenantQuery
 
-/** By method and path below `/api/v1`. */
-export const routes: Readonly<Record<string, RouteWords>> = {
+export const routes: Routes = {
   "POST /sign-in": anybody("Signs somebody in; answers a bearer token", { body: SignIn.SignInBody, answer: SignIn.SignedIn }),
   "GET /sign-in": viewer("Who asks, and what they may do", { answer: SignIn.Caller }),
   "DELETE /sign-in": viewer("Signs out: the token that is brought ends"),
@@ -145,21 +143,11 @@ export const routes: Readonly<Record<string, RouteWords>> = {
   "PUT /bans/:kind/:value": operator("Bans a user, clientId, address or pattern", { query, body: Bans.PutBanBody, answer: Ban }),
   "DELETE /bans/:kind/:value": operator("Takes a ban away", { query }),
 
-  "GET /connections": viewer("Kafka and AMQP clients that are connected", {
+  "GET /connections": viewer("Connected clients, other than those of MQTT", {
     query: Queries.ConnectionsQuery,
     answer: ConnectionList
   }),
   "DELETE /connections/:id": operator("Ends such a connection", { query }),
-  "GET /sessions": viewer("MQTT sessions, connected or not", { query: Queries.SessionsQuery, answer: Sessions.SessionList }),
-  "GET /sessions/:clientId": viewer("One session with all that is on its way", { query, answer: Sessions.SessionView }),
-  "POST /sessions/:clientId/kick": operator("Ends the connection, keeps the session", { query }),
-  "POST /sessions/:clientId/clear": operator("Drops what waits for the client", { query, answer: Sessions.SessionCleared }),
-  "DELETE /sessions/:clientId": operator("Ends connection and session", { query }),
-  "GET /subscriptions": viewer("Subscriptions of MQTT sessions", {
-    query: Queries.SubscriptionsQuery,
-    answer: Sessions.SubscriptionList
-  }),
-  "GET /slow-subscribers": viewer("Who is slow to take messages", { query, answer: SlowSubscribers.SlowSubscriberList }),
   "GET /client-errors": viewer("What went wrong for clients of late", {
     query: Queries.ClientErrorsQuery,
     answer: Sessions.ClientErrorList
@@ -181,49 +169,5 @@ export const routes: Readonly<Record<string, RouteWords>> = {
 
   "POST /storage/open": administrator("Makes the topics that an object store or HDFS has and the cluster lacks", {
     answer: OpenedTopicList
-  }),
-
-  "GET /groups": viewer("Consumer groups with their lag", { query: Queries.NamesQuery, answer: Groups.GroupList }),
-  "GET /groups/:group": viewer("One group: members, and where it is", { query, answer: Groups.GroupView }),
-  "POST /groups/:group/reset": operator("Where a group goes on that nobody is in", { query, body: Groups.ResetGroupBody }),
-  "DELETE /groups/:group": operator("Deletes a group that nobody is in", { query }),
-
-  "GET /amqp/queues": viewer("Queues of AMQP clients", { query: Queries.NamesQuery, answer: Amqp.AmqpQueueList }),
-  "GET /amqp/queues/:name": viewer("One queue", { query, answer: Amqp.AmqpQueueSummary }),
-  "PUT /amqp/queues/:name": operator("Makes a queue", {
-    query,
-    body: Amqp.PutAmqpQueueBody,
-    answer: Amqp.AmqpQueueSummary
-  }),
-  "DELETE /amqp/queues/:name": operator("Deletes a queue; answers how many messages", { query, answer: Amqp.AmqpCount }),
-  "POST /amqp/queues/:name/purge": operator("Drops what waits in it", { query, answer: Amqp.AmqpCount }),
-  "GET /amqp/exchanges": viewer("Exchanges", { query: Queries.NamesQuery, answer: Amqp.AmqpExchangeList }),
-  "PUT /amqp/exchanges/:name": operator("Makes an exchange", {
-    query,
-    body: Amqp.PutAmqpExchangeBody,
-    answer: Amqp.AmqpExchangeSummary
-  }),
-  "DELETE /amqp/exchanges/:name": operator("Deletes an exchange", { query }),
-  "GET /amqp/bindings": viewer("Bindings", { query: Queries.BindingsQuery, answer: Amqp.AmqpBindingList }),
-  "POST /amqp/bindings": operator("Binds", { query, body: Amqp.AmqpBindingBody, answer: Amqp.AmqpBindingBody }),
-  "POST /amqp/bindings/delete": operator("Unbinds", { query, body: Amqp.AmqpBindingBody }),
-  "GET /amqp/policies": viewer("Policies", { query, answer: Amqp.AmqpPolicyList }),
-  "PUT /amqp/policies/:name": operator("Makes or changes a policy", {
-    query,
-    body: Amqp.PutAmqpPolicyBody,
-    answer: Amqp.AmqpPolicySummary
-  }),
-  "DELETE /amqp/policies/:name": operator("Deletes a policy", { query }),
-  "GET /amqp/operator-policies": viewer("Policies that cap the others", { query, answer: Amqp.AmqpPolicyList }),
-  "PUT /amqp/operator-policies/:name": administrator("Makes or changes such a policy", {
-    query,
-    body: Amqp.PutAmqpPolicyBody,
-    answer: Amqp.AmqpPolicySummary
-  }),
-  "DELETE /amqp/operator-policies/:name": administrator("Deletes such a policy", { query }),
-  "POST /amqp/definitions": administrator("Imports a definitions file of RabbitMQ", {
-    query,
-    body: RabbitDefinitions,
-    answer: Amqp.AmqpImportReport
   })
 }

@@ -8,18 +8,16 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
-import { Sessions } from "./Sessions.js"
+import { ServedProtocols } from "./Protocol.js"
 import { ServerSettings } from "./ServerSettings.js"
 
 /** How many messages are cleared away at a time. */
 const clearedAtOnceMax = 1000
 
 /** Ends sessions and connections, then takes away what is retained or waits. */
-export const clear = (name: string): Effect.Effect<void, never, Sessions | Messaging> =>
+export const clear = (name: string): Effect.Effect<void, never, ServedProtocols | Messaging> =>
   Effect.gen(function* () {
-    const sessions = (yield* Sessions).ofTenant(name)
-    const clientIds = [...(sessions?.values() ?? [])].map(({ clientId }) => clientId)
-    for (const clientId of clientIds) sessions?.delete(clientId)
+    for (const protocol of (yield* ServedProtocols).values()) protocol.clearTenant?.(name)
     for (const space of (yield* Messaging).spaces().filter(({ tenant }) => tenant === name)) {
       for (const { id } of space.delayed.list()) space.delayed.cancel(id)
       for (;;) {
@@ -31,12 +29,12 @@ export const clear = (name: string): Effect.Effect<void, never, Sessions | Messa
     }
   })
 
-export const layer: Layer.Layer<never, never, Metadata | Sessions | Messaging | ServerSettings> = Layer.scopedDiscard(
+export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messaging | ServerSettings> = Layer.scopedDiscard(
   Effect.gen(function* () {
     const metadata = yield* Metadata
 
     const configured = (yield* ServerSettings).live.current["mqtt.tenant"]
-    const run = yield* FiberSet.makeRuntime<Sessions | Messaging>()
+    const run = yield* FiberSet.makeRuntime<ServedProtocols | Messaging>()
     const messaging = yield* Messaging
     const clearDeleted = Effect.sync(() => {
       const { tenantsById } = metadata.image()

@@ -1,6 +1,6 @@
 /** Several processes told as one. */
 import { expect, it } from "vitest"
-import { listOrders } from "../src/ListOrder.js"
+import { by } from "../src/ListOrder.js"
 import { together } from "../src/OtherNodes.js"
 import { sumHistory, sumMetrics } from "../src/sumFigures.js"
 
@@ -44,7 +44,13 @@ it("puts lists together up to their limit", () => {
 
 it("skips no consumer group between two pages", () => {
   const groups = (...names: ReadonlyArray<string>) => names.map((group) => ({ group }))
-  expect(together([groups("a", "d"), groups("b", "c")], 2, listOrders["groups"])).toEqual(groups("a", "b"))
+  expect(
+    together(
+      [groups("a", "d"), groups("b", "c")],
+      2,
+      by<{ group: string }>(({ group }) => group)
+    )
+  ).toEqual(groups("a", "b"))
 })
 
 it("puts pages together in the order of client ids", () => {

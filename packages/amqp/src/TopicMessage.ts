@@ -5,27 +5,13 @@
  */
 import { Message } from "@effectmq/messaging/Message"
 import { headersOfProperties, propertiesOfHeaders } from "@effectmq/messaging/MessageHeaders"
+import { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { type AmqpMessage, framedMessage } from "./AmqpMessage.js"
 import { readProperties, writeProperties } from "./codec/ContentHeader.js"
 import { sharedExchange } from "./exchanges/Route.js"
 import { fromHeaders, toHeaders } from "./internal/PropertyHeaders.js"
 
-export const topicOfKey = (routingKey: string): string => routingKey.replaceAll(".", "/")
-export const keyOfTopic = (topic: string): string => topic.replaceAll("/", ".")
-
-/** The key of a binding to `amq.topic` that is for the same topics. */
-export const patternOfFilter = (filter: string): string =>
-  filter
-    .split("/")
-    .map((level) => (level === "+" ? "*" : level))
-    .join(".")
-
-/** The widest filter that holds all that a binding's key does: a `#` that is not the last word stands for all behind it. */
-export const filterOfKey = (pattern: string): string => {
-  const words = pattern.split(".").map((word) => (word === "*" ? "+" : word))
-  const hash = words.indexOf("#")
-  return (hash < 0 ? words : words.slice(0, hash + 1)).join("/")
-}
+export { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey }
 
 /** The header in which RabbitMQ has MQTT's Response Topic. */
 const replyTopicHeader = "x-reply-to-topic"

@@ -1,10 +1,11 @@
 /**
- * `/api/v1/connections`: `GET` (`protocol`, `contains`, `limit`) lists the connections of Kafka and AMQP clients, `DELETE /<id>` ends one.
+ * `/api/v1/connections`: `GET` (`protocol`, `contains`, `limit`) lists the connections of clients, `DELETE /<id>` ends one.
  * Those of MQTT clients belong to their sessions.
  */
 import * as Schema from "effect/Schema"
 
-export const ConnectionProtocol = Schema.Literal("kafka", "amqp")
+/** The name that a protocol is registered by. */
+export const ConnectionProtocol = Schema.String
 export type ConnectionProtocol = typeof ConnectionProtocol.Type
 
 export const ConnectionSummary = Schema.Struct({

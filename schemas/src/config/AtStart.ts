@@ -2,13 +2,18 @@
  * Which keys are read at start alone, and why. Every other key is dynamic: `effectmq config set` changes it in the running
  * cluster, for all nodes at once.
  */
-import type { KeyName } from "./Settings.js"
+import { listenerProtocols } from "./ListenerKeys.js"
+import { type KeyName, keyNames } from "./Settings.js"
 
 interface Group {
   /** Completes "is read when the node starts: ". */
   readonly reason: string
   readonly keys: ReadonlyArray<KeyName>
 }
+
+/** The keys of all protocols whose part behind the protocol's name matches. */
+const ofProtocols = (rest: RegExp): ReadonlyArray<KeyName> =>
+  keyNames.filter((key) => listenerProtocols.some((name) => key.startsWith(`${name}.`) && rest.test(key.slice(name.length + 1))))
 
 export const atStartGroups: ReadonlyArray<Group> = [
   { reason: "it says who the node is", keys: ["node.id", "node.name", "node.host", "node.rack"] },
@@ -74,55 +79,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
   {
     reason: "the node's ports are opened with it",
     keys: [
-      "mqtt.tcp.enabled",
-      "mqtt.tcp.host",
-      "mqtt.tcp.port",
-      "mqtt.ws.enabled",
-      "mqtt.ws.host",
-      "mqtt.ws.port",
-      "mqtt.ws.path",
-      "mqtt.tls.enabled",
-      "mqtt.tls.host",
-      "mqtt.tls.port",
-      "mqtt.tls.certFile",
-      "mqtt.tls.keyFile",
-      "mqtt.tls.keyPassphrase",
-      "mqtt.tls.caFile",
-      "mqtt.tls.crlFile",
-      "mqtt.tls.clientCertificate",
-      "mqtt.wss.enabled",
-      "mqtt.wss.host",
-      "mqtt.wss.port",
-      "mqtt.proxy.mode",
-      "mqtt.proxy.trustedAddresses",
-      "kafka.tcp.enabled",
-      "kafka.tcp.host",
-      "kafka.tcp.port",
-      "kafka.tls.enabled",
-      "kafka.tls.host",
-      "kafka.tls.port",
-      "kafka.tls.certFile",
-      "kafka.tls.keyFile",
-      "kafka.tls.caFile",
-      "kafka.tls.clientCertificate",
-      "kafka.tls.keyPassphrase",
-      "kafka.tls.crlFile",
-      "kafka.proxy.mode",
-      "kafka.proxy.trustedAddresses",
-      "amqp.tcp.enabled",
-      "amqp.tcp.host",
-      "amqp.tcp.port",
-      "amqp.tls.enabled",
-      "amqp.tls.host",
-      "amqp.tls.port",
-      "amqp.tls.certFile",
-      "amqp.tls.keyFile",
-      "amqp.tls.caFile",
-      "amqp.tls.clientCertificate",
-      "amqp.tls.keyPassphrase",
-      "amqp.tls.crlFile",
-      "amqp.proxy.mode",
-      "amqp.proxy.trustedAddresses",
+      ...ofProtocols(/^(tcp|tls|ws|wss|proxy)\./),
       "admin.http.host",
       "admin.http.port",
       "admin.tls.host",
@@ -139,7 +96,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
   { reason: "it belongs to what this process writes to", keys: ["log.format"] },
   {
     reason: "sessions and messages are kept under it",
-    keys: ["mqtt.tenant", "kafka.tenant", "amqp.tenant", "kafka.topic.engine"]
+    keys: [...ofProtocols(/^tenant$/), "kafka.topic.engine"]
   },
   {
     reason: "messages and sessions that are there stand in the log that was made with it",

@@ -56,7 +56,10 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
   }
   const asksForCertificates = listenerProtocols.some((protocol) => settings[`${protocol}.tls.clientCertificate`] !== "none")
   if (settings["auth.certificateUsers"] && !asksForCertificates) {
-    refuse("auth.certificateUsers", "false, or mqtt.tls.clientCertificate (or that of kafka or amqp) to be optional or required")
+    refuse(
+      "auth.certificateUsers",
+      "false, or mqtt.tls.clientCertificate (or that of another protocol) to be optional or required"
+    )
   }
   for (const key of Object.keys(settings) as ReadonlyArray<KeyName>) {
     const value = settings[key]

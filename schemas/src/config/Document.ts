@@ -2,6 +2,7 @@
  * The page docs/operations/configuration.md, made from the table of keys.
  */
 import { atStartReason } from "./AtStart.js"
+import { protocolTitles } from "./ListenerKeys.js"
 import { environmentNameOf, keyNames, keyNamed, reservedEnvironmentNames } from "./Settings.js"
 
 const cell = (text: string): string => text.replace(/\|/g, "\\|").replace(/\n/g, " ")
@@ -11,9 +12,7 @@ const sections: ReadonlyArray<readonly [prefix: string, title: string]> = [
   ["cluster.", "Cluster"],
   ["data.", "Data"],
   ["storage.", "Storage"],
-  ["mqtt.", "MQTT"],
-  ["kafka.", "Kafka"],
-  ["amqp.", "AMQP"],
+  ...Object.entries(protocolTitles).map(([name, title]) => [`${name}.`, title] as const),
   ["limits.", "Limits"],
   ["alarms.", "Alarms"],
   ["auth.", "Authentication and authorization"],

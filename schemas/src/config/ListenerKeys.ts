@@ -3,8 +3,10 @@
  */
 import { oneOf, optionalText, secretText, textList } from "./Key.js"
 
-export const listenerProtocols = ["mqtt", "kafka", "amqp"] as const
-export type ListenerProtocol = (typeof listenerProtocols)[number]
+/** The protocols that have settings, by the first part of their keys. */
+export const protocolTitles = { mqtt: "MQTT", kafka: "Kafka", amqp: "AMQP" } as const
+export type ListenerProtocol = keyof typeof protocolTitles
+export const listenerProtocols = Object.keys(protocolTitles) as ReadonlyArray<ListenerProtocol>
 
 const prefixed = <P extends string, Keys extends object>(prefix: P, keys: Keys) =>
   Object.fromEntries(Object.entries(keys).map(([name, key]) => [`${prefix}.${name}`, key])) as {

@@ -26,7 +26,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Sessions } from "@effectmq/admin/Sessions"
+import { ServedProtocols } from "@effectmq/admin/Protocol"
 
 /** Where the rules read; all of it is in memory. */
 export interface AlarmSources {
@@ -141,7 +141,7 @@ const machineBytes = (): number => {
 
 export const layer = (
   live: Live<Settings>
-): Layer.Layer<never, never, Alarms | ConnectionLimits | Messaging | Meters | Sessions | ShardEngines> =>
+): Layer.Layer<never, never, Alarms | ConnectionLimits | Messaging | Meters | ServedProtocols | ShardEngines> =>
   Layer.scopedDiscard(
     Effect.gen(function* () {
       const alarms = yield* Alarms
@@ -149,7 +149,7 @@ export const layer = (
       const engines = yield* ShardEngines
       const messaging = yield* Messaging
       const meters = yield* Meters
-      const sessions = yield* Sessions
+      const protocols = [...(yield* ServedProtocols).values()]
       const largest = (of: (space: TenantSpace) => number) =>
         messaging.spaces().reduce((most, space) => Math.max(most, of(space)), 0)
       const faultOf = (isShared: boolean) =>
@@ -162,7 +162,8 @@ export const layer = (
         sharedStoreError: () => faultOf(true),
         tierFault: () => engines.all.map((engine) => engine.tierFault?.()).find((fault) => fault !== undefined),
         connections: () => limits.connections(),
-        persistentSessions: () => largest((space) => sessions.ofTenant(space.tenant)?.persistentCount ?? 0),
+        persistentSessions: () =>
+          largest((space) => protocols.reduce((sum, one) => sum + (one.persistentSessions?.(space.tenant) ?? 0), 0)),
         retainedMessages: () => largest((space) => space.retained.count),
         retainedBytes: () => largest((space) => space.retained.bytes),
         delayedMessages: () => largest((space) => space.delayed.count),

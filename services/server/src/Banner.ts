@@ -5,17 +5,11 @@ import { resolve } from "node:path"
 import type { AuthenticationMode, ListenerAddress } from "@effectmq/schemas/admin/Status"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { NodeStateService } from "@effectmq/admin/NodeState"
+import type { AnyProtocol } from "@effectmq/admin/Protocols"
 import { version } from "@effectmq/schemas/Version"
+import { allProtocols } from "./AllProtocols.js"
 
 const names: Readonly<Record<string, string>> = {
-  "mqtt.tcp": "MQTT",
-  "mqtt.ws": "MQTT over WebSocket",
-  "mqtt.tls": "MQTT over TLS",
-  "mqtt.wss": "MQTT over secure WebSocket",
-  "kafka.tcp": "Kafka",
-  "kafka.tls": "Kafka over TLS",
-  "amqp.tcp": "AMQP",
-  "amqp.tls": "AMQP over TLS",
   "admin.http": "Admin API and metrics",
   "admin.tls": "Admin API over TLS",
   "cluster.rpc": "Other nodes"
@@ -24,17 +18,16 @@ const names: Readonly<Record<string, string>> = {
 const reachable = (host: string): string =>
   host === "0.0.0.0" || host === "::" ? "127.0.0.1" : host.includes(":") ? `[${host}]` : host
 
-const addressOf = (listener: ListenerAddress, wsPath: string): string => {
-  const host = listener.host.includes(":") ? `[${listener.host}]` : listener.host
-  const at = `${host}:${listener.port}`
-  if (listener.name === "mqtt.ws") return `ws://${at}${wsPath}`
-  if (listener.name === "mqtt.wss") return `wss://${at}${wsPath}`
-  if (listener.name === "mqtt.tls") return `mqtts://${at}`
-  if (listener.name === "amqp.tcp") return `amqp://${at}`
-  if (listener.name === "amqp.tls") return `amqps://${at}`
-  if (listener.name === "admin.tls") return `https://${at}`
-  if (listener.name === "cluster.rpc" || listener.name.startsWith("kafka.")) return at
-  return listener.name === "mqtt.tcp" ? `mqtt://${at}` : `http://${at}`
+const overByKind: Readonly<Record<string, string>> = { ws: " over WebSocket", tls: " over TLS", wss: " over secure WebSocket" }
+const schemeByName: Readonly<Record<string, string>> = { "admin.http": "http://", "admin.tls": "https://" }
+
+const rowOf = ({ host, name, port }: ListenerAddress, protocols: ReadonlyArray<AnyProtocol>, settings: Settings) => {
+  const at = `${host.includes(":") ? `[${host}]` : host}:${port}`
+  const [owner, kind = ""] = name.split(".")
+  const protocol = protocols.find((one) => one.name === owner)
+  return protocol === undefined
+    ? ([names[name] ?? name, `${schemeByName[name] ?? ""}${at}`] as const)
+    : ([`${protocol.title}${overByKind[kind] ?? ""}`, protocol.url?.(kind, at, settings) ?? at] as const)
 }
 
 const authenticationLine: Readonly<Record<AuthenticationMode, string>> = {
@@ -43,11 +36,12 @@ const authenticationLine: Readonly<Record<AuthenticationMode, string>> = {
   users: "clients with a user name and password"
 }
 
-export const bannerLines = (settings: Settings, state: NodeStateService): ReadonlyArray<string> => {
-  const rows: Array<readonly [string, string]> = state.listeners.map((listener) => [
-    names[listener.name] ?? listener.name,
-    addressOf(listener, settings["mqtt.ws.path"])
-  ])
+export const bannerLines = (
+  settings: Settings,
+  state: NodeStateService,
+  protocols: ReadonlyArray<AnyProtocol> = allProtocols
+): ReadonlyArray<string> => {
+  const rows: Array<readonly [string, string]> = state.listeners.map((listener) => rowOf(listener, protocols, settings))
   const authentication = state.authentication()
   const certificates = authentication === "users" && settings["auth.certificateUsers"] ? ", or a certificate" : ""
   const admin = state.listeners.find(({ name }) => name === "admin.http")

@@ -34,12 +34,14 @@ export interface RunOptions {
   readonly readAgain?: ReadAgain
   /** Parts of one's own in place of the server's. */
   readonly replaced?: Server.Replaced
+  /** In place of all that the server has. */
+  readonly protocols?: ReadonlyArray<Server.ServerProtocol>
 }
 
 /** Serves until it is interrupted; fails where it cannot start. */
 export const run = (
   resolved: Resolved,
-  { isQuiet = false, readAgain = Effect.succeed(resolved), replaced }: RunOptions = {}
+  { isQuiet = false, readAgain = Effect.succeed(resolved), replaced, protocols }: RunOptions = {}
 ): Effect.Effect<never, StartError> => {
   const { settings } = resolved
   const serverSettings = ServerSettings.make(resolved)
@@ -51,7 +53,7 @@ export const run = (
     yield* Effect.provide(refuseHalfRestored(settings["data.dir"]), NodeFileSystem.layer)
     const started = yield* Deferred.make<NodeStateService>()
     yield* onHangup(Effect.flatMap(Deferred.await(started), (state) => reload(state, serverSettings, readAgain)))
-    const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced)), startErrorOf)
+    const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)
     const state = Context.get(context, NodeState)
     // Released first: who asks whether the node is ready hears of the drain before it begins.
     yield* Effect.addFinalizer(() =>
@@ -63,7 +65,7 @@ export const run = (
     const sqlite = yield* SqliteDriver.available
     state.startMs = Math.round(performance.now())
     state.phase = "serving"
-    if (!isQuiet) yield* print(bannerLines(settings, state))
+    if (!isQuiet) yield* print(bannerLines(settings, state, protocols))
     yield* Effect.logInfo("serving").pipe(
       Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication(), sqlite })
     )

@@ -6,7 +6,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { NodeState } from "@effectmq/admin/NodeState"
-import * as Machine from "./Machine.js"
 
 export interface OtherProcessesService {
   /** Says that this process has started, and waits until all have. */
@@ -17,7 +16,7 @@ export class OtherProcesses extends Context.Reference<OtherProcesses>()("@effect
   defaultValue: (): OtherProcessesService => ({ restored: Effect.void })
 }) {}
 
-/** The sockets of this host, whose first listener waits for the other processes. */
+/** The network below, whose first listener waits for the other processes. */
 export const layerNetwork = Layer.effect(
   Network.Network,
   Effect.gen(function* () {
@@ -32,4 +31,4 @@ export const layerNetwork = Layer.effect(
     }).pipe(Effect.once)
     return Network.Network.of({ listen: (options, acceptor) => Effect.zipRight(wait, network.listen(options, acceptor)) })
   })
-).pipe(Layer.provide(Machine.network))
+)

@@ -1,13 +1,15 @@
 /**
  * Who may connect and do what, from the settings: users, rules and bans in metadata.
  */
+import { NodeState } from "@effectmq/admin/NodeState"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import type { Audit } from "@effectmq/security/Audit"
 import * as AuditLog from "@effectmq/security/AuditLog"
-import type { Authenticator } from "@effectmq/security/Authenticator"
+import { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
@@ -19,6 +21,7 @@ import * as TenantQuotas from "@effectmq/security/TenantQuotas"
 import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as LocalAnonymous from "./LocalAnonymous.js"
 
@@ -76,3 +79,10 @@ export const layer = (live: Live<Settings>): Layer.Layer<SecurityParts, never, M
     Layer.provide(Layer.provide(RecentChanges.layerAudit, AuditLog.layer())),
     Layer.provideMerge(Layer.merge(RecentErrors.layer, RecentChanges.layer))
   )
+
+/** Tells the node how clients are let in, by the authenticator that it ends up with. */
+export const reported = Layer.effectDiscard(
+  Effect.map(Effect.all([NodeState, Authenticator, ServerSettings]), ([state, inUse, { atStart }]) => {
+    state.authentication = () => (inUse.open() ? "open" : atStart.settings["auth.allowAnonymous"] ? "anonymous" : "users")
+  })
+)

@@ -20,21 +20,20 @@ import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "@effectmq/admin/AdminApi"
 import * as AdminServer from "@effectmq/admin/AdminServer"
+import type { Protocol } from "@effectmq/admin/Protocol"
+import * as Protocols from "@effectmq/admin/Protocols"
+import type * as Network from "@effectmq/network/Network"
 import * as AlarmRules from "./AlarmRules.js"
 import * as Cluster from "./Cluster.js"
 import * as ClusterAlarms from "./ClusterAlarms.js"
 import * as ClusterSettings from "./ClusterSettings.js"
-import * as Amqp from "./Amqp.js"
+import { allProtocols } from "./AllProtocols.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
-import { joinedTogether } from "./joinedTogether.js"
-import * as Kafka from "./Kafka.js"
-import { memoryBytesMax } from "./ListenerSettings.js"
-import * as Mqtt from "./Mqtt.js"
-import { messagingOptions } from "./MqttSettings.js"
+import * as Machine from "./Machine.js"
+import { messagingOptions } from "./MessagingSettings.js"
 import * as NodeState from "@effectmq/admin/NodeState"
 import * as Security from "./Security.js"
 import { ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
@@ -67,18 +66,9 @@ const admin = (settings: Settings, live: Live<Settings>) =>
     metrics: live.map((now) => now["metrics.enabled"])
   })
 
-const adminListeners = Layer.effectDiscard(
-  Effect.gen(function* () {
-    const { host, port, tls } = yield* AdminServer.AdminServer
-    const { listeners } = yield* NodeState.NodeState
-    listeners.push({ name: "admin.http", host, port })
-    if (tls !== undefined) listeners.push({ name: "admin.tls", ...tls })
-  })
-)
-
 /** 0 is no limit. */
-const connectionLimits = (settings: Settings) => ({
-  memoryBytesMax: memoryBytesMax(settings),
+const connectionLimits = (protocols: ReadonlyArray<ServerProtocol>) => (settings: Settings) => ({
+  memoryBytesMax: Protocols.memoryBytesMax(protocols, settings),
   connectionsMax: settings["limits.connectionsMax"],
   connectionsPerAddressMax: settings["limits.connectionsPerAddressMax"] || Number.MAX_SAFE_INTEGER
 })
@@ -90,11 +80,22 @@ export type Replaced = Layer.Layer<
   Security.SecurityParts | Metadata | Controller | Meters | ShardEngines
 >
 
+/** One that needs no more than the server has. */
+export type ServerProtocol = Protocol<
+  never,
+  { readonly message: string },
+  Layer.Layer.Context<Replaced> | Messaging.Messaging | Network.Network | NodeState.NodeState
+>
+
 const common = (serverSettings: ServerSettingsService) =>
   Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, Layer.succeed(ServerSettings, serverSettings))
 
 /** What may change while the node runs is given as `live`, the rest as it is at start. */
-const roles = (serverSettings: ServerSettingsService, replaced: Replaced) => {
+const roles = (
+  serverSettings: ServerSettingsService,
+  replaced: Replaced,
+  protocols: ReadonlyArray<ServerProtocol> = allProtocols
+) => {
   const { live } = serverSettings
   const possible = connectionsPossible(openFilesMax())
   const liveWithRoom = live.map((settings) => withRoom(settings, possible))
@@ -102,10 +103,15 @@ const roles = (serverSettings: ServerSettingsService, replaced: Replaced) => {
   const shared = new SharedStores(settings["node.id"])
   return Groups.started.pipe(
     Layer.provideMerge(
-      Layer.mergeAll(AlarmRules.layer(liveWithRoom), ClusterAlarms.layer, StorageFault.layer, TenantRemoval.layer)
+      Layer.mergeAll(
+        AlarmRules.layer(liveWithRoom),
+        ClusterAlarms.layer,
+        StorageFault.layer,
+        TenantRemoval.layer,
+        Security.reported
+      )
     ),
-    Layer.provideMerge(Kafka.layer(live, serverSettings.atStart)),
-    Layer.provideMerge(joinedTogether(Mqtt.layer(live, serverSettings.atStart), Amqp.layer(live, serverSettings.atStart))),
+    Layer.provideMerge(Layer.provide(Protocols.layer(protocols), Machine.network)),
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
     Layer.provideMerge(TopicPartitions.layer),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
@@ -117,23 +123,36 @@ const roles = (serverSettings: ServerSettingsService, replaced: Replaced) => {
     Layer.provideMerge(ClusterSettings.layer),
     Layer.provideMerge(Cluster.layer(settings)),
     Layer.provideMerge(Storage.layer(live, shared)),
-    Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits))),
+    Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),
     Layer.provideMerge(Alarms.layer())
   )
 }
 
 /** All but the admin API, the meters of the process and the lock of the data directory: what runs on any `Machine`. */
-export const node = (serverSettings: ServerSettingsService, replaced: Replaced = Layer.empty) =>
-  Layer.provideMerge(roles(serverSettings, replaced), common(serverSettings))
+export const node = (
+  serverSettings: ServerSettingsService,
+  replaced: Replaced = Layer.empty,
+  protocols?: ReadonlyArray<ServerProtocol>
+) => Layer.provideMerge(roles(serverSettings, replaced, protocols), common(serverSettings))
 
-export const layer = (serverSettings: ServerSettingsService, replaced: Replaced = Layer.empty) => {
+export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
+  serverSettings: ServerSettingsService,
+  replaced: Replaced = Layer.empty,
+  protocols?: ReadonlyArray<P>
+) => {
   const { settings } = serverSettings.atStart
-  return AdminApi.layer.pipe(
-    Layer.provideMerge(roles(serverSettings, replaced)),
-    Layer.provide(adminListeners),
+  const whole = AdminApi.layer.pipe(
+    Layer.provideMerge(roles(serverSettings, replaced, protocols)),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
     Layer.provideMerge(common(serverSettings)),
     // Before the first port is bound: a second start on the same data is told so, and not that a port is taken.
     Layer.provideMerge(DirectoryLock.layer(resolve(settings["data.dir"])))
   )
+  type Whole = typeof whole
+  // With the services of these very protocols.
+  return whole as Layer.Layer<
+    Layer.Layer.Success<Whole> | Protocols.ServicesOf<P>,
+    Layer.Layer.Error<Whole>,
+    Layer.Layer.Context<Whole>
+  >
 }

@@ -10,7 +10,7 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import { unreadableFiles } from "./ConfigFile.js"
 import { isLoopback } from "@effectmq/network/Loopback"
-import { OpenBeyondLoopback } from "./MqttListeners.js"
+import { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
 
 type Problems = Effect.Effect<ReadonlyArray<string>, never, FileSystem.FileSystem>
 type ByKey = Readonly<Record<string, unknown>>

@@ -77,6 +77,15 @@ describe("the example of docs/composing.md", () => {
     expect(missing).toEqual([])
   })
 
+  it("with the admin API is the one that is tested", async () => {
+    const [page = "", source = ""] = await Promise.all(
+      ["../../../docs/architecture/protocols.md", "composing.protocols.ts"].map((path) =>
+        readFile(new URL(path, import.meta.url), "utf8")
+      )
+    )
+    expect(page).toContain(source.slice(source.indexOf("export const")))
+  })
+
   it("has parts that run together, and a port that can be learnt", () =>
     Effect.gen(function* () {
       const data = yield* Effect.acquireRelease(

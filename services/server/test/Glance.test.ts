@@ -4,7 +4,7 @@ import * as RecentChanges from "@effectmq/security/RecentChanges"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { ConsumerGroups } from "@effectmq/admin/ConsumerGroups"
+import { ConsumerGroups } from "@effectmq/kafka/admin/ConsumerGroups"
 import { api, auditEvents, layer } from "./adminHarness.js"
 
 const ended: Array<string> = []

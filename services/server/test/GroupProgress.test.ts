@@ -9,7 +9,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { vi } from "vitest"
-import { ConsumerGroups } from "@effectmq/admin/ConsumerGroups"
+import { ConsumerGroups } from "@effectmq/kafka/admin/ConsumerGroups"
 import { api, layer } from "./adminHarness.js"
 
 const offsets = new GroupOffsets()

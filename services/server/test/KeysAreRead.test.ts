@@ -6,11 +6,13 @@ import { readdirSync, readFileSync } from "node:fs"
 import { fileURLToPath } from "node:url"
 import { expect, it } from "vitest"
 
-const root = fileURLToPath(new URL("../src", import.meta.url))
+const root = fileURLToPath(new URL("../../..", import.meta.url))
 
-const texts = readdirSync(root, { recursive: true, encoding: "utf8" })
-  .filter((path) => path.endsWith(".ts"))
-  .map((path) => readFileSync(`${root}/${path}`, "utf8"))
+const texts = ["services/server", ...readdirSync(`${root}/packages`).map((name) => `packages/${name}`)].flatMap((folder) =>
+  readdirSync(`${root}/${folder}/src`, { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".ts"))
+    .map((path) => readFileSync(`${root}/${folder}/src/${path}`, "utf8"))
+)
 
 // Listeners take their keys by transport.
 const transportKey = /^(mqtt|kafka|amqp)\.(tcp|ws|tls|wss)\.(host|port)$/

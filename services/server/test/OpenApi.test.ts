@@ -3,9 +3,9 @@
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { router } from "@effectmq/admin/AdminApi"
-import { routes } from "@effectmq/admin/Routes"
-import { api, layer } from "./adminHarness.js"
+import { withResources } from "@effectmq/admin/AdminApi"
+import { ServedProtocols } from "@effectmq/admin/Protocol"
+import { api, wholeServer } from "./adminHarness.js"
 
 /** Every value below a key, anywhere in it. */
 const found = (value: unknown, key: string): ReadonlyArray<unknown> =>
@@ -13,14 +13,14 @@ const found = (value: unknown, key: string): ReadonlyArray<unknown> =>
     ? []
     : Object.entries(value).flatMap(([name, each]) => [...(name === key ? [each] : []), ...found(each, key)])
 
-describe("the description of the admin API", () => {
-  it("has every route, and no other", () => {
-    const served = Array.from(router.routes, ({ method, path }) => `${method} ${path}`)
-    expect(Object.keys(routes).sort()).toEqual(served.sort())
-  })
+const whole = Effect.map(ServedProtocols, (served) => withResources([...served.values()].flatMap((one) => one.resources ?? [])))
 
-  it.scoped("is OpenAPI 3.1 whose references lead somewhere", () =>
+describe("the description of the admin API", () => {
+  it.scopedLive("has every route and no other, and is OpenAPI 3.1 whose references lead somewhere", () =>
     Effect.gen(function* () {
+      const { router, routes } = yield* whole
+      const served = Array.from(router.routes, ({ method, path }) => `${method} ${path}`)
+      expect(Object.keys(routes).sort()).toEqual(served.sort())
       const { body } = yield* api("/openapi.json")
       expect(body.openapi).toBe("3.1.0")
       const operations = Object.values(body.paths).flatMap((path) => Object.keys(path as object))
@@ -33,11 +33,12 @@ describe("the description of the admin API", () => {
       expect(found(body, "$id")).toEqual([])
       const limit = body.paths["/sessions"].get.parameters.find((each: { name: string }) => each.name === "limit")
       expect(limit).toMatchObject({ in: "query", required: false, schema: { type: "integer", maximum: 10_000 } })
-    }).pipe(Effect.provide(layer()))
+    }).pipe(Effect.provide(wholeServer()))
   )
 
-  it.scoped("names what requests are checked by", () =>
+  it.scopedLive("names what requests are checked by", () =>
     Effect.gen(function* () {
+      const { routes } = yield* whole
       const checked = Object.entries(routes).filter(([, { body, query }]) => body !== undefined || query !== undefined)
       for (const [route, { body, query }] of checked) {
         const [method = "", path = ""] = route.split(" ")
@@ -55,6 +56,6 @@ describe("the description of the admin API", () => {
           expect([route, answer.status, answer.body.message]).toEqual([route, 400, expect.any(String)])
         }
       }
-    }).pipe(Effect.provide(layer()))
+    }).pipe(Effect.provide(wholeServer()))
   )
 })

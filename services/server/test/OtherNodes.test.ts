@@ -8,19 +8,27 @@ import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as AdminApi from "@effectmq/admin/AdminApi"
+import * as AdminApi from "../src/admin/AdminApi.js"
+import { layer as bare } from "@effectmq/admin/AdminApi"
+import { ServedProtocols } from "@effectmq/admin/Protocol"
 import * as AdminServer from "@effectmq/admin/AdminServer"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { processStep } from "../src/ProcessPart.js"
 import { parts, request } from "./adminHarness.js"
 
-const startNode = (links: MemoryNodes, nodeId: number, other: { nodeId: number; fencedAtMs: number | undefined }) =>
+const startNode = (
+  links: MemoryNodes,
+  nodeId: number,
+  other: { nodeId: number; fencedAtMs: number | undefined },
+  hasProtocols = true
+) =>
   Effect.gen(function* () {
     const own = yield* Layer.build(parts(settingsWith({ "node.id": nodeId })))
     const metadata = Context.get(own, Metadata)
     const node = { ...other, name: "other", version: "1", addresses: [], roles: ["broker"] as const, registeredAtMs: 0 }
     const nodesById = metadata.image().nodesById.set(String(other.nodeId), { ...node, rpcAddress: `node-${other.nodeId}:1` })
-    const server = yield* AdminApi.layer.pipe(
+    const api = hasProtocols ? AdminApi.layer : Layer.provide(bare, Layer.succeed(ServedProtocols, new Map()))
+    const server = yield* api.pipe(
       Layer.provideMerge(AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: true })),
       Layer.provide(links.layer(nodeId)),
       Layer.build,
@@ -84,5 +92,20 @@ it.scopedLive("a retained message is deleted on all nodes", () =>
     expect(yield* remove).toBe(204)
     expect([first.space.retained.count, second.space.retained.count]).toEqual([0, 0])
     expect(yield* remove).toBe(404)
+  })
+)
+
+it.scopedLive("a node without protocols passes their resources on to a broker", () =>
+  Effect.gen(function* () {
+    const links = new MemoryNodes()
+    const first = yield* startNode(links, 1, { nodeId: 2, fencedAtMs: undefined }, false)
+    yield* startNode(links, 2, { nodeId: 1, fencedAtMs: 1000 })
+    expect((yield* first.ask("/api/v1/sessions")).body.sessions).toHaveLength(2)
+    expect((yield* first.ask("/api/v1/sessions/away", "DELETE")).status).toBe(204)
+    expect((yield* first.ask("/api/v1/sessions")).body.sessions).toMatchObject([{ clientId: "here" }])
+    expect((yield* first.ask("/api/v1/nonsense")).status).toBe(404)
+    links.cut(1, 2)
+    expect(yield* first.ask("/api/v1/sessions")).toMatchObject({ status: 503, body: { error: "NodeUnavailable" } })
+    expect((yield* first.ask("/api/v1/users")).status).toBe(200)
   })
 )

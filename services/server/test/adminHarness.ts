@@ -12,14 +12,18 @@ import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { resolve, settingsWith } from "@effectmq/schemas/config/Settings"
+import { mkdtempSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
-import * as AdminApi from "@effectmq/admin/AdminApi"
+import * as AdminApi from "../src/admin/AdminApi.js"
 import * as AdminServer from "@effectmq/admin/AdminServer"
-import type { SessionFacts } from "@effectmq/admin/Sessions"
-import { Sessions } from "@effectmq/admin/Sessions"
+import type { SessionFacts } from "@effectmq/mqtt/admin/Sessions"
+import { Sessions } from "@effectmq/mqtt/admin/Sessions"
 import * as NodeState from "@effectmq/admin/NodeState"
+import * as Server from "../src/Server.js"
 import * as ClusterSettings from "../src/ClusterSettings.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 
@@ -115,6 +119,19 @@ export const layer = (overrides: Partial<Settings> = {}) => {
   })
   return AdminApi.layer.pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settings)))
 }
+
+/** The whole server, on free ports and a folder of its own. */
+export const wholeServer = (protocols?: ReadonlyArray<Server.ServerProtocol>) =>
+  Layer.unwrapScoped(
+    Effect.gen(function* () {
+      const data = yield* Effect.acquireRelease(
+        Effect.sync(() => mkdtempSync(join(tmpdir(), "effectmq-admin-"))),
+        (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
+      )
+      const ports = ["admin.http", "mqtt.tcp", "mqtt.ws", "kafka.tcp", "amqp.tcp"].map((listener) => `${listener}.port=0`)
+      return Server.layer(ServerSettings.make(yield* resolve({ flags: [`data.dir=${data}`, ...ports] })), undefined, protocols)
+    })
+  )
 
 export interface RequestOptions {
   readonly method?: string

@@ -2,6 +2,8 @@
  * What docs/composing.md names beside its example: each row of its table, and its further pieces of code, as they stand there.
  */
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
+import * as MovingGroups from "@effectmq/cluster/MovingGroups"
+import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
@@ -69,6 +71,10 @@ export const inMemory = MqttServer.layer({ listeners: [{ kind: "tcp", host: "127
   Layer.provide(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer())),
   Layer.provide(PrometheusMeters.layer())
 )
+
+/** Below the protocols of a node in a cluster. */
+export const replicated = (nodeId: number, host: string) =>
+  Layer.provideMerge(ShardLifecycle.layer(nodeId), MovingGroups.layer({ nodeId, host }))
 
 export const portOf = Effect.gen(function* () {
   const { listeners } = Context.get(yield* Layer.build(broker(0)), MqttServer.MqttServer)

@@ -2,6 +2,7 @@
  * Where one message goes: found through bindings, exchange to exchange, and through the alternate exchange of whoever took it nowhere.
  * One message enters a queue once, however many bindings lead there.
  */
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import type { Queue } from "../queue/Queue.js"
 import type { Binding } from "./Binding.js"
 import type { Exchange } from "./Exchange.js"
@@ -26,7 +27,7 @@ export interface Topology {
   queue(name: string): Queue | undefined
 }
 
-export const sharedExchange = "amq.topic"
+export { sharedExchange }
 
 /** Whose message it is. */
 export interface TopicRights {

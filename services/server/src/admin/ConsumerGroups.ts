@@ -1,2 +1,2 @@
 /** The import path of 0.5.0. */
-export * from "@effectmq/admin/ConsumerGroups"
+export * from "@effectmq/kafka/admin/ConsumerGroups"

@@ -1,2 +1,2 @@
 /** The import path of 0.5.0. */
-export * from "@effectmq/admin/Sessions"
+export * from "@effectmq/mqtt/admin/Sessions"

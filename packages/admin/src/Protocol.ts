@@ -1,0 +1,126 @@
+/**
+ * All that a node knows of a protocol: where it listens, how settings become its options, and what the admin API shows of it. Each
+ * protocol's package exports one; `Protocols.layer` starts a list of them.
+ */
+import type * as HttpRouter from "@effect/platform/HttpRouter"
+import type { Controller } from "@effectmq/metadata/Controller"
+import type { Metadata } from "@effectmq/metadata/Metadata"
+import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import type { BoundListener } from "@effectmq/network/Listener"
+import type { ListenerLimits } from "@effectmq/network/ListenOptions"
+import type { FurtherListenOptions } from "@effectmq/network/ListenWhereFree"
+import type { NodeTarget } from "@effectmq/network/NodeTransport"
+import type { ShutOut } from "@effectmq/schemas/admin/Acl"
+import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
+import type { Live } from "@effectmq/schemas/config/Live"
+import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
+import type { Audit } from "@effectmq/security/Audit"
+import type { PasswordHash } from "@effectmq/security/PasswordHash"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import type { Scope } from "effect/Scope"
+import type { RuleTrial } from "./AclTrial.js"
+import type { AdminError } from "./AdminRequest.js"
+import type { MergedList } from "./ListOrder.js"
+import type { OpenBeyondLoopback } from "./ProtocolListeners.js"
+import type { Routes } from "./Routes.js"
+import type { ServerSettings } from "./ServerSettings.js"
+
+/** It provides `A`, may fail to start with `E`, and needs `R`. */
+export interface Protocol<A, E, R, Listen extends FurtherListenOptions = FurtherListenOptions> {
+  /** The first part of its listeners' names and of its connections' ids: `mqtt`. */
+  readonly name: string
+  /** For people: `MQTT`. */
+  readonly title: string
+  /** What a client is given to reach a listener at `host:port`; absent: that address. */
+  url?(kind: string, address: string, settings: Settings): string
+  /** `open`: nobody has configured any authentication, so nothing may listen beyond this machine. */
+  listeners(atStart: Resolved, open: boolean): Either.Either<ReadonlyArray<Listen>, OpenBeyondLoopback>
+  /** What may change while they listen. */
+  limits(settings: Settings): ListenerLimits
+  /** The memory budget that its own limits need. */
+  memoryBytes?(settings: Settings): number
+  /**
+   * For a protocol with stored subscriptions, which must be restored before the node joins its cluster. `joins`: it calls
+   * `Messaging.join` itself; one of a list may. Absent: it starts afterwards.
+   */
+  readonly subscriptions?: "restores" | "joins"
+  /** Serves until the scope ends. */
+  start(live: Live<Settings>, listeners: ReadonlyArray<Listen>): Effect.Effect<Started<A>, E, R | Scope>
+}
+
+/** Infers the types of a protocol. */
+export const define = <A, E, R, Listen extends FurtherListenOptions>(
+  protocol: Protocol<A, E, R, Listen>
+): Protocol<A, E, Exclude<R, Scope>> => protocol as Protocol<A, E, Exclude<R, Scope>, Listen>
+
+export interface Started<A> {
+  /** Services for the rest of the composition. */
+  readonly context: Context.Context<A>
+  readonly listeners: ReadonlyArray<BoundListener>
+  readonly admin: ProtocolAdmin
+}
+
+/** A protocol's part in the admin API. */
+export interface ProtocolAdmin {
+  readonly resources?: Resources
+  /** Those of a tenant on this node, for `/connections` and `/acl/try/rule`. */
+  clients?(tenant: string): Iterable<ConnectedClient>
+  /** Whom a rule would shut out, of those that `clients` does not list. */
+  shutOut?(tenant: string, trial: RuleTrial): Effect.Effect<ShutOut>
+  /** Reports each place where messages wait, for `/backlog`. */
+  backlog?(tenant: string, add: (kind: BacklogEntry["kind"], name: string, messages: number) => void): Effect.Effect<void>
+  /** The counters of what clients send and get, for `/history`. */
+  readonly meters?: { readonly messagesIn: string; readonly messagesOut: string }
+  /** Messages that wait for its clients, for `/history`. */
+  waiting?(meters: ReadonlyMap<string, number>, tenants: Iterable<string>): Effect.Effect<number>
+  /** For the alarm `sessions-near-limit`. */
+  persistentSessions?(tenant: string): number
+  /** Ends what a deleted tenant left, unless the protocol follows the metadata itself. */
+  clearTenant?(tenant: string): void
+}
+
+export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | ServerSettings
+
+export interface Resources {
+  /** Role and schemas of each route of `router`. */
+  readonly routes: Routes
+  readonly router: HttpRouter.HttpRouter<AdminError, ResourceNeeds>
+  /** Resources of which each node has a part, by the first part of the path. */
+  readonly lists?: Readonly<Record<string, MergedList>>
+  /** Resources that one node has for each tenant, by the first part of the path. */
+  readonly homes?: Readonly<Record<string, Homes>>
+}
+
+export interface Homes {
+  /** What that node has, for messages: `virtual host`. */
+  readonly noun: string
+  /** undefined: this node answers. */
+  of(
+    tenant: string
+  ): { readonly is: "there"; readonly target: NodeTarget } | { readonly is: "lost"; readonly nodeId: number } | undefined
+  /** A path that may take minutes. A body too large for a frame between nodes is handled where it came in. */
+  readonly importPath?: string
+}
+
+/** Those that run on this node, by name. */
+export class ServedProtocols extends Context.Tag("@effectmq/admin/ServedProtocols")<
+  ServedProtocols,
+  ReadonlyMap<string, ProtocolAdmin>
+>() {}
+
+/** The same protocol with a part that is for it alone. */
+export const provide = <A, E, R, Out, E2, R2>(
+  protocol: Protocol<A, E, R>,
+  layer: Layer.Layer<Out, E2, R2>
+): Protocol<A, E | E2, Exclude<R, Out> | R2> => ({
+  ...protocol,
+  start: (live, listeners) =>
+    Effect.flatMap(Layer.build(layer), (given) => Effect.provide(protocol.start(live, listeners), given)) as Effect.Effect<
+      Started<A>,
+      E | E2,
+      Exclude<R, Out> | R2 | Scope
+    >
+})

@@ -1,0 +1,42 @@
+/**
+ * AMQP's registration with a node: listeners, settings, clients and admin resources.
+ */
+import { define } from "@effectmq/admin/Protocol"
+import { protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as AmqpServer from "./AmqpServer.js"
+import { amqpAdmin } from "./admin/amqpAdmin.js"
+import { amqpOptions } from "./internal/AmqpSettings.js"
+import * as MetadataDefinitions from "./MetadataDefinitions.js"
+import * as Queues from "./Queues.js"
+
+const limits = (settings: Settings) => protocolLimits(settings, settings["amqp.maxMessageBytes"])
+
+export const protocol = define({
+  name: "amqp",
+  title: "AMQP",
+  url: (kind, address) => `${kind === "tls" ? "amqps" : "amqp"}://${address}`,
+  listeners: (atStart, open) => protocolListeners("amqp", atStart, open, limits(atStart.settings)),
+  limits,
+  memoryBytes: (settings) => 2 * settings["amqp.maxMessageBytes"],
+  subscriptions: "restores",
+  start: (live, listeners) =>
+    Effect.gen(function* () {
+      // A composition may have no disk.
+      const isInMemory = (yield* ShardEngines).all.every(({ name }) => name === "memory")
+      const queues = Queues.layer({
+        engine: isInMemory ? "memory" : undefined,
+        durability: live.map((now) => now["amqp.queues.durability"])
+      })
+      const context = yield* AmqpServer.layer({ amqp: live.map(amqpOptions), listeners }).pipe(
+        Layer.provide(Layer.merge(MetadataDefinitions.layer, queues)),
+        Layer.build
+      )
+      const server = Context.get(context, AmqpServer.AmqpServer)
+      return { context, listeners: server.listeners, admin: amqpAdmin(server) }
+    })
+})

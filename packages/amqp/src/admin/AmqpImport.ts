@@ -1,0 +1,36 @@
+/**
+ * Takes over a definitions file of RabbitMQ: virtual hosts, users with their password hashes, permissions, exchanges, queues, bindings,
+ * policies and limits. What cannot act here is listed with its reason, and does not stop the rest. A file may be imported again.
+ */
+import { tenantOfHost } from "../VirtualHostName.js"
+import { AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
+import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { audited, body, decoded, ok, tenant } from "@effectmq/admin/AdminRequest"
+import { importTenants, withQueueTypes } from "./import/importTenants.js"
+import { importTopology } from "./import/importTopology.js"
+import { importUsers } from "./import/importUsers.js"
+import { Report, type TenantOf } from "./import/Report.js"
+import { unreadKeys } from "./import/unreadKeys.js"
+
+/** A file with a hundred thousand queues. */
+const definitionsBytesMax = 64 * 1024 * 1024
+
+export const importDefinitions = Effect.gen(function* () {
+  const into = yield* tenant
+  const file = yield* body(Schema.Unknown, { bytesMax: definitionsBytesMax })
+  const read = yield* decoded(RabbitDefinitions, file, true)
+  const defaultTenant = (yield* ServerSettings).live.current["amqp.tenant"]
+  const tenantOf: TenantOf = (vhost) => (vhost === undefined ? into : tenantOfHost(vhost, defaultTenant))
+  const report = new Report()
+  const given = withQueueTypes(read, tenantOf)
+  yield* importTenants(given, report, tenantOf)
+  yield* importUsers(given, report, tenantOf)
+  yield* importTopology(given, report, tenantOf)
+  for (const { name } of given.global_parameters) report.list("global_parameters", name, "it has no counterpart here")
+  for (const key of unreadKeys(file, read)) report.list("key", key, "it has no counterpart here")
+  yield* audited(into, "amqp-definitions-import", String(Object.values(report.imported).reduce((sum, count) => sum + count, 0)))
+  return ok(Schema.encodeSync(AmqpImportReport)({ imported: report.imported, skipped: [...report.skipped] }))
+})

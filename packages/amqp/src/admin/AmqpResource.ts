@@ -1,0 +1,205 @@
+/**
+ * `/amqp`: the queues, exchanges, bindings and policies of a tenant's virtual host. They are made as a client would make them, so that the
+ * same rules hold.
+ */
+import { tableToJson } from "../codec/JsonTable.js"
+import { policyKind } from "../Definitions.js"
+import type { Binding } from "../exchanges/Binding.js"
+import type { Exchange } from "../exchanges/Exchange.js"
+import { isSamePolicy } from "../exchanges/Policies.js"
+import type { HostedQueue } from "../exchanges/Topology.js"
+import type { VirtualHost } from "../exchanges/VirtualHost.js"
+import {
+  AmqpBindingBody,
+  type AmqpExchangeSummary,
+  type AmqpQueueSummary,
+  PutAmqpExchangeBody,
+  PutAmqpPolicyBody,
+  PutAmqpQueueBody
+} from "@effectmq/schemas/admin/Amqp"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import * as AmqpImport from "./AmqpImport.js"
+import { bind, checkedTable, declareExchange, declareQueue, policyProblem, unbind } from "./AmqpDeclarations.js"
+import { asked, attempt, hostOf, preconditionFailed } from "./AmqpHost.js"
+import { audited, body, created, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import { firstOf, namesOf } from "@effectmq/admin/NamePages"
+import { BindingsQuery, NamesQuery } from "@effectmq/admin/Queries"
+
+const host = Effect.flatMap(tenant, hostOf)
+
+const queueSummary = ({ definition, owner, queue }: HostedQueue): AmqpQueueSummary => {
+  const { consumers, ready, unacknowledged } = queue.counts()
+  const { arguments: given, autoDelete, durable, name } = definition
+  return {
+    name,
+    kind: queue.kind,
+    durable,
+    exclusive: owner !== undefined,
+    autoDelete,
+    arguments: tableToJson(given),
+    ready,
+    unacknowledged,
+    consumers
+  }
+}
+
+const byName = <A extends { readonly name: string }>(left: A, right: A): number => (left.name < right.name ? -1 : 1)
+
+const queueNamed = ({ topology }: VirtualHost, name: string) => {
+  const hosted = topology.queuesByName.get(name)
+  return hosted === undefined ? Effect.fail(notFound(`there is no queue ${name}`)) : Effect.succeed(hosted)
+}
+
+/** The wished page of names, of the virtual host that is asked for. */
+const wishedNames = Effect.gen(function* () {
+  const wished = yield* query(NamesQuery)
+  return { wished, topology: (yield* hostOf(yield* knownTenant(wished.tenant))).topology }
+})
+
+const listQueues = Effect.gen(function* () {
+  const { topology, wished } = yield* wishedNames
+  const queues = yield* namesOf(topology.queuesByName.values(), ({ definition }) => definition.name, wished)
+  return ok(queues.map(queueSummary).sort(byName))
+})
+
+const showQueue = Effect.gen(function* () {
+  return ok(queueSummary(yield* queueNamed(yield* host, yield* pathPart("name"))))
+})
+
+const putQueue = Effect.gen(function* () {
+  const given = yield* body(PutAmqpQueueBody)
+  const name = yield* pathPart("name")
+  const hosted = yield* declareQueue(yield* host, { name, ...given })
+  yield* audited(yield* tenant, "amqp-queue-put", name)
+  return created(queueSummary(hosted))
+})
+
+const deleteQueue = Effect.gen(function* () {
+  const vhost = yield* host
+  const hosted = yield* queueNamed(vhost, yield* pathPart("name"))
+  const messages = yield* asked<number>((done) => vhost.deleteQueue(hosted, done))
+  yield* audited(yield* tenant, "amqp-queue-delete", hosted.definition.name)
+  return ok({ messages })
+})
+
+const purgeQueue = Effect.gen(function* () {
+  const { definition, queue } = yield* queueNamed(yield* host, yield* pathPart("name"))
+  if (queue.kind === "stream") return yield* preconditionFailed(`${definition.name} is a stream, which cannot be purged`)
+  const messages = queue.purge()
+  yield* audited(yield* tenant, "amqp-queue-purge", definition.name)
+  return ok({ messages })
+})
+
+const listExchanges = Effect.gen(function* () {
+  const { topology, wished } = yield* wishedNames
+  const exchanges = yield* namesOf(topology.exchangesByName.values(), ({ declaration }) => declaration.name, wished)
+  return ok(
+    exchanges
+      .map(({ declaration }): AmqpExchangeSummary => ({ ...declaration, arguments: tableToJson(declaration.arguments) }))
+      .sort(byName)
+  )
+})
+
+const putExchange = Effect.gen(function* () {
+  const given = yield* body(PutAmqpExchangeBody)
+  const name = yield* pathPart("name")
+  yield* declareExchange(yield* host, { name, ...given })
+  yield* audited(yield* tenant, "amqp-exchange-put", name)
+  return created({ name, ...given })
+})
+
+const deleteExchange = Effect.gen(function* () {
+  const name = yield* pathPart("name")
+  const vhost = yield* host
+  yield* attempt(() => vhost.exchangeNamed(name))
+  if (name.startsWith("amq.")) return yield* Effect.fail(notFound(`${name} always exists`))
+  yield* asked((done) => vhost.deleteExchange(name, false, done))
+  yield* audited(yield* tenant, "amqp-exchange-delete", name)
+  return done
+})
+
+function* bindingsOf(exchanges: Iterable<Exchange>): Generator<Binding> {
+  for (const { bindingsByKey } of exchanges) yield* bindingsByKey.values()
+}
+
+const listBindings = Effect.gen(function* () {
+  const { destination, limit, source, tenant } = yield* query(BindingsQuery)
+  const { topology } = yield* hostOf(yield* knownTenant(tenant))
+  const isWanted = (binding: Binding) =>
+    (source === undefined || binding.source === source) && (destination === undefined || binding.destination === destination)
+  const { items } = yield* firstOf(bindingsOf(topology.exchangesByName.values()), isWanted, limit ?? Number.POSITIVE_INFINITY)
+  return ok(items.map((binding) => ({ ...binding, arguments: tableToJson(binding.arguments) })))
+})
+
+const addBinding = Effect.gen(function* () {
+  const binding = yield* body(AmqpBindingBody)
+  yield* bind(yield* host, binding)
+  yield* audited(yield* tenant, "amqp-binding-put", `${binding.source} to ${binding.destination}`)
+  return created(binding)
+})
+
+const deleteBinding = Effect.gen(function* () {
+  const binding = yield* body(AmqpBindingBody)
+  yield* unbind(yield* host, binding)
+  yield* audited(yield* tenant, "amqp-binding-delete", `${binding.source} to ${binding.destination}`)
+  return done
+})
+
+/** Those of the tenant's users, or of who runs the broker. */
+const listPolicies = (isOperator: boolean) =>
+  Effect.map(host, ({ policies }) =>
+    ok(
+      policies
+        .filter((policy) => (policy.isOperator === true) === isOperator)
+        .map(({ isOperator: _, ...policy }) => ({ ...policy, definition: tableToJson(policy.definition) }))
+        .sort(byName)
+    )
+  )
+
+const putPolicy = (isOperator: boolean) =>
+  Effect.gen(function* () {
+    const given = yield* body(PutAmqpPolicyBody)
+    const name = yield* pathPart("name")
+    const vhost = yield* host
+    const policy = { name, ...given, definition: yield* checkedTable(given.definition), isOperator }
+    for (const [key, field] of policy.definition) {
+      const problem = yield* policyProblem(key, field)
+      if (problem !== undefined) return yield* preconditionFailed(`policy '${name}': ${problem}`)
+    }
+    yield* asked((done) => vhost.putPolicy(policy, done))
+    yield* audited(yield* tenant, `amqp-${policyKind(policy)}-put`, name)
+    return created({ name, ...given })
+  })
+
+const deletePolicy = (isOperator: boolean) =>
+  Effect.gen(function* () {
+    const name = yield* pathPart("name")
+    const vhost = yield* host
+    if (!vhost.policies.some((policy) => isSamePolicy(policy, { name, isOperator })))
+      return yield* Effect.fail(notFound(`there is no policy ${name}`))
+    yield* asked((done) => vhost.deletePolicy(name, done, isOperator))
+    yield* audited(yield* tenant, `amqp-${policyKind({ isOperator })}-delete`, name)
+    return done
+  })
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/amqp/queues", listQueues),
+  HttpRouter.get("/amqp/queues/:name", showQueue),
+  HttpRouter.put("/amqp/queues/:name", putQueue),
+  HttpRouter.del("/amqp/queues/:name", deleteQueue),
+  HttpRouter.post("/amqp/queues/:name/purge", purgeQueue),
+  HttpRouter.get("/amqp/exchanges", listExchanges),
+  HttpRouter.put("/amqp/exchanges/:name", putExchange),
+  HttpRouter.del("/amqp/exchanges/:name", deleteExchange),
+  HttpRouter.get("/amqp/bindings", listBindings),
+  HttpRouter.post("/amqp/bindings", addBinding),
+  HttpRouter.post("/amqp/bindings/delete", deleteBinding),
+  HttpRouter.get("/amqp/policies", listPolicies(false)),
+  HttpRouter.put("/amqp/policies/:name", putPolicy(false)),
+  HttpRouter.del("/amqp/policies/:name", deletePolicy(false)),
+  HttpRouter.get("/amqp/operator-policies", listPolicies(true)),
+  HttpRouter.put("/amqp/operator-policies/:name", putPolicy(true)),
+  HttpRouter.del("/amqp/operator-policies/:name", deletePolicy(true)),
+  HttpRouter.post("/amqp/definitions", AmqpImport.importDefinitions)
+)

@@ -1,0 +1,43 @@
+/**
+ * What the steps of an import share: the report that they write, and their way to the metadata.
+ */
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
+import * as Effect from "effect/Effect"
+import { type AdminError, ofMetadata } from "@effectmq/admin/AdminRequest"
+
+/** The file of a single virtual host does not name it. */
+export type TenantOf = (vhost: string | undefined) => string
+
+export class Report {
+  readonly imported: Record<string, number> = {}
+  readonly skipped = new Set<string>()
+
+  list(kind: string, name: string, why: string): void {
+    this.skipped.add(`${kind} ${name}: ${why}`)
+  }
+
+  /** Counts what works, and lists what does not. Answers whether it worked. */
+  try<A, R>(kind: string, name: string, effect: Effect.Effect<A, AdminError, R>): Effect.Effect<boolean, never, R> {
+    return Effect.match(effect, {
+      onSuccess: () => {
+        this.imported[kind] = (this.imported[kind] ?? 0) + 1
+        return true
+      },
+      onFailure: (error) => {
+        this.list(kind, name, error.message)
+        return false
+      }
+    })
+  }
+}
+
+export const nameIn = (name: string, vhost: string | undefined): string => (vhost === undefined ? name : `${name} in ${vhost}`)
+
+type Unstamped<C> = C extends MetadataCommand ? Omit<C, "commandId" | "atMs"> : never
+
+export const submit = (command: Unstamped<MetadataCommand>) =>
+  Effect.gen(function* () {
+    const stamped = { ...command, ...(yield* stamp) } as MetadataCommand
+    yield* Effect.mapError((yield* Controller).submit(stamped), ofMetadata)
+  })

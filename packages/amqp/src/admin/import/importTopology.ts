@@ -1,0 +1,106 @@
+/**
+ * Policies, exchanges, queues and bindings, in the order in which they need each other.
+ */
+import { tableFromJson } from "../../codec/JsonTable.js"
+import { isIgnoredPolicyKey } from "../../exchanges/Policies.js"
+import type { VirtualHost } from "../../exchanges/VirtualHost.js"
+import { AmqpPolicyTarget } from "@effectmq/schemas/admin/Amqp"
+import { type RabbitDefinitions, RabbitPolicy } from "@effectmq/schemas/admin/RabbitDefinitions"
+import { groupBy } from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { badRequest, knownTenant } from "@effectmq/admin/AdminRequest"
+import { bind, declareExchange, declareQueue, policyProblem } from "../AmqpDeclarations.js"
+import { asked, hostOf } from "../AmqpHost.js"
+import { expressionOf } from "./permissionRules.js"
+import { nameIn, type Report, type TenantOf } from "./Report.js"
+
+type Policy = typeof RabbitPolicy.Type
+
+/** RabbitMQ exports them among its parameters. */
+const operatorPoliciesOf = (given: RabbitDefinitions, report: Report): ReadonlyArray<Policy> => [
+  ...given.operator_policies,
+  ...given.parameters.flatMap(({ component, name, value, vhost }) => {
+    if (component !== "operator_policy") return []
+    const policy = Schema.decodeUnknownOption(RabbitPolicy)({ ...(value as object), name, vhost })
+    if (Option.isNone(policy)) report.list("operator_policies", nameIn(name, vhost), "its value is no policy")
+    return Option.toArray(policy)
+  })
+]
+
+/** The keys that act. The others are listed. */
+const definitionOf = (policy: Policy, list: (why: string) => void) =>
+  Effect.gen(function* () {
+    const definition = new Map(tableFromJson(policy.definition))
+    for (const [key, field] of definition) {
+      const problem = isIgnoredPolicyKey(key) ? `${key} has no counterpart here` : yield* policyProblem(key, field)
+      if (problem === undefined) continue
+      list(problem)
+      definition.delete(key)
+    }
+    return definition
+  })
+
+const putPolicy = (host: VirtualHost, policy: Policy, definition: ReturnType<typeof tableFromJson>, isOperator: boolean) => {
+  const { name, pattern, priority } = policy
+  const appliesTo = policy["apply-to"] || "all"
+  if (!Schema.is(AmqpPolicyTarget)(appliesTo)) return Effect.fail(badRequest(`apply-to ${appliesTo} is not known`))
+  if (expressionOf(pattern) === undefined) return Effect.fail(badRequest(`the pattern '${pattern}' cannot be read`))
+  return asked((done) => host.putPolicy({ name, pattern, priority, appliesTo, definition, isOperator }, done))
+}
+
+const changesAtOnce = 64
+
+/** Many at once, so that they share the commits of the metadata; those of one name in the order of the file. */
+const forEachNamed = <A, R>(
+  items: ReadonlyArray<A>,
+  nameOf: (item: A) => string,
+  act: (item: A) => Effect.Effect<unknown, never, R>
+) => {
+  const groups = Object.values(groupBy(items, (item) => JSON.stringify(nameOf(item))))
+  return Effect.forEach(groups, (group) => Effect.forEach(group, act), { concurrency: changesAtOnce, discard: true })
+}
+
+export const importTopology = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
+  Effect.gen(function* () {
+    const hostOfTenant = yield* Effect.cachedFunction((tenant: string) => Effect.flatMap(knownTenant(tenant), hostOf))
+    const make = (kind: string, name: string, vhost: string | undefined, act: (host: VirtualHost) => ReturnType<typeof bind>) =>
+      report.try(kind, nameIn(name, vhost), Effect.flatMap(hostOfTenant(tenantOf(vhost)), act))
+
+    for (const [kind, policies] of Object.entries({
+      operator_policies: operatorPoliciesOf(given, report),
+      policies: given.policies
+    })) {
+      for (const policy of policies) {
+        const { name, priority, vhost } = policy
+        const definition = yield* definitionOf(policy, (why) => report.list(kind, nameIn(name, vhost), why))
+        // An empty policy still keeps those of lower priority away from its queues.
+        if (definition.size === 0 && !policies.some((other) => other.vhost === vhost && other.priority < priority)) continue
+        yield* make(kind, name, vhost, (host) => putPolicy(host, policy, definition, kind !== "policies"))
+      }
+    }
+    // The default exchange is always there, and every queue is bound to it.
+    yield* forEachNamed(
+      given.exchanges.filter(({ name }) => name !== ""),
+      ({ name }) => name,
+      ({ auto_delete: autoDelete, vhost, ...exchange }) =>
+        make("exchanges", exchange.name, vhost, (host) => declareExchange(host, { ...exchange, autoDelete }))
+    )
+    yield* forEachNamed(
+      given.queues,
+      ({ name }) => name,
+      ({ auto_delete: autoDelete, type: _, vhost, ...queue }) =>
+        make("queues", queue.name, vhost, (host) =>
+          queue.name === "" ? Effect.fail(badRequest("a queue needs a name")) : declareQueue(host, { ...queue, autoDelete })
+        )
+    )
+    yield* forEachNamed(
+      given.bindings.filter(({ source }) => source !== ""),
+      ({ destination }) => destination,
+      ({ destination_type: destinationKind, routing_key: routingKey, vhost, ...binding }) =>
+        make("bindings", `${binding.source} to ${binding.destination}`, vhost, (host) =>
+          bind(host, { ...binding, destinationKind, routingKey })
+        )
+    )
+  })

@@ -1,0 +1,124 @@
+/**
+ * Users and their permissions. Users of RabbitMQ belong to all virtual hosts, ours to one tenant: a user is put into each that it has
+ * permissions on, an administrator without any into the default one.
+ *
+ * Invariant: a user is made after the rules that limit it, and not at all where they cannot be stored.
+ */
+import { aclRulesOf, nameKey, userOf } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { RabbitDefinitions, RabbitUser } from "@effectmq/schemas/admin/RabbitDefinitions"
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { rabbitHash, verifyRabbitHash } from "@effectmq/security/core/RabbitHash"
+import { PasswordHash } from "@effectmq/security/PasswordHash"
+import * as Effect from "effect/Effect"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { badRequest } from "@effectmq/admin/AdminRequest"
+import { isImportedRule, permissionRules } from "./permissionRules.js"
+import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
+
+type User = typeof RabbitUser.Type
+
+const tagsOf = ({ tags }: User) => (typeof tags === "string" ? tags.split(",") : tags).map((tag) => tag.trim())
+const isAdministrator = (user: User): boolean => tagsOf(user).includes("administrator")
+
+/** RabbitMQ lets `guest` with its first password in from its own machine only. Here it would be an administrator for everybody. */
+const withoutGuest = (given: RabbitDefinitions, report: Report): RabbitDefinitions => {
+  const guest = given.users.find(({ name }) => name === "guest")
+  const hash = guest && rabbitHash(guest.password_hash, guest.hashing_algorithm)
+  if (hash === undefined ? guest?.password !== "guest" : verifyRabbitHash(Buffer.from("guest"), hash) !== true) return given
+  report.list("users", "guest", "everybody knows its password; add a user of your own")
+  return {
+    ...given,
+    users: given.users.filter((user) => user !== guest),
+    permissions: given.permissions.filter(({ user }) => user !== "guest"),
+    topic_permissions: given.topic_permissions.filter(({ user }) => user !== "guest")
+  }
+}
+
+/** Replaces those of an earlier import. Answers whether all that deny are stored. */
+const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit<AclRule, "tenant">>, report: Report) =>
+  Effect.gen(function* () {
+    const earlier = aclRulesOf((yield* Metadata).image(), tenant).filter((rule) => isImportedRule(rule, user))
+    const stale = new Set(earlier.map(({ id }) => id))
+    let isLimited = true
+    for (const rule of rules) {
+      const isStored = yield* report.try("permissions", nameIn(rule.id, tenant), submit({ _tag: "PutAcl", tenant, ...rule }))
+      if (isStored || rule.effect === "deny") stale.delete(rule.id)
+      if (!isStored && rule.effect === "deny") isLimited = false
+    }
+    for (const id of stale) yield* report.try("permissions", nameIn(id, tenant), submit({ _tag: "DeleteAcl", tenant, id }))
+    return isLimited
+  })
+
+/** Answers the users whose rules could not be stored, by `nameKey`. */
+const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
+  Effect.gen(function* () {
+    const usualDefault = (yield* ServerSettings).live.current["auth.defaultAcl"]
+    const { tenantsById } = (yield* Metadata).image()
+    const administrators = new Set(given.users.filter(isAdministrator).map(({ name }) => name))
+    const allStreams = given.queues.filter((queue) => queue.arguments["x-queue-type"] === "stream")
+    const unused = new Set(given.topic_permissions)
+    const unlimited = new Set<string>()
+    for (const permission of given.permissions) {
+      const { user, vhost } = permission
+      const tenant = tenantOf(vhost)
+      const topics = given.topic_permissions.filter((one) => one.user === user && one.vhost === vhost)
+      for (const one of topics) unused.delete(one)
+      const streams = allStreams.filter((one) => tenantOf(one.vhost) === tenant).map(({ name }) => name)
+      const { allowsAll, notes, rules } = permissionRules(permission, topics, streams)
+      if (!allowsAll && administrators.has(user)) notes.push("wider here: an administrator is a superuser, whom no rule limits")
+      for (const note of notes) report.list("permissions", nameIn(user, vhost), note)
+      const deniesTopics = rules.some(({ effect, names }) => effect === "deny" && names === undefined)
+      if (deniesTopics && (tenantsById.get(tenant)?.aclDefault ?? usualDefault) === "allow") {
+        const remedy = `effectmq acl default deny --tenant ${tenant}`
+        report.list("permissions", `in ${vhost}`, `wider here: topics that begin with $ are open to all users until '${remedy}'`)
+      }
+      if (!(yield* putRules(tenant, user, rules, report))) unlimited.add(nameKey(tenant, user))
+    }
+    for (const { user, vhost } of unused) {
+      report.list("topic_permissions", nameIn(user, vhost), "the file has no permissions of the user on that virtual host")
+    }
+    return unlimited
+  })
+
+const passwordHashOf = ({ hashing_algorithm: algorithm, password, password_hash: hash }: User) =>
+  Effect.gen(function* () {
+    if (hash !== "") return rabbitHash(hash, algorithm) ?? (yield* badRequest(`its password hash (${algorithm}) cannot be read`))
+    if (password === "") return undefined
+    return yield* Effect.mapError((yield* PasswordHash).hash(Buffer.from(password)), ({ message }) => badRequest(message))
+  })
+
+const putUser = (tenant: string, user: User) =>
+  Effect.gen(function* () {
+    const passwordHash = yield* passwordHashOf(user)
+    const role = userOf((yield* Metadata).image(), tenant, user.name)?.role
+    yield* submit({
+      _tag: "PutUser",
+      tenant,
+      name: user.name,
+      superuser: isAdministrator(user),
+      ...(passwordHash === undefined ? {} : { passwordHash }),
+      ...(role === undefined ? {} : { role })
+    })
+  })
+
+export const importUsers = (file: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
+  Effect.gen(function* () {
+    const given = withoutGuest(file, report)
+    const unlimited = yield* importPermissions(given, report, tenantOf)
+    for (const user of given.users) {
+      const list = (why: string) => report.list("users", user.name, why)
+      for (const tag of tagsOf(user)) if (tag !== "" && tag !== "administrator") list(`the tag ${tag} gives no rights here`)
+      for (const limit of Object.keys(user.limits)) list(`the limit ${limit} has no counterpart here`)
+      const tenants = new Set(given.permissions.filter((one) => one.user === user.name).map(({ vhost }) => tenantOf(vhost)))
+      if (tenants.size === 0 && isAdministrator(user)) {
+        tenants.add(tenantOf("/"))
+        list("wider here: an administrator without permissions is a superuser of the virtual host /")
+      }
+      if (tenants.size === 0) list("it has permissions on no virtual host")
+      for (const tenant of tenants) {
+        if (unlimited.has(nameKey(tenant, user.name))) list(`its rules in the tenant ${tenant} could not be stored`)
+        else yield* report.try("users", user.name, putUser(tenant, user))
+      }
+    }
+  })

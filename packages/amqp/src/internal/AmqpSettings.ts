@@ -1,0 +1,20 @@
+/**
+ * The settings as options of AMQP.
+ */
+import type { AmqpOptions } from "../connection/AmqpOptions.js"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import { version } from "@effectmq/schemas/Version"
+
+export const amqpOptions = (settings: Settings): AmqpOptions => ({
+  product: settings["amqp.product"],
+  version: settings["amqp.version"],
+  platform: `EffectMQ ${version}`,
+  frameMax: settings["amqp.frameMax"],
+  channelMax: settings["amqp.channelMax"],
+  heartbeatSeconds: settings["amqp.heartbeatSeconds"],
+  messageSizeMax: settings["amqp.maxMessageBytes"],
+  transactionBytesMax: settings["amqp.transactionBytesMax"],
+  anonymous: settings["amqp.anonymous"],
+  external: settings["auth.certificateUsers"],
+  defaultTenant: settings["amqp.tenant"]
+})

@@ -1,0 +1,28 @@
+/**
+ * Kafka's registration with a node: listeners, settings, clients and admin resources.
+ */
+import { define } from "@effectmq/admin/Protocol"
+import { protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { ConsumerGroups } from "./admin/ConsumerGroups.js"
+import { kafkaAdmin } from "./admin/kafkaAdmin.js"
+import { kafkaOptions } from "./internal/KafkaSettings.js"
+import * as KafkaServer from "./KafkaServer.js"
+
+const limits = (settings: Settings) => protocolLimits(settings, settings["kafka.fetchBytesMax"])
+
+export const protocol = define({
+  name: "kafka",
+  title: "Kafka",
+  listeners: (atStart, open) => protocolListeners("kafka", atStart, open, limits(atStart.settings)),
+  limits,
+  memoryBytes: (settings) => Math.max(settings["kafka.unfinishedRequests.bytesMax"], 2 * settings["kafka.maxRequestBytes"]),
+  start: (live, listeners) =>
+    Effect.map(Layer.build(KafkaServer.layer({ kafka: live.map(kafkaOptions), listeners })), (context) => {
+      const server = Context.get(context, KafkaServer.KafkaServer)
+      return { context: Context.add(context, ConsumerGroups, server), listeners: server.listeners, admin: kafkaAdmin(server) }
+    })
+})

@@ -1,0 +1,16 @@
+/**
+ * What the admin API needs to know of Kafka clients and their consumer groups. Adapter: `KafkaProtocol`; tests bring their own.
+ */
+import type { GroupOperations } from "../groups/GroupOperations.js"
+import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+
+export interface ConsumerGroupsService {
+  /** Those of one tenant. */
+  groups(tenant: string): Effect.Effect<GroupOperations, StorageError | OffsetOutOfRange>
+  clients?(tenant: string): Iterable<ConnectedClient>
+}
+
+export class ConsumerGroups extends Context.Tag("@effectmq/server/ConsumerGroups")<ConsumerGroups, ConsumerGroupsService>() {}

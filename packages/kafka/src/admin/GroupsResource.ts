@@ -1,0 +1,128 @@
+/**
+ * `/groups`: the consumer groups of Kafka clients, and how far they are.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"
+import type { Group } from "../groups/GroupCoordinator.js"
+import { type GroupSummary, type GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import * as Effect from "effect/Effect"
+import {
+  AdminError,
+  audited,
+  badRequest,
+  body,
+  done,
+  knownTenant,
+  ok,
+  pathPart,
+  query,
+  tenant
+} from "@effectmq/admin/AdminRequest"
+import { ConsumerGroups } from "./ConsumerGroups.js"
+import { namesOf } from "@effectmq/admin/NamePages"
+import { NamesQuery } from "@effectmq/admin/Queries"
+
+const statusByReason: Readonly<Record<GroupRefused["reason"], number>> = {
+  unknownGroup: 404,
+  unknownTopic: 404,
+  inUse: 409,
+  unavailable: 503
+}
+
+const errorByReason: Readonly<Record<GroupRefused["reason"], string>> = {
+  unknownGroup: "UnknownGroup",
+  unknownTopic: "UnknownTopic",
+  inUse: "GroupInUse",
+  unavailable: "StorageError"
+}
+
+const refused = ({ message, reason }: GroupRefused) =>
+  new AdminError({ status: statusByReason[reason], error: errorByReason[reason], message })
+
+const groupsOf = (tenantId: string) =>
+  Effect.flatMap(ConsumerGroups, (groups) =>
+    Effect.mapError(groups.groups(tenantId), () => {
+      const message = "the groups of this tenant cannot be read now"
+      return new AdminError({ status: 503, error: "StorageError", message })
+    })
+  )
+
+const summaryOf = (tenantId: string, { classic }: Group, { lag, unavailable }: GroupProgress): GroupSummary => ({
+  tenant: tenantId,
+  group: classic.groupId,
+  state: classic.state,
+  members: classic.members.size,
+  lag,
+  ...(unavailable.length === 0 ? {} : { unavailable })
+})
+
+const viewOf = (tenantId: string, group: Group, progress: GroupProgress): GroupView => ({
+  ...summaryOf(tenantId, group, progress),
+  generation: group.classic.generation,
+  protocol: group.classic.protocolName ?? null,
+  memberList: [...group.classic.members.all()].map(({ clientHost, clientId, instanceId = null, memberId }) => ({
+    memberId,
+    instanceId,
+    clientId,
+    address: clientHost.replace(/^\//, "")
+  })),
+  partitions: progress.partitions.map(({ committedMs, ...rest }) => ({ ...rest, committedAtMs: committedMs }))
+})
+
+const listGroups = Effect.gen(function* () {
+  const wished = yield* query(NamesQuery)
+  const tenantId = yield* knownTenant(wished.tenant)
+  const operations = yield* groupsOf(tenantId)
+  const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished)
+  const summaries = yield* Effect.forEach(groups, (group) =>
+    Effect.map(operations.reachableProgress(group), (progress) => summaryOf(tenantId, group, progress))
+  )
+  return ok(summaries.sort((a, b) => (a.group < b.group ? -1 : 1)))
+})
+
+const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
+  operations.find(groupId).pipe(
+    Effect.flatMap((group) =>
+      Effect.map(operations.reachableProgress(group), (progress) => ok(viewOf(tenantId, group, progress)))
+    ),
+    Effect.mapError(refused)
+  )
+
+const showGroup = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  return yield* view(tenantId, yield* groupsOf(tenantId), yield* pathPart("group"))
+})
+
+const targetOf = ({ timeMs, to }: ResetGroupBody): ResetTarget | undefined => {
+  if (to === undefined) return timeMs === undefined ? undefined : { to: "time", timeMs }
+  if (timeMs !== undefined) return undefined
+  return typeof to === "number" ? { to: "offset", offset: to } : { to }
+}
+
+const resetGroup = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const groupId = yield* pathPart("group")
+  const wished = yield* body(ResetGroupBody)
+  const target = targetOf(wished)
+  if (target === undefined) return yield* Effect.fail(badRequest("expected either to or timeMs"))
+  const operations = yield* groupsOf(tenantId)
+  yield* Effect.mapError(operations.reset(groupId, wished.topic, target), refused)
+  yield* audited(tenantId, "group-reset", groupId)
+  return yield* view(tenantId, operations, groupId)
+})
+
+const deleteGroup = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const groupId = yield* pathPart("group")
+  const operations = yield* groupsOf(tenantId)
+  yield* Effect.mapError(operations.remove(groupId), refused)
+  yield* audited(tenantId, "group-delete", groupId)
+  return done
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/groups", listGroups),
+  HttpRouter.get("/groups/:group", showGroup),
+  HttpRouter.post("/groups/:group/reset", resetGroup),
+  HttpRouter.del("/groups/:group", deleteGroup)
+)

@@ -1,0 +1,45 @@
+/**
+ * Kafka's part in the admin API.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { by } from "@effectmq/admin/ListOrder"
+import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
+import * as Queries from "@effectmq/admin/Queries"
+import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
+import * as Groups from "@effectmq/schemas/admin/Groups"
+import * as Effect from "effect/Effect"
+import { ConsumerGroups, type ConsumerGroupsService } from "./ConsumerGroups.js"
+import { router } from "./GroupsResource.js"
+
+const query = Queries.TenantQuery
+
+const routes: Routes = {
+  "GET /groups": viewer("Consumer groups with their lag", { query: Queries.NamesQuery, answer: Groups.GroupList }),
+  "GET /groups/:group": viewer("One group: members, and where it is", { query, answer: Groups.GroupView }),
+  "POST /groups/:group/reset": operator("Where a group goes on that nobody is in", { query, body: Groups.ResetGroupBody }),
+  "DELETE /groups/:group": operator("Deletes a group that nobody is in", { query })
+}
+
+export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
+  resources: {
+    routes,
+    router: HttpRouter.provideService(router, ConsumerGroups, server),
+    lists: { groups: { order: () => by<Groups.GroupSummary>(({ group }) => group), limit: Number.POSITIVE_INFINITY } }
+  },
+  clients: (tenant) => server.clients?.(tenant) ?? [],
+  backlog: (tenant, add) =>
+    Effect.gen(function* () {
+      const operations = yield* server.groups(tenant)
+      for (const group of [...operations.coordinator.groups()]) {
+        add("group", group.classic.groupId, (yield* operations.reachableProgress(group)).lag)
+      }
+      // What cannot be read now is reported by `/groups`.
+    }).pipe(Effect.ignore),
+  meters: { messagesIn: "effectmq_kafka_records_in_total", messagesOut: "effectmq_kafka_records_out_total" },
+  waiting: (meters) =>
+    Effect.sync(() => {
+      let waiting = 0
+      for (const [name, lag] of meters) if (name.startsWith("effectmq_kafka_group_lag{")) waiting += lag
+      return waiting
+    })
+})

@@ -1,0 +1,42 @@
+/**
+ * The settings as options of Kafka.
+ */
+import type { KafkaOptions } from "../KafkaOptions.js"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+
+/** 0 is not set. */
+const unlessZero = (value: number): number | undefined => (value === 0 ? undefined : value)
+
+export const kafkaOptions = (settings: Settings): KafkaOptions => {
+  const retentionSeconds = unlessZero(settings["kafka.topic.retentionSeconds"])
+  return {
+    tenant: settings["kafka.tenant"],
+    nodeId: settings["node.id"],
+    advertised: {
+      host: settings["kafka.advertised.host"],
+      port: unlessZero(settings["kafka.advertised.port"]),
+      tlsPort: unlessZero(settings["kafka.advertised.tlsPort"])
+    },
+    engine: settings["kafka.topic.engine"],
+    topicEngine: settings["kafka.topic.engine"] === "file" ? settings["storage.engine"] : undefined,
+    isTierUsual: settings["storage.tier.store"] !== "none" && settings["storage.tier.allTopics"],
+    autoCreateTopics: settings["kafka.autoCreateTopics"],
+    partitions: settings["kafka.topic.partitions"],
+    retentionMs: retentionSeconds === undefined ? undefined : retentionSeconds * 1000,
+    requestBytesMax: settings["kafka.maxRequestBytes"],
+    unfinishedBytesMax: settings["kafka.unfinishedRequests.bytesMax"],
+    fetchBytesMax: settings["kafka.fetchBytesMax"],
+    batchBytesMax: settings["kafka.maxBatchBytes"],
+    segmentBytes: settings["storage.segmentBytes"],
+    idleMs: settings["kafka.idleSeconds"] * 1000,
+    groups: {
+      groupsMax: settings["kafka.groups.countMax"],
+      bytesMax: settings["kafka.groups.bytesMax"],
+      membersPerGroupMax: settings["kafka.groups.membersMax"],
+      initialRebalanceDelayMs: settings["kafka.groups.initialDelayMs"],
+      sessionTimeoutMsMin: settings["kafka.groups.sessionTimeoutMinMs"],
+      sessionTimeoutMsMax: settings["kafka.groups.sessionTimeoutMaxMs"],
+      offsetRetentionMs: settings["kafka.groups.offsetRetentionSeconds"] * 1000
+    }
+  }
+}

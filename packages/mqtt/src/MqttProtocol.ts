@@ -1,0 +1,45 @@
+/**
+ * MQTT's registration with a node: listeners, settings, sessions and admin resources.
+ */
+import { define } from "@effectmq/admin/Protocol"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import { mqttAdmin } from "./admin/mqttAdmin.js"
+import { mergedSessions, Sessions, type SessionsService } from "./admin/Sessions.js"
+import { furtherListeners } from "./internal/FurtherListeners.js"
+import { listenerLimits, mqttListeners } from "./internal/MqttListeners.js"
+import { mqttOptions, sessionStoreOptions } from "./internal/MqttSettings.js"
+import * as MqttServer from "./MqttServer.js"
+import * as SessionStore from "./SessionStore.js"
+
+export const protocol = define({
+  name: "mqtt",
+  title: "MQTT",
+  url: (kind, address, settings) =>
+    kind === "ws" || kind === "wss"
+      ? `${kind}://${address}${settings["mqtt.ws.path"]}`
+      : `${kind === "tls" ? "mqtts" : "mqtt"}://${address}`,
+  listeners: (atStart, open) =>
+    Either.map(mqttListeners(atStart.settings, open), (named) => [
+      ...named.map(({ options }) => options),
+      ...furtherListeners(atStart, named)
+    ]),
+  limits: listenerLimits,
+  memoryBytes: (settings) => settings["mqtt.unfinishedPackets.bytesMax"],
+  subscriptions: "joins",
+  start: (live, listeners) =>
+    Effect.gen(function* () {
+      const context = yield* MqttServer.layer({ mqtt: live.map(mqttOptions), listeners }).pipe(
+        Layer.provide(SessionStore.layer(live.map(sessionStoreOptions))),
+        Layer.build
+      )
+      const server = Context.get(context, MqttServer.MqttServer)
+      const sessions: SessionsService = {
+        ofTenant: (tenant) => mergedSessions(server.registries?.(tenant) ?? []),
+        slowSubscribers: (tenant) => server.slowSubscribers(tenant)
+      }
+      return { context: Context.add(context, Sessions, sessions), listeners: server.listeners, admin: mqttAdmin(sessions) }
+    })
+})

@@ -1,0 +1,173 @@
+/**
+ * `/sessions`, `/subscriptions` and `/slow-subscribers`: MQTT sessions, connected or not, what they subscribe to, what is on
+ * its way to them, and what went wrong.
+ */
+import type { InflightMessage, SessionSummary, SessionView, SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
+import { recentErrors } from "@effectmq/admin/ClientErrorsResource"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import { AdminError, audited, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import { firstOf, isPaged, pageOf } from "@effectmq/admin/NamePages"
+import { SessionsQuery, SubscriptionsQuery } from "@effectmq/admin/Queries"
+import type { InflightFacts, SessionFacts, SubscriptionFacts, TenantSessions } from "./Sessions.js"
+import { Sessions } from "./Sessions.js"
+
+/** Of one session's messages in flight. */
+const inflightShownMax = 100
+
+const versionNames: Readonly<Record<number, string>> = { 3: "3.1", 4: "3.1.1", 5: "5.0" }
+
+const none: TenantSessions = {
+  persistentCount: 0,
+  get: () => undefined,
+  values: () => new Map<string, SessionFacts>().values(),
+  kick: () => false,
+  delete: () => false
+}
+
+const sessionsOf = (tenantId: string) =>
+  Effect.zipRight(
+    knownTenant(tenantId),
+    Effect.map(Sessions, (sessions) => sessions.ofTenant(tenantId) ?? none)
+  )
+
+const summaryOf = (tenantId: string, session: SessionFacts): SessionSummary => {
+  const connected = session.client !== undefined
+  return {
+    tenant: tenantId,
+    clientId: session.clientId,
+    user: session.user ?? null,
+    connected,
+    address: connected ? session.address : null,
+    protocolVersion: versionNames[session.version] ?? String(session.version),
+    expirySeconds: session.expirySeconds,
+    subscriptions: session.subscriptionCount,
+    inflight: session.outbound.inflightCount,
+    queued: session.outbound.queuedCount,
+    dropped: session.droppedCount ?? 0,
+    refused: session.refusedCount ?? 0,
+    sinceMs: (connected ? session.connectedAtMs : session.disconnectedAtMs) || null
+  }
+}
+
+const subscriptionOf = (clientId: string, filter: string, { subscription }: SubscriptionFacts): SubscriptionSummary => ({
+  clientId,
+  filter,
+  qos: subscription.qos,
+  noLocal: subscription.noLocal,
+  retainAsPublished: subscription.retainAsPublished,
+  subscriptionId: subscription.subscriptionId ?? null
+})
+
+const subscriptionsOf = (session: SessionFacts): ReadonlyArray<SubscriptionSummary> =>
+  [...session.subscriptions].map(([filter, facts]) => subscriptionOf(session.clientId, filter, facts))
+
+const stateOf = ({ state }: InflightFacts): InflightMessage["state"] =>
+  state === "sent" ? "sent" : state === "releasing" || state === "released" ? "received" : "unsent"
+
+const inflightOf = (session: SessionFacts): ReadonlyArray<InflightMessage> =>
+  (session.outbound.inOrder?.() ?? []).slice(0, inflightShownMax).map((delivery) => {
+    const { dup, message, packetId, qos } = delivery
+    return {
+      packetId,
+      qos,
+      topic: message?.topic ?? null,
+      payloadBytes: message === undefined ? 0 : message.payloadEnd - message.payloadStart,
+      state: stateOf(delivery),
+      duplicate: dup,
+      publishedAtMs: message?.publishedAtMs ?? null
+    }
+  })
+
+const listSessions = Effect.gen(function* () {
+  const wished = yield* query(SessionsQuery)
+  const { connected, limit, prefix } = wished
+  const sessions = (yield* sessionsOf(wished.tenant)).values()
+  const isWanted = ({ client, clientId }: SessionFacts) =>
+    clientId.startsWith(prefix) && (connected === undefined || (connected === "true") === (client !== undefined))
+  const { items, more } = isPaged(wished)
+    ? yield* pageOf(sessions, ({ clientId }) => clientId, wished, isWanted)
+    : yield* firstOf(sessions, isWanted, limit)
+  return ok({ sessions: items.map((session) => summaryOf(wished.tenant, session)), more })
+})
+
+const unknown = (clientId: string) => notFound(`there is no session of ${clientId}`)
+
+const showSession = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const clientId = yield* pathPart("clientId")
+  const session = (yield* sessionsOf(tenantId)).get(clientId)
+  if (session === undefined) return yield* Effect.fail(unknown(clientId))
+  const view: SessionView = {
+    ...summaryOf(tenantId, session),
+    subscriptionList: subscriptionsOf(session),
+    inflightList: inflightOf(session),
+    errors: (yield* recentErrors)?.of(tenantId, clientId) ?? []
+  }
+  return ok(view)
+})
+
+const kickSession = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const sessions = yield* sessionsOf(tenantId)
+  const clientId = yield* pathPart("clientId")
+  if (sessions.get(clientId) === undefined) return yield* Effect.fail(unknown(clientId))
+  if (!sessions.kick(clientId)) {
+    return yield* Effect.fail(new AdminError({ status: 409, error: "NotConnected", message: `${clientId} is not connected` }))
+  }
+  yield* audited(tenantId, "session-kick", clientId)
+  return done
+})
+
+const clearSession = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const sessions = yield* sessionsOf(tenantId)
+  const clientId = yield* pathPart("clientId")
+  const messages = sessions.clear?.(clientId)
+  if (messages === undefined) return yield* Effect.fail(unknown(clientId))
+  yield* audited(tenantId, "session-clear", clientId)
+  return ok({ messages })
+})
+
+const deleteSession = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const sessions = yield* sessionsOf(tenantId)
+  const clientId = yield* pathPart("clientId")
+  if (!sessions.delete(clientId)) return yield* Effect.fail(unknown(clientId))
+  yield* audited(tenantId, "session-delete", clientId)
+  return done
+})
+
+const listSubscriptions = Effect.gen(function* () {
+  const wished = yield* query(SubscriptionsQuery)
+  const sessions = yield* sessionsOf(wished.tenant)
+  const among = function* () {
+    if (wished.clientId === undefined) yield* sessions.values()
+    else {
+      const session = sessions.get(wished.clientId)
+      if (session !== undefined) yield session
+    }
+  }
+  const all = function* () {
+    for (const { clientId, subscriptions } of among()) {
+      for (const [filter, facts] of subscriptions) yield { clientId, filter, facts }
+    }
+  }
+  const isWanted = ({ filter }: { readonly filter: string }) => wished.filter === undefined || wished.filter === filter
+  const { items, more } = yield* firstOf(all(), isWanted, wished.limit)
+  return ok({ subscriptions: items.map(({ clientId, facts, filter }) => subscriptionOf(clientId, filter, facts)), more })
+})
+
+const listSlowSubscribers = Effect.gen(function* () {
+  return ok((yield* Sessions).slowSubscribers(yield* tenant))
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/sessions", listSessions),
+  HttpRouter.get("/sessions/:clientId", showSession),
+  HttpRouter.post("/sessions/:clientId/kick", kickSession),
+  HttpRouter.post("/sessions/:clientId/clear", clearSession),
+  HttpRouter.del("/sessions/:clientId", deleteSession),
+  HttpRouter.get("/subscriptions", listSubscriptions),
+  HttpRouter.get("/slow-subscribers", listSlowSubscribers)
+)

@@ -1,0 +1,77 @@
+/**
+ * MQTT's part in the admin API.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { by, byClientId } from "@effectmq/admin/ListOrder"
+import { lookThrough } from "@effectmq/admin/NamePages"
+import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
+import * as Queries from "@effectmq/admin/Queries"
+import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
+import * as Sessions from "@effectmq/schemas/admin/Sessions"
+import * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
+import * as Effect from "effect/Effect"
+import { type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
+import { router } from "./SessionsResource.js"
+import { shutOutSessions } from "./shutOutSessions.js"
+
+const query = Queries.TenantQuery
+
+const routes: Routes = {
+  "GET /sessions": viewer("MQTT sessions, connected or not", { query: Queries.SessionsQuery, answer: Sessions.SessionList }),
+  "GET /sessions/:clientId": viewer("One session with all that is on its way", { query, answer: Sessions.SessionView }),
+  "POST /sessions/:clientId/kick": operator("Ends the connection, keeps the session", { query }),
+  "POST /sessions/:clientId/clear": operator("Drops what waits for the client", { query, answer: Sessions.SessionCleared }),
+  "DELETE /sessions/:clientId": operator("Ends connection and session", { query }),
+  "GET /subscriptions": viewer("Subscriptions of MQTT sessions", {
+    query: Queries.SubscriptionsQuery,
+    answer: Sessions.SubscriptionList
+  }),
+  "GET /slow-subscribers": viewer("Who is slow to take messages", { query, answer: SlowSubscribers.SlowSubscriberList })
+}
+
+/** Sessions looked at in one turn. */
+const turnMax = 10_000
+
+export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
+  const all = (tenant: string) => sessions.ofTenant(tenant)?.values() ?? []
+  const queued = (tenant: string, add: (clientId: string, messages: number) => void) =>
+    lookThrough(all(tenant), turnMax, ({ clientId, outbound }) => {
+      add(clientId, outbound.queuedCount)
+      return true
+    })
+  return {
+    resources: {
+      routes,
+      router: HttpRouter.provideService(router, SessionsTag, sessions),
+      lists: {
+        sessions: { order: (asked) => (asked.has("contains") || asked.has("after") ? byClientId : undefined) },
+        subscriptions: {},
+        "slow-subscribers": {
+          order: () => by<SlowSubscribers.SlowSubscriberSummary>(({ latencyMs }) => -latencyMs),
+          limit: Number.POSITIVE_INFINITY
+        }
+      }
+    },
+    shutOut: (tenant, trial) => shutOutSessions(all(tenant), trial),
+    backlog: (tenant, add) => queued(tenant, (clientId, messages) => add("session", clientId, messages)),
+    // Packets, so that the broker's own `$SYS` messages do not count.
+    meters: {
+      messagesIn: 'effectmq_mqtt_packets_received_total{type="publish"}',
+      messagesOut: 'effectmq_mqtt_packets_sent_total{type="publish"}'
+    },
+    waiting: (_, tenants) =>
+      Effect.gen(function* () {
+        let waiting = 0
+        for (const tenant of tenants) {
+          yield* queued(tenant, (_, messages) => {
+            waiting += messages
+          })
+        }
+        return waiting
+      }),
+    persistentSessions: (tenant) => sessions.ofTenant(tenant)?.persistentCount ?? 0,
+    clearTenant: (tenant) => {
+      for (const { clientId } of [...all(tenant)]) sessions.ofTenant(tenant)?.delete(clientId)
+    }
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * What a rule would change for MQTT sessions before it holds.
+ */
+import { clientsShownMax, type RuleTrial, subscriptionsShownMax } from "@effectmq/admin/AclTrial"
+import { lookThrough } from "@effectmq/admin/NamePages"
+import type { ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
+import { type AclSubject, deliveredFilter, judgePublish, judgeSubscribe, publishedTopic } from "@effectmq/security/core/AclRules"
+import * as Effect from "effect/Effect"
+import type { SessionFacts } from "./Sessions.js"
+
+/** Sessions looked at in one turn. */
+const turnMax = 200
+
+const subjectOf = ({ address, client, clientId, user }: SessionFacts): AclSubject => ({
+  user,
+  clientId,
+  address: client === undefined ? undefined : address
+})
+
+/** Which clients that are there, or have a session, would lose a subscription or the topic that they publish to. */
+export const shutOutSessions = (
+  sessions: Iterable<SessionFacts>,
+  { after, before, isAllowed, isSuperuser }: RuleTrial
+): Effect.Effect<ShutOut> =>
+  Effect.gen(function* () {
+    const clients: Array<ShutOutClient> = []
+    let more = false
+    yield* lookThrough(sessions, turnMax, (session) => {
+      const { client, clientId, subscriptions, user = null } = session
+      const subject = subjectOf(session)
+      const [had, has] = [before.of(subject), after.of(subject)]
+      const isSame = had.length === has.length && had.every((each, at) => each.rule === has[at]?.rule)
+      if (isSame || (user !== null && isSuperuser(user))) return true
+      const lost: Array<string> = []
+      for (const [text, { subscription }] of subscriptions) {
+        const filter = deliveredFilter(subscription.filter ?? text)
+        if (judgeSubscribe(had, filter, isAllowed).allowed && !judgeSubscribe(has, filter, isAllowed).allowed) lost.push(text)
+      }
+      const { lastRetain = false, lastTopic = "" } = client ?? {}
+      const topic = publishedTopic(lastTopic)
+      const publishesNoMore =
+        topic !== "" &&
+        judgePublish(had, topic, lastRetain, isAllowed).allowed &&
+        !judgePublish(has, topic, lastRetain, isAllowed).allowed
+      if (lost.length === 0 && !publishesNoMore) return true
+      if (clients.length === clientsShownMax) {
+        more = true
+        return false
+      }
+      clients.push({
+        clientId,
+        user,
+        connected: client !== undefined,
+        subscriptions: lost.slice(0, subscriptionsShownMax),
+        subscriptionCount: lost.length,
+        publishes: publishesNoMore ? lastTopic : null
+      })
+      return true
+    })
+    return { clients, more }
+  })

@@ -1,0 +1,10 @@
+/**
+ * The protocols that `effectmq start` serves.
+ */
+import * as Protocol from "@effectmq/admin/Protocol"
+import * as Amqp from "@effectmq/amqp/AmqpProtocol"
+import * as Kafka from "@effectmq/kafka/KafkaProtocol"
+import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
+import * as OtherProcesses from "./OtherProcesses.js"
+
+export const allProtocols = [Protocol.provide(Mqtt.protocol, OtherProcesses.layerNetwork), Amqp.protocol, Kafka.protocol]

@@ -1,0 +1,31 @@
+/**
+ * The settings as options of messaging.
+ */
+import { defaultMessagingOptions, type MessagingOptions } from "@effectmq/messaging/Messaging"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+
+/** 0 is no limit. */
+const unlessZero = (value: number): number | undefined => (value === 0 ? undefined : value)
+
+export const messagingOptions = (settings: Settings): MessagingOptions => {
+  const retentionSeconds = unlessZero(settings["mqtt.log.retentionSeconds"])
+  return {
+    ...defaultMessagingOptions,
+    engine: settings["mqtt.log.engine"],
+    durability: settings["mqtt.log.durability"],
+    logShards: settings["mqtt.log.shards"],
+    logRetentionMs: retentionSeconds === undefined ? undefined : retentionSeconds * 1000,
+    logRetentionBytes: unlessZero(settings["mqtt.log.retentionBytes"]),
+    retained: {
+      messagesMax: settings["mqtt.retained.messagesMax"],
+      bytesMax: settings["mqtt.retained.bytesMax"],
+      payloadBytesMax: settings["mqtt.retained.payloadBytesMax"]
+    },
+    delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"] },
+    sharedStrategy: settings["mqtt.sharedSubscription.strategy"],
+    rewrite: settings["mqtt.rewrite"],
+    delayedEnabled: settings["mqtt.delayed.enabled"],
+    delayedSecondsMax: settings["mqtt.delayed.secondsMax"],
+    offlineMax: settings["mqtt.session.offlineMax"]
+  }
+}
