@@ -43,6 +43,9 @@ import { ProtocolChoice } from "./ProtocolChoice.js"
 import { Queues } from "./Queues.js"
 import { tenantOfHost } from "./VirtualHostName.js"
 import type { VirtualHosts } from "./VirtualHosts.js"
+import { makePipeline } from "@effectmq/messaging/Pipeline"
+import { PacketTraces } from "@effectmq/network/PacketTraces"
+import { followPacketTrace } from "./internal/packetTrace.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
 export type AmqpListener = (TcpListenOptions | TlsListenOptions) & { readonly ifUnavailable?: IfUnavailable }
@@ -97,7 +100,8 @@ const make = (given: AmqpServerOptions) =>
     const connections = new Set<AmqpConnection>()
 
     const queues = yield* Queues
-    const common = { defaultTenant, run: runFork, random: Math.random, authorizer: yield* Authorizer }
+    const pipeline = yield* makePipeline
+    const common = { pipeline, defaultTenant, run: runFork, random: Math.random, authorizer: yield* Authorizer }
     const hosts = yield* NodeHosts.make(common, (left) => {
       for (const connection of connections)
         if (connection.opened !== undefined && left.has(connection.opened.host)) connection.onShutdown()
@@ -135,6 +139,8 @@ const make = (given: AmqpServerOptions) =>
         return options.current
       },
       counters,
+      pipeline,
+      packets: yield* PacketTraces,
       nowMs,
       after: (delayMs, task) => void systemTime.after(delayMs, task),
       afterTick: systemTime.afterTick,
@@ -159,12 +165,16 @@ const make = (given: AmqpServerOptions) =>
     const stopRights = onChange(() => {
       for (const connection of connections) connection.reviewRights()
     })
+    const stopTracing = context.packets?.onChange((clientId) => {
+      for (const connection of connections) if (connection.clientId === clientId) followPacketTrace(connection)
+    })
     const stopAlarms = alarms?.onChange(() => {
       for (const connection of connections) connection.followAlarm()
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         stopRights()
+        stopTracing?.()
         stopAlarms?.()
       })
     )

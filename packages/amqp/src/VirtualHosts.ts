@@ -17,6 +17,8 @@ import { hostOfTenant } from "./VirtualHostName.js"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { declarationOf } from "./queue/QueueArguments.js"
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import { passDeadLetter } from "./internal/passMessage.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -50,6 +52,8 @@ export interface VirtualHostsParts {
   readonly topics: (tenant: string) => Effect.Effect<SharedTopics>
   /** Says which topics dead letters may reach; all where it is not given. */
   readonly authorizer?: AuthorizerService
+  /** For dead letters. */
+  readonly pipeline?: Pipeline
 }
 
 const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
@@ -139,7 +143,7 @@ export class VirtualHosts {
   }
 
   private hostOf(tenant: string, topics: SharedTopics, queues = this.parts.queues): VirtualHost {
-    const { authorizer, definitions, defaultTenant, random, run } = this.parts
+    const { authorizer, definitions, defaultTenant, pipeline, random, run } = this.parts
     /** A queue stays declared although the node has lost the engine that it names. */
     const declared: QueuesService["declaration"] = (definition, policy) => {
       try {
@@ -194,6 +198,14 @@ export class VirtualHosts {
       whenRouted: topics.whenRouted?.bind(topics),
       delay: topics.delay.bind(topics),
       topicsLoad: topics.load,
+      deadLetter:
+        pipeline &&
+        passDeadLetter(
+          pipeline,
+          tenant,
+          (topic) => host.rewritten(topic),
+          (...letter) => host.router.deadLetter(...letter)
+        ),
       rewritten: (topic) => topics.rewritten?.(topic),
       anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),
       changed: (binding, change) => topics.follow(host, binding, change)

@@ -10,6 +10,7 @@
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/Connection"
+import { masked } from "@effectmq/network/PacketTraces"
 import * as Effect from "effect/Effect"
 import { unsupportedApiVersions } from "./apis/ApiVersions.js"
 import { produce } from "./apis/Produce.js"
@@ -203,6 +204,7 @@ export class KafkaConnection implements ConnectionHandler {
   private handle(served: ServedApi, exchange: Exchange, frameBytes: number): void {
     const { reader, session } = this
     const request = served.table.readRequest(reader, exchange.version)
+    this.trace("in", served.table, exchange.version, exchange.correlationId, request, frameBytes + 4)
     // An idle connection must not hold its last request.
     reader.reset(noBytes)
     session.budget.charge(reader.elements * elementUnits + (frameBytes >> 10))
@@ -257,6 +259,7 @@ export class KafkaConnection implements ConnectionHandler {
     table.writeResponseHeader(writer, version, correlationId)
     table.writeResponse(writer, version, answer as never)
     const sizeBytes = writer.position + writer.sharedBytes
+    this.trace("out", table, version, correlationId, answer, sizeBytes)
     const { budget } = this.session
     budget.charge(writer.position >> 6)
     if (!budget.memory.take(sizeBytes)) {
@@ -274,6 +277,21 @@ export class KafkaConnection implements ConnectionHandler {
     connection.write(writer.buffer.subarray(from, writer.position))
     budget.giveWhenSent(sizeBytes)
     if (this.session.endsAfterAnswer) connection.close("closed-by-broker")
+  }
+
+  /** Masked at once: the fields hold batches, and memory that is used again. */
+  private trace(
+    direction: "in" | "out",
+    { name }: ApiTable,
+    version: number,
+    correlationId: number,
+    body: unknown,
+    sizeBytes: number
+  ): void {
+    const { connection, context, session } = this
+    if (context.packets?.isWatched(session.clientId) !== true) return
+    const decoded = { type: name, fields: masked({ version, correlationId, ...(body as object) }) }
+    context.packets.record(session.clientId, { protocol: "kafka", direction, sizeBytes, connection, decode: () => decoded })
   }
 
   /** The client asks for something without SASL: it may come in by its certificate, or where everybody may. */

@@ -16,6 +16,7 @@ import type { BoundListener } from "@effectmq/network/Listener"
 import { type IfUnavailable, listenWhereFree } from "@effectmq/network/ListenWhereFree"
 import type { TcpListenOptions, TlsListenOptions } from "@effectmq/network/ListenOptions"
 import { Network } from "@effectmq/network/Network"
+import { PacketTraces } from "@effectmq/network/PacketTraces"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
@@ -110,6 +111,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
       apisByKey,
       login,
       sasl,
+      packets: yield* PacketTraces,
       memory: new UnfinishedRequests(options),
       writer: new WireWriter({ sizeBytes: 64 * 1024 }),
       run: (effect, done) => {

@@ -21,6 +21,8 @@ import { Broker } from "./Broker.js"
 import { Groups } from "./groups/Groups.js"
 import type { Session } from "./Session.js"
 import { Topics } from "./topics/Topics.js"
+import { makePipeline } from "@effectmq/messaging/Pipeline"
+import { makeConsumerTraces } from "./internal/ConsumerTraces.js"
 
 export interface LoginService {
   /** Without SASL: by certificate, or anonymously. */
@@ -55,6 +57,8 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
     const errors = Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors))
     const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
     const login = new SharedLogin({ authenticator, authorizer, bans, tenancy, quotas, nowMs: () => Date.now() })
+    const pipeline = yield* makePipeline
+    const traces = yield* makeConsumerTraces
     const admitted = new Map<Session, ClientLogin>()
     const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
 
@@ -124,6 +128,8 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
           permissions: connected.permissions,
           rate: connected.rate,
           recordRules: messaging?.recordRules?.bind(messaging),
+          pipeline,
+          traces,
           topics: tenantTopics,
           groups: tenantGroups,
           coordinates: (groupId) => tenantGroups.has(groupId),

@@ -10,6 +10,7 @@ import type { KafkaOptions } from "./KafkaOptions.js"
 import type { LoginService } from "./Login.js"
 import type { SaslService } from "./Sasl.js"
 import type { UnfinishedRequests } from "./UnfinishedRequests.js"
+import type { PacketWatches } from "@effectmq/network/PacketTraces"
 
 /** An API that is answered, and how. */
 export interface ServedApi {
@@ -25,6 +26,7 @@ export interface ServerContext {
   readonly apisByKey: ReadonlyArray<ServedApi | undefined>
   readonly login: LoginService
   readonly sasl: SaslService
+  readonly packets?: PacketWatches | undefined
   readonly memory: UnfinishedRequests
   /** Lent to whoever writes an answer, for as long as that takes. */
   readonly writer: WireWriter

@@ -12,6 +12,8 @@ import type { Connection } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import type { FetchSet } from "./fetch/FetchSet.js"
 import type { TenantTopics } from "./topics/TenantTopics.js"
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { ConsumerTraces } from "./internal/ConsumerTraces.js"
 
 /** Whose connection it is, and what may be done there. */
 export interface Client {
@@ -21,6 +23,8 @@ export interface Client {
   readonly rate?: RateLimiter | undefined
   /** By which its records on bound topics reach subscribers. */
   readonly recordRules?: (() => PublishRules) | undefined
+  readonly pipeline?: Pipeline | undefined
+  readonly traces?: ConsumerTraces | undefined
   /** The topics of its tenant. */
   readonly topics: TenantTopics
   /** The consumer groups of its tenant. */

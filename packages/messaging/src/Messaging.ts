@@ -34,6 +34,7 @@ import { Delayed, type DelayedLimits } from "./Delayed.js"
 import { GroupStore } from "./GroupStore.js"
 import { FeedQueues } from "./LogFeed.js"
 import { MessageLog } from "./MessageLog.js"
+import { makePipeline } from "./Pipeline.js"
 import { Retained, type RetainedLimits } from "./Retained.js"
 import type { SharedStrategy } from "./SharedGroup.js"
 import { StreamPositions } from "./StreamPositions.js"
@@ -146,6 +147,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
     const spacesByTenant = new Map<string, TenantSpace>()
     const openListeners = new Set<(space: TenantSpace) => void>()
 
+    const pipeline = yield* makePipeline
     const opening = yield* Effect.makeSemaphore(1)
     let peers: Peers | undefined
     const elsewhere = Option.getOrUndefined(yield* Effect.serviceOption(TopicPartitions))
@@ -197,6 +199,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
           { ...options, feedQueues },
           Math.random
         )
+        space.pipeline = pipeline
         if (peers !== undefined) {
           const history = groupOf(metadata.image(), group.groupId)?.history
           const store = yield* PeerStore.open(yield* shard(peersTopic), time, () => newName(Math.random), history)

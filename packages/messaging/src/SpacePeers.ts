@@ -11,6 +11,8 @@ export interface KeptWill {
   /** Its times are of when it was given. */
   readonly message: Message
   readonly delaySeconds: number
+  /** Whose it is. */
+  readonly user?: string | undefined
 }
 
 /** The tenant's subscribers on other nodes. */

@@ -15,10 +15,12 @@ import type { Delayed } from "./Delayed.js"
 import type { GroupStore } from "./GroupStore.js"
 import type { Holder } from "./core/GroupRecords.js"
 import { DurableGroups } from "./DurableGroups.js"
+import { feedLimitsOf } from "./internal/feedLimitsOf.js"
 import { type FeedLimits, type FeedQueues, type FeedReader, LogFeed } from "./LogFeed.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { Message } from "./Message.js"
 import { wasReceived } from "./MessageRecord.js"
+import type { Pipeline } from "./Pipeline.js"
 import { PendingPublish, type Acknowledger } from "./Publish.js"
 import type { Retained } from "./Retained.js"
 import { SharedGroup, type SharedStrategy } from "./SharedGroup.js"
@@ -46,13 +48,6 @@ export interface TenantSpaceOptions extends PublishRuleOptions {
   readonly offlineMax: number
 }
 
-const feedLimitsOf = ({ feedQueueBytesMax, feedQueueMax, feedQueues, offlineMax }: TenantSpaceOptions): FeedLimits => ({
-  queues: feedQueues,
-  queueMax: feedQueueMax,
-  queueBytesMax: feedQueueBytesMax,
-  offlineMax
-})
-
 /** Whether QoS 1 and 2 have more to do than to be handed to live subscribers. */
 const needsMore = ({ groups, logged, peers, streams }: Route): boolean =>
   logged.length > 0 || groups.length > 0 || streams.length > 0 || peers !== undefined
@@ -65,6 +60,8 @@ export class TenantSpace implements StreamReaders {
   private readonly groups: DurableGroups
   /** The tenant's subscribers on other nodes; undefined on a node alone. */
   peers: SpacePeers | undefined = undefined
+  /** For the wills of other nodes' clients. */
+  pipeline: Pipeline | undefined = undefined
   /** For protocols that have no options of their own for them. */
   rules: PublishRules
   recordRules: PublishRules

@@ -50,6 +50,9 @@ import { makeLogin } from "./LoginService.js"
 import { figuresOf, registerMeters } from "./MqttMeters.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
 import type { SessionStore } from "./SessionStore.js"
+import { makePipeline } from "@effectmq/messaging/Pipeline"
+import { PacketTraces } from "@effectmq/network/PacketTraces"
+import { followPacketTrace } from "./internal/followPacketTrace.js"
 
 export interface MqttServerOptions {
   readonly listeners: ReadonlyArray<FurtherListenOptions>
@@ -157,6 +160,8 @@ const make = (given: MqttServerOptions) =>
     const noteError = notesErrors(Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors)))
     const context: ConnectionContext & { shuttingDown: boolean } = {
       options,
+      pipeline: yield* makePipeline,
+      packets: yield* PacketTraces,
       rules: new TopicRules(options),
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),
@@ -192,6 +197,13 @@ const make = (given: MqttServerOptions) =>
     const tables = () => groups.all().map(({ tenants }) => tenants)
     const openTenants = () => tables().flatMap((tenants) => [...tenants.values()])
     const ofTenant = (name: string) => tables().flatMap((tenants) => tenants.get(name) ?? [])
+    const stopTracing = context.packets?.onChange((clientId) => {
+      for (const { registry } of openTenants()) {
+        const client = registry.get(clientId)?.client
+        if (client instanceof ClientConnection) followPacketTrace(client)
+      }
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(() => stopTracing?.()))
     registerMeters(meters, context.counters, context.packetLimits, { values: () => openTenants().values() })
 
     const every = (intervalMs: number, task: () => void) =>

@@ -14,7 +14,7 @@ import { ReasonCode } from "./codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"
 import { type ClientEvents, type DisconnectReason, noClientEvents } from "./core/ClientEvents.js"
 import { neverExpires, Session } from "./core/Session.js"
-import type { SessionContext, SessionOutput } from "./core/SessionPorts.js"
+import type { SessionContext, SessionOutput, SessionPublisher } from "./core/SessionPorts.js"
 import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "./core/SessionRecords.js"
 import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
@@ -314,12 +314,13 @@ export class SessionRegistry {
   }
 
   /** Another node publishes it should this one be lost. */
-  private tellWill({ clientId, expirySeconds, will }: Session): void {
+  private tellWill({ clientId, expirySeconds, user, will }: Session): void {
     const { peers } = this.context.space
     if (peers === undefined) return
     const kept = will && {
       message: willMessage(clientId, will, this.context.nowMs(), undefined),
-      delaySeconds: Math.min(will.delaySeconds, expirySeconds)
+      delaySeconds: Math.min(will.delaySeconds, expirySeconds),
+      user
     }
     peers.setWill(clientId, kept)
   }
@@ -389,12 +390,12 @@ export class SessionRegistry {
     const origin = isKept ? willOriginOf(clientId, session.incarnation, session.connection) : willOrigin
     if (session.durable) this.context.journal.headerChanged(session)
     if (isKept && origin !== undefined) this.context.journal.willChanged(clientId, origin, ownedBy(session, will))
-    this.publish(clientId, will, origin)
+    this.publish({ clientId, user: session.user, address: session.address }, will, origin)
   }
 
-  private publish(clientId: string, will: Will, origin: string | undefined): void {
+  private publish(owner: SessionPublisher, will: Will, origin: string | undefined): void {
     this.publishing++
-    new WillPublication(this.context, clientId, will, origin, () => {
+    new WillPublication(this.context, owner, will, origin, () => {
       if (--this.publishing > 0) return
       for (const done of this.waiting.splice(0)) done()
     }).publish()
@@ -423,7 +424,7 @@ export class SessionRegistry {
       if (owner !== undefined && this.context.mayPublish?.({ ...owner, clientId, address: "" }, will) === false) {
         this.context.journal.willChanged(clientId, origin, undefined)
       } else {
-        this.publish(clientId, will, origin)
+        this.publish({ clientId, user: owner?.user, address: "" }, will, origin)
       }
     }
   }

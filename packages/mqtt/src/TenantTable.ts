@@ -28,6 +28,7 @@ import { SysTopics } from "./features/SysTopics.js"
 import { SessionRegistry } from "./SessionRegistry.js"
 import { restoreSessions } from "./SessionRestore.js"
 import type { SessionStoreService, TenantSessionStore } from "./SessionStore.js"
+import { makePipeline, type Pipeline } from "@effectmq/messaging/Pipeline"
 
 export interface OpenTenant extends TenantSessions {
   readonly tenant: string
@@ -69,7 +70,8 @@ export class TenantTable {
     private readonly clocks: TenantClocks,
     private readonly quotas: TenantQuotasService,
     private readonly authorizer: AuthorizerService | undefined,
-    private readonly mayStay: MayStay | undefined
+    private readonly mayStay: MayStay | undefined,
+    private readonly pipeline: Pipeline
   ) {
     this.startedMs = clocks.uptimeMs()
     this.clock = new ClockWatch(clocks, (byMs) => {
@@ -86,7 +88,10 @@ export class TenantTable {
     authorizer?: AuthorizerService,
     mayStay?: MayStay
   ): Effect.Effect<TenantTable> {
-    return Effect.sync(() => new TenantTable(messaging, sessions, options, clocks, quotas, authorizer, mayStay))
+    return Effect.map(
+      makePipeline,
+      (pipeline) => new TenantTable(messaging, sessions, options, clocks, quotas, authorizer, mayStay, pipeline)
+    )
   }
 
   get(tenant: string): OpenTenant | undefined {
@@ -214,6 +219,7 @@ export class TenantTable {
         space,
         waiting: this.waiting,
         journal: opened.store,
+        pipeline: this.pipeline,
         options,
         counters: new SessionCounters(),
         slices: new Slices((task) => space.time.afterTick(task)),

@@ -4,11 +4,12 @@
  * At QoS 0 that of a persistent session is not stored any more, and any is taken over at once.
  */
 import { Message } from "@effectmq/messaging/Message"
+import { passWill } from "@effectmq/messaging/pipeline/passWill"
 import type { Acknowledger } from "@effectmq/messaging/Publish"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Will } from "./codec/Packets.js"
 import type { Session } from "./core/Session.js"
-import type { SessionContext } from "./core/SessionPorts.js"
+import type { SessionContext, SessionPublisher } from "./core/SessionPorts.js"
 
 const retryMs = 1000
 
@@ -25,7 +26,7 @@ export class WillPublication implements Acknowledger {
 
   constructor(
     private readonly context: SessionContext<Session>,
-    private readonly clientId: string,
+    private readonly owner: SessionPublisher,
     private readonly will: Will,
     /** undefined where it is not stored. */
     private readonly origin: string | undefined,
@@ -34,17 +35,23 @@ export class WillPublication implements Acknowledger {
   ) {}
 
   publish(): void {
-    const { clientId, will } = this
-    const { qos } = will
+    const { context, owner, will } = this
+    const { pipeline, space } = context
+    const given = willMessage(owner.clientId, will, context.nowMs(), will.qos === 0 ? undefined : this.origin)
+    const mayPublish = (topic: string, retain: boolean) => context.mayPublish?.(owner, { topic, retain }) !== false
+    const passed = passWill(pipeline, given, { tenant: space.tenant, user: owner.user, rules: space.rules, mayPublish })
     this.deliver = undefined
-    this.context.space.publish(willMessage(clientId, will, this.context.nowMs(), qos === 0 ? undefined : this.origin), this)
-    if (qos === 0) this.over(undefined)
+    if (passed === undefined) return this.over(undefined)
+    const { message, trace } = passed
+    if (trace === undefined) space.publish(message, this)
+    else trace.around(message, this, (acknowledger) => space.publish(message, acknowledger))
+    if (will.qos === 0) this.over(undefined)
   }
 
   private over(deliver: (() => void) | undefined): void {
     if (this.isOver) return
     this.isOver = true
-    if (this.origin !== undefined) this.context.journal.willChanged(this.clientId, this.origin, undefined, deliver)
+    if (this.origin !== undefined) this.context.journal.willChanged(this.owner.clientId, this.origin, undefined, deliver)
     this.done()
   }
 

@@ -90,6 +90,12 @@ export interface Connection {
   pause(reason: number): void
   resume(reason: number): void
 
+  /**
+   * Shows `listener` the output as it leaves, lent; undefined ends that, and so does `handTo`. Answers how many bytes that were written
+   * before are still to leave.
+   */
+  tapOutput?(listener: ((bytes: Buffer) => void) | undefined): number
+
   /** From now on another handler has the connection: the one before hears nothing more of it, not even its end. */
   handTo?(handler: ConnectionHandler): void
 

@@ -62,3 +62,12 @@ export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Arra
   batchCompression(batch) === "none"
     ? batch
     : withRecords(batch, unpackRecords(batch, unpackedInlineBytesMax) ?? (await unpackRecordsAsync(batch)))
+
+/** The batch with as many other records, compressed as it was. */
+export const repackBatch = async (batch: Uint8Array, records: Buffer): Promise<Buffer> => {
+  const compression = batchCompression(batch)
+  const packed = compression === "none" ? records : await codecOf(compression).pack(records)
+  const changed = Buffer.concat([batch.subarray(0, batchHeaderSizeBytes), packed])
+  sealBatch(changed, 0, changed.length, batchRecordCount(batch))
+  return changed
+}

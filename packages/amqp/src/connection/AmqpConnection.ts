@@ -13,6 +13,7 @@ import { writeContent } from "../codec/ContentWriter.js"
 import type { DeliverWriter } from "../codec/DeliverWriter.js"
 import { type FieldTable, emptyTable } from "../codec/FieldTable.js"
 import { beginFrame, endFrame, type FrameSink, FrameSplitter, BrokenFrame, FrameType, heartbeatFrame } from "../codec/Frames.js"
+import type { PacketTap } from "@effectmq/network/PacketTap"
 import { readMethod, UnknownMethod, writeMethod } from "../codec/MethodCodec.js"
 import type { FieldsOf, Method, MethodName } from "../codec/Methods.js"
 import { isPublish } from "../codec/PublishReader.js"
@@ -25,6 +26,7 @@ import type { PublishTarget } from "./publish.js"
 import { type ConnectionBudget, budgetOf } from "@effectmq/network/ConnectionBudget"
 import { Intake, waitsFor } from "../internal/Intake.js"
 import { work, workUnits } from "../internal/Work.js"
+import { traceFrames } from "../internal/packetTrace.js"
 
 const reader = new ByteReader()
 const writer = new ByteWriter({ sizeBytes: 4096 })
@@ -56,6 +58,8 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   streamConsumerCount = 0
   readonly budget: ConnectionBudget
   readonly intake: Intake
+  /** While the client is traced. */
+  tap: PacketTap | undefined = undefined
   /** Everything but close-ok is passed over. */
   private isClosing = false
   private holds = 0
@@ -129,6 +133,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     } catch (error) {
       this.failed(channel, error, isPublish(bytes, start) ? "basic.publish" : undefined)
     }
+    if (this.tap !== undefined) traceFrames(this.tap, bytes, start, next)
     if (this.holds > 0) this.intake.pause(waitsFor.answer)
     this.intake.charge(work.units - workBefore + workUnits.frame + ((next - start) >> 8))
     return next

@@ -18,6 +18,8 @@ import { Unacked } from "./Unacked.js"
 import { checkLimit, limits } from "../internal/limits.js"
 import { SharedPrefetch } from "../internal/SharedPrefetch.js"
 import { work, workUnits } from "../internal/Work.js"
+import type { AmqpMessage } from "../AmqpMessage.js"
+import { ChannelTraces } from "../internal/ChannelTraces.js"
 
 /** Deliveries that may wait for their acknowledgement where a client set no prefetch: each costs the broker memory. */
 const unackedMax = 1_000_000
@@ -47,6 +49,7 @@ export class Channel {
   /** The consumer tag under which it gets them. */
   replyTag: string | undefined = undefined
   readonly publishing: Publishing
+  traces: ChannelTraces | undefined = undefined
 
   constructor(
     readonly connection: AmqpConnection,
@@ -119,6 +122,16 @@ export class Channel {
     return connection.refused("read", `topic '${filter}'`)
   }
 
+  /** Of the newest delivery, while tracing is on. */
+  traceDelivery(message: AmqpMessage, destination: string, isAwaited: boolean): void {
+    const { clientId, context, opened } = this.connection
+    const spans = context.pipeline?.spans
+    if (spans?.isOn !== true) return
+    const to = { tenant: opened?.tenant ?? "", protocol: "amqp", destination, clientId } as const
+    this.traces ??= new ChannelTraces()
+    this.traces.delivered(spans, message, to, this.lastDeliveryTag, isAwaited)
+  }
+
   /** The channel's prefetch does not hold back consumers that acknowledge nothing. */
   hasRoom(consumer?: ChannelConsumer): boolean {
     if (this.connection.isFull() || this.unacked.size >= unackedMax) return false
@@ -185,7 +198,10 @@ export class Channel {
     this.replyName = name
     connection.context.repliesByName.set(name, {
       host: this.host,
-      reply: (message) => connection.deliver(writer, message, id, ++this.lastDeliveryTag, false)
+      reply: (message) => {
+        connection.deliver(writer, message, id, ++this.lastDeliveryTag, false)
+        this.traceDelivery(message, "amq.rabbitmq.reply-to", false)
+      }
     })
   }
 

@@ -36,6 +36,7 @@ export class ChannelConsumer implements Consumer, Holder {
     channel.rounds?.delivered(this)
     this.servedAt = channel.servedAt = channel.connection.context.counters.delivered + 1
     channel.connection.deliver(this.writer, message, channel.id, tag, redelivered)
+    channel.traceDelivery(message, this.queue.name, delivery !== undefined)
   }
 
   cancelled(reason: "deleted" | "timeout"): void {

@@ -12,6 +12,8 @@ import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import type { AmqpOptions } from "./AmqpOptions.js"
 import type { ForeignTopic } from "../queue/Queue.js"
 import type { WritePressure } from "../queue/WritePressure.js"
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { PacketWatches } from "@effectmq/network/PacketTraces"
 
 /** What a client may do with exchanges and queues, by their names, and with the topics of a topic exchange. */
 export interface NameRights extends PublisherRights {
@@ -120,6 +122,8 @@ export interface ConnectionContext {
   /** As they are now; a connection keeps those it began with. */
   readonly options: AmqpOptions
   readonly counters: AmqpCounters
+  readonly pipeline?: Pipeline | undefined
+  readonly packets?: PacketWatches | undefined
   /** Wall-clock ms. */
   nowMs(): number
   after(delayMs: number, task: () => void): void

@@ -11,6 +11,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { AmqpConnection } from "./AmqpConnection.js"
 import { frameMin } from "./AmqpOptions.js"
 import type { HostElsewhere, LoggedIn, RelayedClient } from "./ConnectionContext.js"
+import { followPacketTrace } from "../internal/packetTrace.js"
 
 /** What RabbitMQ lists, and what is true here. */
 const capabilities = [
@@ -77,6 +78,7 @@ export class Handshake {
     this.knowClient(readTable(new ByteReader(Buffer.from(clientProperties, "base64"))))
     connection.username = principal.user
     connection.clientId = client.clientId
+    followPacketTrace(connection)
     connection.tuned(channelMax, frameMax, heartbeatSeconds)
     this.loggedIn = connection.context.relayed?.(client, connection.output.remoteAddress)
     this.open(virtualHost)
@@ -146,6 +148,7 @@ export class Handshake {
       throw new AmqpError("syntaxError", `the response of ${mechanism} cannot be read`, "connection.start-ok")
     connection.username = secret.username
     connection.clientId = nameOf(clientProperties) ?? `amqp-${output.id}`
+    followPacketTrace(connection)
     this.stage = "login"
     connection.hold()
     context.login(

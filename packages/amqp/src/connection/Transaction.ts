@@ -4,6 +4,7 @@
  * What it holds draws on the node's memory budget, and a large commit takes several turns.
  * The commit is answered when every queue has the messages as durably as it promises, and would know after a restart what was settled.
  */
+import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
@@ -21,6 +22,7 @@ interface Publish {
   readonly message: AmqpMessage
   readonly hasHeaders: boolean
   readonly mandatory: boolean
+  readonly trace: PublishTrace | undefined
 }
 
 interface Settled {
@@ -43,10 +45,10 @@ export class Transaction {
 
   constructor(private readonly channel: Channel) {}
 
-  publish(exchange: Exchange, message: AmqpMessage, hasHeaders: boolean, mandatory: boolean): void {
+  publish(exchange: Exchange, message: AmqpMessage, hasHeaders: boolean, mandatory: boolean, trace?: PublishTrace): void {
     const kept = message.compact()
     this.grow(kept.sizeBytes + 256)
-    this.publishes.push({ exchange, message: kept, hasHeaders, mandatory })
+    this.publishes.push({ exchange, message: kept, hasHeaders, mandatory, trace })
   }
 
   settle(tag: number, delivery: Delivery, holder: Holder, how: Settling): void {

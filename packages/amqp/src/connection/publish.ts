@@ -2,12 +2,16 @@
  * basic.publish of a whole message: checks what the client may, finds the queues, and keeps the promises of mandatory, confirms and
  * transactions.
  */
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
+import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { readProperties, type ScannedHeader, writeProperties } from "../codec/ContentHeader.js"
 import type { PublishHead } from "../codec/PublishReader.js"
 import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
+import { passMessage, routeTraced } from "../internal/passMessage.js"
 import type { Publisher } from "../queue/Queue.js"
 import type { Channel } from "./Channel.js"
 import { checkLimit, limits } from "../internal/limits.js"
@@ -70,18 +74,51 @@ export const publish = (channel: Channel, head: PublishHead, given: AmqpMessage,
   counters.published++
   counters.publishedBytes += given.bodyEnd - given.bodyStart
   if (header.userId !== undefined) checkUser(channel, header.userId)
-  const { hasHeaders } = header
-  const message = header.replyTo === replyAddress ? withReplyName(channel, given) : given
+  let { hasHeaders } = header
+  let message = header.replyTo === replyAddress ? withReplyName(channel, given) : given
+  let trace: PublishTrace | undefined
+  const { pipeline } = connection.context
+  if (pipeline?.isActive === true) {
+    const passed = pass(channel, pipeline, head, exchange, message)
+    if (passed.refusal !== undefined) return refuse(channel, passed.refusal)
+    hasHeaders ||= passed.message !== message
+    message = passed.message
+    trace = passed.trace
+  }
   const { transaction, confirms } = channel
   if (transaction !== undefined) {
-    transaction.publish(exchange, message, hasHeaders, head.mandatory)
+    transaction.publish(exchange, message, hasHeaders, head.mandatory, trace)
     return
   }
   const tag = confirms === undefined ? 0 : confirms.next()
-  if (give(channel, exchange, message, hasHeaders, confirms, tag) > 0) return
+  if (give(channel, exchange, message, hasHeaders, confirms, tag, trace) > 0) return
   counters.unroutable++
   if (head.mandatory) returnMessage(channel, message)
   confirms?.settled(tag, true)
+}
+
+const pass = (channel: Channel, pipeline: Pipeline, head: PublishHead, exchange: Exchange, message: AmqpMessage) => {
+  const { connection, host } = channel
+  const { clientId, context, opened, username: user } = connection
+  const mayUseKey = (routingKey: string): boolean => {
+    try {
+      targetOf(channel, { ...head, routingKey })
+      return true
+    } catch (error) {
+      if (!(error instanceof AmqpError)) throw error
+      return false
+    }
+  }
+  const isDelayed = exchange.isDelayed && new RoutedMessage(message, message.routingKey).delayMs() > 0
+  const from = { tenant: opened?.tenant ?? "", cause: isDelayed ? "delayed" : "publish", clientId, user } as const
+  const rewritten = (topic: string) => host.rewritten(topic)
+  return passMessage(pipeline, message, from, { rewritten, mayUseKey, bodyBytesMax: context.options.messageSizeMax })
+}
+
+/** basic.nack where the client waits for confirms. Else it hears of it only by the end of its channel, as it does of missing rights. */
+const refuse = ({ confirms }: Channel, { code, reason }: Refusal): void => {
+  if (confirms !== undefined && code !== "denied") return confirms.settled(confirms.next(), false)
+  throw new AmqpError(code === "denied" ? "accessRefused" : "preconditionFailed", reason, "basic.publish")
 }
 
 /** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
@@ -91,8 +128,10 @@ export const give = (
   message: AmqpMessage,
   hasHeaders: boolean,
   publisher: Publisher | undefined,
-  tag: number
+  tag: number,
+  trace?: PublishTrace
 ): number => {
+  if (trace !== undefined) return giveTraced(channel, exchange, message, trace, publisher, tag)
   if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
     return channel.host.router.publish(exchange, message, hasHeaders, publisher, tag, channel.rights)
   }
@@ -103,6 +142,16 @@ export const give = (
   publisher?.settled(tag, true)
   return 1
 }
+
+/** Apart from `give`, which makes no closure. */
+const giveTraced = (
+  channel: Channel,
+  exchange: Exchange,
+  message: AmqpMessage,
+  trace: PublishTrace,
+  publisher: Publisher | undefined,
+  tag: number
+): number => routeTraced(trace, publisher, (traced) => give(channel, exchange, message, true, traced, tag))
 
 /** basic.return, before the ack of that message: clients correlate by it. */
 export const returnMessage = (channel: Channel, message: AmqpMessage): void => {

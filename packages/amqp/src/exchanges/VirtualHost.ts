@@ -49,6 +49,8 @@ export interface HostPorts extends RouterPorts {
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
   readonly topicsLoad?: TopicsLoad | undefined
+  /** Takes dead letters through the pipeline to the router. */
+  readonly deadLetter?: QueueHost["deadLetter"] | undefined
   readonly rewritten?: (topic: string) => string | undefined
   /** Calls back when other nodes go by the bindings of `amq.topic` too. */
   readonly whenRouted?: ((callback: () => void) => void) | undefined
@@ -289,7 +291,8 @@ export class VirtualHost implements QueueHost {
   }
 
   deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
-    this.router.deadLetter(letter, publisher, tag)
+    if (this.ports.deadLetter === undefined) this.router.deadLetter(letter, publisher, tag)
+    else this.ports.deadLetter(letter, publisher, tag)
   }
 
   /** It goes at once: its messages are not wanted any more, and no consumer may join it meanwhile. */

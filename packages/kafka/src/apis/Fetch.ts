@@ -34,6 +34,7 @@ import {
 import { type FetchEntry, FetchSet } from "../fetch/FetchSet.js"
 import type { EntryRead } from "../fetch/readEntry.js"
 import { type Collected, collectReads } from "../internal/collectReads.js"
+import { traceFetch } from "../internal/observeConsumer.js"
 import { charge, nextTurn } from "../internal/turns.js"
 
 const table = new ApiTable({
@@ -221,6 +222,7 @@ const poll = Effect.fnUntraced(function* (
     const leftMs = deadlineMs - performance.now()
     if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
       sent.value += recordsIn(collected)
+      traceFetch(call, collected)
       return answer(set, collected, isFull)
     }
     collected.readByEntry.clear()

@@ -9,6 +9,7 @@ import { array, between, int16, int32, int64, nullable, optional, since, string,
 import { commitTimeMs } from "../groups/core/GroupOffsets.js"
 import type { OffsetCommit } from "../groups/GroupCoordinator.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { traceCommit } from "../internal/observeConsumer.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import { mayRead } from "../topics/rights.js"
 
@@ -104,6 +105,7 @@ const handler: Handler<typeof table> = (request, call) => {
   const answer = new PendingAnswer<ResponseOf<typeof table>>()
   const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationIdOrMemberEpoch }
   const problem = client.groups.commit(groupId, identity, commits, (error) => {
+    if (error === undefined) traceCommit(call, groupId, commits)
     if (error === undefined) answer.settle(answerWith(ErrorCode.none))
     else if (error.reason === "too-large") answer.settle(answerWith(ErrorCode.invalidCommitOffsetSize))
     else answer.settle(answerWith(ErrorCode.coordinatorNotAvailable))

@@ -34,6 +34,7 @@ import {
 import { leaveFrame, lendRecords } from "../codec/FrameMemory.js"
 import { BatchAdmission, type Verdict } from "../internal/BatchAdmission.js"
 import { limits } from "../internal/limits.js"
+import { PassedBatch } from "../internal/passBatch.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import type { SequenceRefused } from "../producers/ProducerTable.js"
@@ -221,11 +222,13 @@ class Production {
     })
   }
 
-  private append(partition: Partition, records: Buffer, verdict: Verdict, outcome: Outcome): void {
+  private append(partition: Partition, given: Buffer, verdict: Verdict, outcome: Outcome): void {
     const { topic } = partition
+    const passed = verdict instanceof PassedBatch ? verdict : undefined
+    const records = passed?.batch ?? given
     this.call.session.budget.charge(records.length >> 10)
     if (partition.isClosed) return this.refuse(topic, outcome, ErrorCode.notLeaderOrFollower)
-    if (verdict !== undefined) {
+    if (verdict !== undefined && !(verdict instanceof PassedBatch)) {
       outcome.recordErrors = (verdict.recordIndexes ?? []).slice(0, this.recordErrorsLeft).map((batchIndex) => ({ batchIndex }))
       this.recordErrorsLeft -= outcome.recordErrors.length
       return this.refuse(topic, outcome, verdict.errorCode, verdict.message)
@@ -236,6 +239,7 @@ class Production {
     this.left++
     setPartitionLeaderEpoch(records, partition.batchEpoch)
     lendRecords(records)
+    passed?.appending()
     partition.producers.append(records, (error, baseOffset) => {
       outcome.logStartOffset = partition.shard.startOffset()
       if (error !== undefined) this.refuse(topic, outcome, appendErrorCode(error), error.reason)
@@ -243,8 +247,10 @@ class Production {
         outcome.baseOffset = baseOffset
         outcome.logAppendTimeMs = logAppendTimeMs
       }
+      passed?.ended(outcome)
       this.finishOne()
     })
+    passed?.appended()
     const { shard } = partition
     const isBehind = () => shard.isCongested?.() === true && !partition.isClosed
     if (isBehind()) this.call.session.restWhile(isBehind)

@@ -14,10 +14,11 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { type BatchProblem, checkBatch } from "../topics/checkBatch.js"
 import { stampBatch } from "../topics/stampBatch.js"
 import { topicLimits } from "../topics/topicConfigs.js"
+import { passBatch, type PassedBatch } from "./passBatch.js"
 import { RecordCheck } from "./RecordCheck.js"
 
-/** undefined: the batch is ready to be appended. */
-export type Verdict = BatchProblem | undefined
+/** undefined: the batch is ready to be appended as it came. */
+export type Verdict = BatchProblem | PassedBatch | undefined
 
 const damaged = { errorCode: ErrorCode.corruptMessage, message: "the checksum of the batch is wrong" }
 const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: `the batch unpacks to more than ${unpackedBytesMax} bytes` }
@@ -81,11 +82,11 @@ export class BatchAdmission {
   constructor(private readonly usualBytesMax: () => number) {}
 
   check(batch: Buffer, topic: Topic, call: Call): Verdict | Promise<Verdict> {
-    const problem = checkBatch(batch, call.version, topicLimits(topic).batchBytesMax ?? this.usualBytesMax())
+    const problem = checkBatch(batch, call.version, this.bytesMax(topic))
     if (problem !== undefined) return problem
     try {
       const records = unpackRecords(batch, unpackedInlineBytesMax)
-      return records === undefined ? this.checkLarge(batch, topic, call) : walk(batch, records, topic, call)
+      return records === undefined ? this.checkLarge(batch, topic, call) : this.admit(batch, records, topic, call)
     } catch (error) {
       // It may have failed at the end of much work.
       call.session.budget.charge(stepUnits)
@@ -93,10 +94,23 @@ export class BatchAdmission {
     }
   }
 
+  private bytesMax(topic: Topic): number {
+    return topicLimits(topic).batchBytesMax ?? this.usualBytesMax()
+  }
+
+  private admit(batch: Buffer, records: Buffer, topic: Topic, call: Call): Verdict | Promise<Verdict> {
+    const verdict = walk(batch, records, topic, call)
+    const { pipeline } = call.client
+    if (pipeline?.isActive !== true) return verdict
+    const pass = (checked: Verdict) =>
+      checked ?? passBatch(pipeline, { batch, records, topic, bytesMax: this.bytesMax(topic) }, call)
+    return verdict instanceof Promise ? verdict.then(pass) : pass(verdict)
+  }
+
   private checkLarge(batch: Buffer, topic: Topic, call: Call): Promise<Verdict> {
     const verdict = this.unpacking
       .then(() => unpackRecordsAsync(batch))
-      .then((records) => (records === undefined ? refusal(batch, tooLarge) : walk(batch, records, topic, call)))
+      .then((records) => (records === undefined ? refusal(batch, tooLarge) : this.admit(batch, records, topic, call)))
       .catch((error) => unreadable(batch, error))
     this.unpacking = verdict.catch(() => undefined)
     return verdict

@@ -6,16 +6,18 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { Message } from "../Message.js"
 import { appendMessage, readMessages } from "../MessageRecord.js"
+import { passWill } from "../pipeline/passWill.js"
 import type { KeptWill } from "../SpacePeers.js"
 import type { TenantSpace } from "../TenantSpace.js"
 
-export type WillChange = readonly [clientId: string, batch: string | null, delaySeconds: number]
+export type WillChange = readonly [clientId: string, batch: string | null, delaySeconds: number, user?: string]
 
 const changeOf = (clientId: string, will: KeptWill | undefined): WillChange => {
   if (will === undefined) return [clientId, null, 0]
   const builder = new RecordBatchBuilder()
   appendMessage(builder, will.message)
-  return [clientId, builder.finish().toString("base64"), will.delaySeconds]
+  const change = [clientId, builder.finish().toString("base64"), will.delaySeconds] as const
+  return will.user === undefined ? change : [...change, will.user]
 }
 
 /** Of a lost node's client, waiting for its delay to pass. */
@@ -28,8 +30,8 @@ interface Due {
 const delayMsMax = 2 ** 31 - 1
 
 /** As published now: its expiry interval begins here too [MQTT5 3.1.3.2.4]. */
-const renewed = (message: Message, nowMs: number): Message => {
-  const { topic, payload, qos, retain, properties, publisher, origin } = message
+const renewed = (message: Message, nowMs: number, topic = message.topic): Message => {
+  const { payload, qos, retain, properties, publisher, origin } = message
   const expiresAtMs = message.expiresAtMs === 0 ? 0 : nowMs + message.expiresAtMs - message.publishedAtMs
   return new Message(topic, payload, 0, payload.length, qos, retain, properties, nowMs, expiresAtMs, publisher, origin)
 }
@@ -63,9 +65,10 @@ export class PeerWills {
   learn(nodeId: number, changes: ReadonlyArray<WillChange>): void {
     const wills = this.willsByNode.get(nodeId) ?? new Map<string, KeptWill>()
     this.willsByNode.set(nodeId, wills)
-    for (const [clientId, batch, delaySeconds] of changes) {
+    for (const [clientId, batch, delaySeconds, user] of changes) {
       if (batch === null) wills.delete(clientId)
-      else readMessages(Buffer.from(batch, "base64"), undefined, (message) => wills.set(clientId, { message, delaySeconds }))
+      else
+        readMessages(Buffer.from(batch, "base64"), undefined, (message) => wills.set(clientId, { message, delaySeconds, user }))
     }
   }
 
@@ -79,10 +82,10 @@ export class PeerWills {
     const { space } = this
     const wills = this.willsByNode.get(nodeId) ?? []
     this.willsByNode.delete(nodeId)
-    for (const [clientId, { message, delaySeconds }] of wills) {
+    for (const [clientId, { message, delaySeconds, user }] of wills) {
       const publish = () => {
         this.dueByClientId.delete(clientId)
-        space.publish(renewed(message, space.time.nowMs()))
+        this.publishOne(renewed(message, space.time.nowMs()), user)
       }
       if (delaySeconds === 0) publish()
       else {
@@ -90,6 +93,19 @@ export class PeerWills {
         this.dueByClientId.set(clientId, { stop, publish })
       }
     }
+  }
+
+  private publishOne(will: Message, user: string | undefined): void {
+    const { space } = this
+    const { delayed, pipeline, rules, tenant } = space
+    // Where MQTT has not opened the tenant, nobody can say.
+    const mayPublish = (topic: string) =>
+      delayed.mayPublish?.(renewed(will, will.publishedAtMs, topic), { user, receivedAtMs: will.publishedAtMs }) === true
+    const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
+    if (passed === undefined) return
+    const { message, trace } = passed
+    if (trace === undefined) space.publish(message)
+    else trace.around(message, undefined, (acknowledger) => space.publish(message, acknowledger))
   }
 
   /** A client has come to this node or another. Its delayed will is not published any more, unless it wants nothing of what was. */

@@ -49,7 +49,7 @@ export type PeerWord =
   | {
       readonly is: "wills"
       readonly tenant: string
-      readonly changes: ReadonlyArray<readonly [clientId: string, batch: string | null, delaySeconds: number]>
+      readonly changes: ReadonlyArray<readonly [clientId: string, batch: string | null, delaySeconds: number, user?: string]>
     }
   | {
       readonly is: "routes"

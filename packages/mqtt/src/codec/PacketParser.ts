@@ -24,6 +24,7 @@ import { ReasonCode, type ReasonPacket } from "./ReasonCode.js"
 import { decodeSubscribe } from "./Subscribe.js"
 import { TopicCache } from "./TopicName.js"
 import { decodeUnsubscribe } from "./Unsubscribe.js"
+import type { PacketTap } from "@effectmq/network/PacketTap"
 
 export type { ParsedPublish } from "./ParsedPublish.js"
 
@@ -61,6 +62,8 @@ export class PacketParser {
   closed = false
   /** CONNECT as it came, until somebody forgets it. */
   connectBytes: Buffer | undefined = undefined
+  /** Shown every whole packet, while the client is traced. */
+  tap: PacketTap | undefined = undefined
 
   private readonly publish: ParsedPublish
   /** A packet that came in pieces so far: its bytes, how many there are, and its size (0: not known yet). */
@@ -180,6 +183,7 @@ export class PacketParser {
       const next = body + size
       if (next - position > this.packetSizeMax) this.refuseSize(chunk[position] as number, next - position)
       if (next > end) break
+      this.tap?.received(chunk, position, next)
       this.dispatch(chunk, position, body, next)
       position = next
     }

@@ -1,6 +1,8 @@
 /**
  * Gives each packet of a client to the file in `packets/` that is about it.
  */
+import type { Message } from "@effectmq/messaging/Message"
+import { DeliveryTrace, traceParentOf } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { ControlPacket } from "../codec/Packets.js"
 import type { ParsedPublish } from "../codec/ParsedPublish.js"
 import { encodePingresp } from "../codec/Ping.js"
@@ -21,17 +23,22 @@ import { handleUnsubscribe } from "./packets/Unsubscribe.js"
 const unitsPerFilter = 64
 
 export class ClientConnection extends ConnectionMachine {
+  /** Sampled deliveries in flight. */
+  private tracesByPacketId: Map<number, DeliveryTrace> | undefined = undefined
+
   onPublish(publish: ParsedPublish): void {
     if (!this.isConnected()) return
     this.chunkMessages++
     handlePublish(this, publish)
   }
 
-  onPuback(packetId: number, _reasonCode: number): void {
+  onPuback(packetId: number, reasonCode: number): void {
+    if (this.tracesByPacketId !== undefined) this.traceSettled(packetId, reasonCode)
     if (this.isConnected()) handlePuback(this, packetId)
   }
 
   onPubrec(packetId: number, reasonCode: number): void {
+    if (this.tracesByPacketId !== undefined && reasonCode >= 0x80) this.traceSettled(packetId, reasonCode)
     if (this.isConnected()) handlePubrec(this, packetId, reasonCode)
   }
 
@@ -39,7 +46,8 @@ export class ClientConnection extends ConnectionMachine {
     if (this.isConnected()) handlePubrel(this, packetId)
   }
 
-  onPubcomp(packetId: number, _reasonCode: number): void {
+  onPubcomp(packetId: number, reasonCode: number): void {
+    if (this.tracesByPacketId !== undefined) this.traceSettled(packetId, reasonCode)
     if (this.isConnected()) handlePubcomp(this, packetId)
   }
 
@@ -66,5 +74,22 @@ export class ClientConnection extends ConnectionMachine {
 
   reviewRights(): Iterable<void> {
     return reviewRights(this)
+  }
+
+  protected traceDelivery(message: Message, packetId: number): void {
+    const spans = this.context.pipeline?.spans
+    if (spans?.isOn !== true) return
+    const tenant = this.admission?.principal.tenant ?? ""
+    const to = { tenant, protocol: "mqtt", destination: message.topic, clientId: this.clientId } as const
+    const trace = DeliveryTrace.start(spans, traceParentOf(message), to)
+    if (trace === undefined || packetId === 0) return
+    this.tracesByPacketId ??= new Map()
+    this.tracesByPacketId.set(packetId, trace)
+  }
+
+  private traceSettled(packetId: number, reasonCode: number): void {
+    this.tracesByPacketId?.get(packetId)?.settled(reasonCode < 0x80 ? "ack" : "nack")
+    this.tracesByPacketId?.delete(packetId)
+    if (this.tracesByPacketId?.size === 0) this.tracesByPacketId = undefined
   }
 }

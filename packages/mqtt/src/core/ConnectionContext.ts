@@ -14,6 +14,8 @@ import type { SessionRegistry } from "../SessionRegistry.js"
 import type { MqttOptions } from "./MqttOptions.js"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
 import type { TopicRules } from "./TopicRules.js"
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { PacketWatches } from "@effectmq/network/PacketTraces"
 
 /** Counted in plain numbers, read at scrape time. */
 export class ConnectionCounters {
@@ -126,6 +128,8 @@ export interface ConnectionContext {
   /** undefined for a node alone. */
   clientIds?: ClientIds | undefined
   relay?: Pick<RelayService, "pass"> | undefined
+  readonly pipeline?: Pipeline | undefined
+  readonly packets?: PacketWatches | undefined
   /** As they are now; a connection keeps those it was told of. */
   options: MqttOptions
   rules: TopicRules

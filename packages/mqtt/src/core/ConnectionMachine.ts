@@ -265,6 +265,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     const { counters } = this.context
     counters.publishesSent++
     counters.publishBytesSent += message.payloadEnd - message.payloadStart
+    if (message.properties !== undefined) this.traceDelivery(message, packetId)
     if (version !== 5 || (message.expiresAtMs === 0 && subscriptionIds === undefined && this.outboundAliases === undefined)) {
       return encodePublish(connection, version, message, qos, retain, dup, packetId, undefined, packetSizeMax)
     }
@@ -277,6 +278,8 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     if (!sent && extras.topicAlias !== 0 && !extras.topicOmitted) aliases?.forget(message.topic)
     return sent
   }
+
+  protected abstract traceDelivery(message: Message, packetId: number): void
 
   pubrel(packetId: number): void {
     this.context.counters.acknowledgementsSent++

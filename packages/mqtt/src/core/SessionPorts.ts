@@ -2,6 +2,7 @@
  * What a session needs of the world, and what it gives to it: small interfaces, so that it runs in memory under test.
  */
 import type { Message, QoS } from "@effectmq/messaging/Message"
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { Slices } from "@effectmq/messaging/core/Slices"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { Will } from "../codec/Packets.js"
@@ -114,6 +115,8 @@ export interface SessionPublisher {
 /** What all sessions (`S`) of a tenant share. */
 export interface SessionContext<S> extends DeliveryContext {
   readonly journal: SessionJournal<S>
+  /** For wills. */
+  readonly pipeline?: Pipeline | undefined
   /** A delivery to a connected client was acknowledged so long after the broker took the message. */
   observeLatency(session: S, topic: string, latencyMs: number): void
   /** Who holds which `$exclusive/` subscription, by filter. */

@@ -18,7 +18,7 @@ const codeByRefusal = { invalid: ReasonCode.topicNameInvalid, denied: ReasonCode
 
 export class TopicRules {
   private readonly limits: TopicLimits
-  private readonly publishRules: PublishRules
+  readonly publishRules: PublishRules
   private readonly subscribeRewrite: TopicRewrite
 
   constructor(private readonly options: MqttOptions) {

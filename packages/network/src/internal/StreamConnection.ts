@@ -89,6 +89,7 @@ export class StreamConnection implements Connection {
   private aheadEnd = 0
   /** Links between nodes never ask for one. */
   private usedBudget: StreamBudget | undefined = undefined
+  private tap: ((bytes: Buffer) => void) | undefined = undefined
 
   constructor(
     readonly carrier: Carrier,
@@ -211,7 +212,13 @@ export class StreamConnection implements Connection {
     this.carrier.resumeReading(this)
   }
 
+  tapOutput(listener: ((bytes: Buffer) => void) | undefined): number {
+    this.tap = listener
+    return this.bufferedBytes() - (this.sending?.bytes.length ?? 0)
+  }
+
   handTo(handler: ConnectionHandler): void {
+    this.tap = undefined
     this.handler = handler
   }
 
@@ -446,6 +453,7 @@ export class StreamConnection implements Connection {
 
   private give(bytes: Buffer): boolean {
     this.home.sentBytes.value += bytes.length
+    this.tap?.(bytes)
     return this.carrier.send(this, bytes)
   }
 

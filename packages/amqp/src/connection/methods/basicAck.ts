@@ -27,6 +27,7 @@ export const settleTags = (channel: Channel, tag: number, multiple: boolean, how
       : (delivery: Delivery, holder: Holder, one: number) => transaction.settle(one, delivery, holder, how)
   const isKnown = multiple ? unacked.takeUpTo(tag, settler) : unacked.take(tag, settler)
   if (!isKnown) throw new AmqpError("preconditionFailed", `unknown delivery tag ${tag}`)
+  channel.traces?.settled(tag, multiple, how === "ack" ? "ack" : "nack")
   connection.context.counters.acknowledged += before - unacked.size
   channel.resumeConsumers()
 }

@@ -40,6 +40,7 @@ const get = (channel: Channel, queue: Queue, noAck: boolean): void => {
         channel.send("basic.get-ok", { deliveryTag, redelivered, exchange, routingKey, messageCount: left })
         connection.context.counters.delivered++
         connection.sendContent(channel.id, message)
+        channel.traceDelivery(message, queue.name, delivery !== undefined)
         // Further gets would pile up messages that the client does not read.
         if (connection.output.saturated) connection.intake.pause(waitsFor.drain)
       })

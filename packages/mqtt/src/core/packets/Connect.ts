@@ -14,6 +14,7 @@ import { judgeReturning } from "../ClientRights.js"
 import type { MqttOptions } from "../MqttOptions.js"
 import type { Session } from "../Session.js"
 import { fillIn, fillInFilter } from "@effectmq/messaging/core/TopicRewrite"
+import { followPacketTrace } from "../../internal/followPacketTrace.js"
 
 export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket): void => {
   const { context, options } = machine
@@ -23,6 +24,9 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   machine.receiveMaximum = packet.receiveMaximum
   // An empty id is replaced by one of ours [MQTT-3.1.3-6], [MQTT-3.1.3-7]; the decoder refuses it where it may not be.
   machine.clientId = packet.clientId === "" ? context.randomClientId() : packet.clientId
+  const { parser } = machine
+  followPacketTrace(machine)
+  if (parser.connectBytes !== undefined) parser.tap?.received(parser.connectBytes, 0, parser.connectBytes.length)
   const refusal = judge(packet, options) ?? (context.shuttingDown ? shuttingDown : undefined)
   if (refusal !== undefined) {
     refuseLogin(machine, refusal)

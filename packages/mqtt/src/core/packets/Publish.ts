@@ -5,6 +5,9 @@
  */
 import { isUtf8 } from "node:buffer"
 import { Message } from "@effectmq/messaging/Message"
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
+import { TopicDraft } from "@effectmq/messaging/pipeline/TopicDraft"
 import type { Acknowledger } from "@effectmq/messaging/Publish"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { ParsedPublish } from "../../codec/ParsedPublish.js"
@@ -161,28 +164,73 @@ const send = (
     machine.clientId,
     origin
   )
-  const { principal, tenant } = machine.admission as Admission
-  const { space } = tenant
-  if (dueMs !== undefined) {
-    const acknowledger = qos === 0 ? undefined : new Scheduled(machine.answers)
-    const atMs = dueMs(nowMs)
-    const id = atMs === undefined ? undefined : space.delayed.schedule(message, atMs, acknowledger, token, principal.user)
-    if (id === undefined && qos > 0) refuseLater(machine, token)
-    return
+  if (target === topic && dueMs === undefined) message.cache = receivedFrame(publish, machine.version)
+  const { pipeline } = context
+  if (pipeline?.isActive === true) pass(machine, pipeline, message, token)
+  else if (!route(machine, message, qos === 0 ? undefined : machine.answers, token)) {
+    refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
   }
-  if (publish.retain && qos > 0 && machine.version === 5 && space.retained.refuses(message)) {
-    refuseLater(machine, token)
-    return
-  }
-  if (target === topic) message.cache = receivedFrame(publish, machine.version)
-  const matched = qos === 0 ? space.publish(message) : space.publish(message, machine.answers, token)
-  // A delivery copies the payload, unless it is large enough to be shared.
-  machine.charge(2 + matched * (1 + Math.min((publish.payloadEnd - publish.payloadStart) >> 9, 64)))
 }
 
-const refuseLater = (machine: ConnectionMachine, token: number): void => {
+/** False where a limit of delayed or retained messages refuses it. */
+const route = (machine: ConnectionMachine, message: Message, acknowledger: Acknowledger | undefined, token: number): boolean => {
+  const { principal, tenant } = machine.admission as Admission
+  const { space } = tenant
+  const { lastDueMs: dueMs } = machine
+  const { qos } = message
+  if (dueMs !== undefined) {
+    const atMs = dueMs(message.publishedAtMs)
+    const scheduled = acknowledger && new Scheduled(acknowledger)
+    const id = atMs === undefined ? undefined : space.delayed.schedule(message, atMs, scheduled, token, principal.user)
+    return id !== undefined || qos === 0
+  }
+  if (message.retain && qos > 0 && machine.version === 5 && space.retained.refuses(message)) return false
+  const matched = space.publish(message, acknowledger, token)
+  // A delivery copies the payload, unless it is large enough to be shared.
+  machine.charge(2 + matched * (1 + Math.min((message.payloadEnd - message.payloadStart) >> 9, 64)))
+  return true
+}
+
+const codeByRefusal: Readonly<Record<Refusal["code"], number>> = {
+  invalid: ReasonCode.payloadFormatInvalid,
+  denied: ReasonCode.notAuthorized,
+  "too-large": ReasonCode.quotaExceeded,
+  failed: ReasonCode.implementationSpecificError
+}
+
+const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, token: number): void => {
+  const { clientId, context, options } = machine
+  const { permissions, principal } = machine.admission as Admission
+  const { tenant, user } = principal
+  const { qos, retain, topic: destination } = given
+  const draft = new TopicDraft(given, {
+    judge: (topic) => context.rules.publishRules.judge(topic, { clientId, user, permissions }, retain),
+    sizeBytesMax: options.packetSizeMax
+  })
+  const cause = machine.lastDueMs === undefined ? "publish" : "delayed"
+  const size = given.payloadEnd - given.payloadStart
+  const source = { tenant, protocol: "mqtt", cause, destination, clientId, user } as const
+  const { refusal, trace } = pipeline.pass(source, draft, { "messaging.message.body.size": size })
+  machine.charge(8 + (size >> 7))
+  if (refusal !== undefined) return refuseLater(machine, qos, token, codeByRefusal[refusal.code])
+  const message = draft.result()
+  const routeOrRefuse = (acknowledger: Acknowledger | undefined) => {
+    if (route(machine, message, acknowledger, token)) return
+    trace?.end("quota")
+    refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+  }
+  const answers = qos === 0 ? undefined : machine.answers
+  if (trace === undefined) routeOrRefuse(answers)
+  else trace.around(message, answers, routeOrRefuse)
+}
+
+/** What failed by a fault of the broker's is not acknowledged, in any version. */
+const refuseLater = (machine: ConnectionMachine, qos: number, token: number, reasonCode: number): void => {
+  if (qos === 0) return refused(machine, reasonCode)
   machine.answers.drop(token)
-  refuse(machine, token, ReasonCode.quotaExceeded)
+  if (reasonCode !== codeByRefusal.failed) return refuse(machine, token, reasonCode)
+  refused(machine, reasonCode)
+  machine.answers.repeat(token, reasonCode)
 }
 
 /** A delayed message counts as one that somebody gets, and is not in the log yet. */

@@ -1,0 +1,85 @@
+/**
+ * The port through which a deployment sees every message that enters the broker, and passes, changes or refuses it. It comes after
+ * rights and limits, and before routing. docs/composing.md has an example.
+ *
+ * Synchronous, like the `Authorizer`: an adapter answers from memory.
+ */
+import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+
+/** What the messages of a batch have in common. */
+export interface MessageSource {
+  readonly tenant: string
+  readonly protocol: "mqtt" | "kafka" | "amqp"
+  /** A delayed message passes when it is received, a will when it is published, a dead letter when it leaves its queue. */
+  readonly cause: "publish" | "delayed" | "will" | "dead-letter"
+  /** The MQTT topic, the Kafka topic or the AMQP exchange. */
+  readonly destination: string
+  /** Empty for a dead letter. */
+  readonly clientId: string
+  readonly user: string | undefined
+}
+
+export interface MessageChange {
+  readonly key?: string | Uint8Array
+  readonly payload?: string | Uint8Array
+  /** Each replaces all headers of its name; undefined removes them. The others stay as they are. */
+  readonly headers?: Readonly<Record<string, string | Uint8Array | undefined>>
+}
+
+/** One message, decoded as far as it is asked. It shows the changes so far. Its bytes are lent for the call, and must not be written to. */
+export interface MessageView {
+  /** The MQTT topic, the key of the record, or the routing key. */
+  readonly key: Buffer | undefined
+  /** What MQTT subscribers would get it under; for a Kafka topic that is bound to no filter, its name. It follows from the key. */
+  readonly topic: string
+  /** undefined for a tombstone. */
+  readonly payload: Buffer | undefined
+  /** In the vocabulary of `@effectmq/schemas/record/Headers`. */
+  readonly headers: ReadonlyArray<RecordHeader>
+  /** The first of that name, as text. */
+  header(name: string): string | undefined
+  /** The result must pass the publisher's rights and the limits again. */
+  change(change: MessageChange): void
+  /** `reason` goes to the log, and to the publisher where its protocol has room for it. Kafka refuses the whole batch. */
+  refuse(code: "invalid" | "denied", reason: string): void
+}
+
+export interface MessageBatch extends MessageSource {
+  /** Of Kafka, the records of one batch, or a run of them where it is large; else one message. */
+  readonly messages: ReadonlyArray<MessageView>
+}
+
+export interface Interceptor {
+  /** For the log. */
+  readonly name: string
+  /** Asked for each batch before anything is decoded. Absent: it sees all. */
+  appliesTo?(source: MessageSource): boolean
+  /** What it neither changes nor refuses passes. If it throws, the batch is refused. */
+  intercept(batch: MessageBatch): undefined
+}
+
+/** Each has a Tag of its own, so that Layers that are merged do not replace each other. */
+const keyPrefix = "@effectmq/messaging/Interceptor/"
+
+/** Adds an interceptor to all Layers above. One of the same name is replaced. */
+export const layer = (interceptor: Interceptor): Layer.Layer<never> => layerEffect(Effect.succeed(interceptor))
+
+/** The same for one that needs services or a scope. */
+export const layerEffect = <E, R>(make: Effect.Effect<Interceptor, E, R>) =>
+  Layer.scopedContext(
+    Effect.map(
+      make,
+      (one): Context.Context<never> => Context.make(Context.GenericTag<never, Interceptor>(keyPrefix + one.name), one)
+    )
+  )
+
+/** Those that were provided, in the order in which they run: by name. */
+export const all: Effect.Effect<ReadonlyArray<Interceptor>> = Effect.contextWith(({ unsafeMap }: Context.Context<never>) =>
+  [...unsafeMap.keys()]
+    .filter((key) => key.startsWith(keyPrefix))
+    .sort()
+    .map((key) => unsafeMap.get(key) as Interceptor)
+)

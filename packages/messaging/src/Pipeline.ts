@@ -1,0 +1,117 @@
+/**
+ * The one path of a message into the broker: authorize, limit, intercept, route.
+ *
+ * A protocol checks rights and limits on the form that it has, gives the message to `pass` as a `Draft`, and routes the result. While
+ * `isActive` is false it skips the call, and its bytes move untouched.
+ *
+ * Invariants
+ * - What an interceptor changed is checked again as if its publisher had sent it.
+ * - An interceptor that fails lets nothing pass.
+ * - Tracing refuses nothing, and never alters a valid `traceparent`.
+ */
+import { formatTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
+import { type Attributes, isSampled, Spans, type SpansService } from "@effectmq/metrics/Spans"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
+import * as Interceptor from "./Interceptor.js"
+import type { Draft, Refusal } from "./pipeline/Draft.js"
+import { PublishTrace } from "./pipeline/MessageTrace.js"
+
+type Interceptors = ReadonlyArray<Interceptor.Interceptor>
+type Log = (level: "info" | "error", message: string, fields: Readonly<Record<string, unknown>>) => void
+
+export interface Passage {
+  readonly refusal: Refusal | undefined
+  /** Of a sampled message that passed: the protocol ends it. */
+  readonly trace: PublishTrace | undefined
+}
+
+const failed: Refusal = { code: "failed", reason: "an interceptor failed" }
+
+const call = (interceptor: Interceptor.Interceptor, batch: Interceptor.MessageBatch): void => {
+  const result: unknown = interceptor.intercept(batch)
+  if (result instanceof Promise) result.catch(() => undefined)
+  if (result instanceof Promise || Effect.isEffect(result)) throw new Error("intercept must be synchronous")
+}
+
+export class Pipeline {
+  private readonly lines = new ClientLines(() => performance.now())
+
+  constructor(
+    private readonly interceptors: Interceptors,
+    readonly spans: SpansService,
+    private readonly log: Log
+  ) {}
+
+  get isActive(): boolean {
+    return this.interceptors.length > 0 || this.spans.isOn
+  }
+
+  /** Whether any interceptor wants to see such a batch. One that cannot say fails in `intercept`. */
+  applies(source: Interceptor.MessageSource): boolean {
+    try {
+      return this.interceptors.some((one) => one.appliesTo?.(source) !== false)
+    } catch {
+      return true
+    }
+  }
+
+  /** For one message. Protocols that have batches take its steps themselves. */
+  pass(source: Interceptor.MessageSource, draft: Draft, attributes?: Attributes): Passage {
+    const parent = this.spans.isOn ? draft.traceParent() : undefined
+    const trace = isSampled(this.spans, parent) ? PublishTrace.start(this.spans, source, parent, attributes) : undefined
+    const refusal = this.intercept(source, [draft], trace?.span ?? parent)
+    if (refusal !== undefined) {
+      trace?.end(refusal.code)
+      return { refusal, trace: undefined }
+    }
+    if (trace !== undefined && parent === undefined) this.inject(draft, trace)
+    return { refusal, trace }
+  }
+
+  /** Answers the first refusal; each draft has its own. `context` is for the log. */
+  intercept(source: Interceptor.MessageSource, drafts: ReadonlyArray<Draft>, context?: SpanContext): Refusal | undefined {
+    let now = source
+    let interceptor: string | undefined
+    try {
+      for (const one of this.interceptors) {
+        interceptor = one.name
+        if (one.appliesTo?.(now) === false) continue
+        call(one, { ...now, messages: drafts })
+        const refusal = drafts.find((draft) => draft.refusal !== undefined)?.refusal
+        if (refusal !== undefined) return this.refused(source, refusal, { interceptor }, context)
+        // Those that guard the new topic must see the message.
+        if (source.protocol === "mqtt") now = { ...source, destination: drafts[0].topic }
+      }
+    } catch (error) {
+      return this.refused(source, failed, { interceptor, error: error instanceof Error ? error.stack : String(error) }, context)
+    }
+    for (const draft of drafts) if (draft.isChanged) draft.refusal = draft.check()
+    const refusal = drafts.find((draft) => draft.refusal !== undefined)?.refusal
+    return refusal && this.refused(source, refusal, {}, context)
+  }
+
+  /** Gives a message that came without a trace context that of its new trace. */
+  inject(draft: Draft, { span }: PublishTrace): void {
+    if (!draft.hasRoomForTrace()) return
+    draft.change({ headers: { [traceparentName]: formatTraceparent(span), tracestate: undefined } })
+  }
+
+  private refused(source: Interceptor.MessageSource, refusal: Refusal, more: object, context: SpanContext | undefined): Refusal {
+    const count = this.lines.take(`${source.cause} ${refusal.code}`, source.clientId || source.destination)
+    if (count === 0) return refusal
+    const fields = { ...source, ...refusal, ...more, ...(count > 1 && { count }) }
+    const traced = context && { traceId: context.traceId, spanId: context.spanId }
+    this.log(refusal === failed ? "error" : "info", "a message is refused in the pipeline", { ...fields, ...traced })
+    return refusal
+  }
+}
+
+/** With the interceptors and the `Spans` that were provided. */
+export const makePipeline: Effect.Effect<Pipeline> = Effect.gen(function* () {
+  const run = Runtime.runFork(yield* Effect.runtime<never>())
+  const log: Log = (level, message, fields) =>
+    void run(Effect.annotateLogs(level === "error" ? Effect.logError(message) : Effect.logInfo(message), fields))
+  return new Pipeline(yield* Interceptor.all, yield* Spans, log)
+})

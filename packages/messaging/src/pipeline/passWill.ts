@@ -1,0 +1,33 @@
+/**
+ * A will through the pipeline, on its client's node or on the one that stands in for it.
+ */
+import type { PublishRules } from "../core/PublishRules.js"
+import type { Message } from "../Message.js"
+import type { Pipeline } from "../Pipeline.js"
+import type { PublishTrace } from "./MessageTrace.js"
+import { TopicDraft } from "./TopicDraft.js"
+
+export interface WillOwner {
+  readonly tenant: string
+  readonly user: string | undefined
+  readonly rules: PublishRules
+  /** Asked for a topic that an interceptor has chosen. */
+  mayPublish(topic: string, retain: boolean): boolean
+}
+
+/** What a PUBLISH packet can hold. */
+const sizeBytesMax = 256 * 1024 * 1024 - 1
+
+/** undefined: it is refused. */
+export const passWill = (
+  pipeline: Pipeline | undefined,
+  message: Message,
+  { mayPublish, rules, tenant, user }: WillOwner
+): { readonly message: Message; readonly trace?: PublishTrace | undefined } | undefined => {
+  if (pipeline?.isActive !== true) return { message }
+  const { publisher: clientId, retain, topic: destination } = message
+  const judge = (topic: string) => rules.judge(topic, { clientId, user, permissions: { publish: mayPublish } }, retain)
+  const draft = new TopicDraft(message, { judge, sizeBytesMax })
+  const { refusal, trace } = pipeline.pass({ tenant, protocol: "mqtt", cause: "will", destination, clientId, user }, draft)
+  return refusal === undefined ? { message: draft.result(), trace } : undefined
+}
