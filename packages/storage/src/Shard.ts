@@ -30,6 +30,11 @@ export interface ShardOptions {
   /** Looked at with each append, so that it may follow a setting. */
   readonly durability: Durability
   readonly cleanup: Cleanup
+  /**
+   * Normally a synced append makes all earlier appends to the engine's other shards durable too. True: nobody relies on that for this
+   * shard's appends, so its syncs need not wait for the large batches of others.
+   */
+  readonly syncsAlone?: boolean | undefined
   /** Oldest age kept, ms; undefined keeps all. */
   readonly retentionMs?: number | undefined
   /** Bytes kept; undefined keeps all. */

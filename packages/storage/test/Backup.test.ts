@@ -1,7 +1,7 @@
 /**
  * A copy of the file engine while others append, trim and compact: it opens as the engine was at one moment.
  */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
@@ -9,7 +9,8 @@ import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
-import { append, fileLayer, plainOptions, type Running, readAll, run, start } from "./Support.js"
+import { decodeCatalog } from "../src/internal/file/Catalog.js"
+import { append, fileLayer, plainOptions, type Running, readAll, run, start, until } from "./Support.js"
 
 let folder = ""
 const open: Array<Running> = []
@@ -22,8 +23,8 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-const engineIn = async (name: string): Promise<Running> => {
-  const engine = await start(fileLayer(NodeDisk.make, { directory: join(folder, name) }))
+const engineIn = async (name: string, largeBatchBytes?: number): Promise<Running> => {
+  const engine = await start(fileLayer(NodeDisk.make, { directory: join(folder, name), largeBatchBytes }))
   open.push(engine)
   return engine
 }
@@ -52,8 +53,8 @@ const copyTo = (engine: Running, name: string, between: () => Promise<unknown>) 
 const valuesOf = async (shard: Shard) => (await readAll(shard)).map(({ value }) => value)
 
 describe("a backup of the file engine", () => {
-  it("opens as it was at one moment, whatever went on while it was made", async () => {
-    const engine = await engineIn("data")
+  it.each([undefined, 200])("opens as it was at one moment, whatever went on meanwhile; large from %s bytes", async (large) => {
+    const engine = await engineIn("data", large)
     const [first, second] = [await engine.open("first"), await engine.open("second")]
     const changing = await engine.open("changing", { ...plainOptions, cleanup: "compact" })
     let count = 0
@@ -85,9 +86,37 @@ describe("a backup of the file engine", () => {
     for (let each = 0; each < 100; each++) await append(again, [{ key: "k", value: "x".repeat(300) }])
     expect(await readAll(again)).toHaveLength(found.length + 100)
     expect(readdirSync(join(folder, "data", "copy"))).toEqual([])
-    const named = new Set(readdirSync(join(folder, "data", "segments")))
     await run(engine.engine.clean)
-    expect(named.size).toBeLessThan(60)
+    await vi.waitFor(() => {
+      const { shards } = decodeCatalog(readFileSync(join(folder, "data", "catalog")))
+      const named = shards.flatMap(({ segments }) => segments.flatMap(({ name }) => [`${name}.index`, `${name}.log`]))
+      expect(readdirSync(join(folder, "data", "segments")).sort()).toEqual(named.sort())
+    }, 20_000)
+  })
+
+  it("has the large batches that only the log refers to", async () => {
+    const engine = await engineIn("data", 200)
+    const shard = await engine.open("a", { ...plainOptions, durability: "os" })
+    const values: Array<string> = []
+    const step = () => append(shard, [{ key: "k", value: (values[values.length] = String(values.length).padEnd(300)) }])
+    await step()
+    await run(engine.engine.clean)
+    await step()
+    // One more arrives while the backup's checkpoint saves the catalog.
+    const { rename } = NodeDisk.make
+    const spy = vi.spyOn(NodeDisk.make, "rename").mockImplementationOnce((from, to) => {
+      void step()
+      rename(from, to)
+    })
+    const { syncDirectory } = NodeDisk.make
+    const waits = vi.spyOn(NodeDisk.make, "syncDirectory").mockImplementation(async (path) => {
+      await until(() => shard.committedOffset() === values.length)
+      await syncDirectory(path)
+    })
+    await copyTo(engine, "copy", () => run(engine.engine.clean))
+    for (const one of [spy, waits]) one.mockRestore()
+    expect(values).toHaveLength(3)
+    expect(await valuesOf(await (await engineIn("copy")).open("a"))).toEqual(values)
   })
 })
 

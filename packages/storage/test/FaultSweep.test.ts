@@ -1,6 +1,6 @@
 /**
  * One workload, run again and again with another call of the disk going wrong each time: what was acknowledged is there afterwards, in
- * order, and nothing is served that was never written.
+ * order, and nothing is served that was never written. Every shard gets small batches, and large ones that the log only refers to.
  */
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
@@ -11,19 +11,25 @@ import { append, batchOf, idOf, plainOptions, readAll, type Running, run, seeded
 const shardOptions: Record<string, ShardOptions> = {
   plain: plainOptions,
   compacted: { durability: "fsync", cleanup: "compact" },
-  cached: { durability: "os", cleanup: "delete" }
+  cached: { durability: "os", cleanup: "delete" },
+  alone: { ...plainOptions, syncsAlone: true }
 }
+
+const largeBatchBytes = 500
+const startEngine = (disk: SimulatedDisk) => startBare(disk, { largeBatchBytes })
 
 /** What was tried and what was acknowledged, by offset. */
 class Ledger {
   readonly tried = new Map<number, Set<string>>()
   readonly acknowledged = new Map<number, { readonly key: string; readonly value: string }>()
   trimmed = 0
+  /** Of a shard that does not sync: what lies before was followed by a synced append to another. */
+  syncedEnd = 0
 }
 
 type Ledgers = Record<string, Ledger>
 
-const newLedgers = (): Ledgers => ({ plain: new Ledger(), compacted: new Ledger(), cached: new Ledger() })
+const newLedgers = (): Ledgers => ({ plain: new Ledger(), compacted: new Ledger(), cached: new Ledger(), alone: new Ledger() })
 
 /** Resolves when the append is answered, however. What is refused for want of space is taken back: it must never show. */
 const attempt = (shard: Shard, ledger: Ledger, key: string, value: string): Promise<void> =>
@@ -69,14 +75,20 @@ const check = (
 const workload = async (running: Running, ledgers: Ledgers, life: number): Promise<void> => {
   const open = (topic: string) => running.open(topic, shardOptions[topic])
   const [plain, compacted, cached] = [await open("plain"), await open("compacted"), await open("cached")]
+  const alone = await open("alone")
   for (let round = 0; round < 7; round++) {
+    // A batch has its value twice.
+    const value = (index: number, isLarge: boolean) => `${life}.${round}.${index}`.padEnd(isLarge ? 220 : 100, "v")
+    const [cachedEnd, plainEnd] = [cached.committedOffset(), plain.committedOffset()]
     const work: Array<Promise<void>> = []
     for (let index = 0; index < 4; index++)
-      work.push(attempt(plain, ledgers.plain, `k${index}`, `${life}.${round}.${index}`.padEnd(220, "p")))
+      work.push(attempt(plain, ledgers.plain, `k${index}`, value(index, index !== round % 4)))
     for (let index = 0; index < 2; index++)
-      work.push(attempt(compacted, ledgers.compacted, `k${index}`, `${life}.${round}.${index}`.padEnd(130, "c")))
-    work.push(attempt(cached, ledgers.cached, "k", `${life}.${round}`.padEnd(90, "o")))
+      work.push(attempt(compacted, ledgers.compacted, `k${index}`, value(index, index === 1)))
     await Promise.all(work)
+    if (plain.committedOffset() > plainEnd) ledgers.cached.syncedEnd = cachedEnd
+    await Promise.all([0, 1].map((index) => attempt(cached, ledgers.cached, "k", value(index, index === round % 2))))
+    await attempt(alone, ledgers.alone, "k", value(0, round % 3 === 1))
     if (round === 3) {
       ledgers.plain.trimmed = Math.min(6, plain.committedOffset())
       await settled(run(plain.trim(ledgers.plain.trimmed)))
@@ -93,7 +105,7 @@ const workload = async (running: Running, ledgers: Ledgers, life: number): Promi
 /** Starts the engine; undefined where it refuses with a storage error. */
 const tryStart = async (disk: SimulatedDisk): Promise<Running | StorageError> => {
   try {
-    return await startBare(disk)
+    return await startEngine(disk)
   } catch (error) {
     expect(error).toBeInstanceOf(StorageError)
     return error as StorageError
@@ -130,7 +142,8 @@ const verify = async (running: Running, ledgers: Ledgers, unsynced: "lost" | "ke
       )
       expect(shard.startOffset()).toBeLessThanOrEqual(ledger.trimmed)
       const valueByOffset = new Map(records.map((one) => [one.offset, one.value]))
-      if (topic === "plain" || unsynced === "kept") {
+      expect(shard.committedOffset()).toBeGreaterThanOrEqual(ledger.syncedEnd)
+      if (topic !== "cached" || unsynced === "kept") {
         const wanted = [...ledger.acknowledged].filter(([offset]) => offset >= ledger.trimmed)
         const lost = wanted.filter(([offset, { value }]) => valueByOffset.get(offset) !== value)
         expect(lost).toEqual([])
@@ -165,7 +178,7 @@ const runBroken = async (call: number, fault: Fault) => {
 }
 
 const verifyStart = async (disk: SimulatedDisk, ledgers: Ledgers, unsynced: "lost" | "kept"): Promise<void> => {
-  const running = await startBare(disk)
+  const running = await startEngine(disk)
   try {
     await verify(running, ledgers, unsynced)
     await verifyAppends(running, ledgers)
@@ -175,7 +188,7 @@ const verifyStart = async (disk: SimulatedDisk, ledgers: Ledgers, unsynced: "los
     await running.close()
   }
   if (!disk.crashed) return
-  const again = await startBare(disk.restarted("lost"))
+  const again = await startEngine(disk.restarted("lost"))
   await verify(again, ledgers, "lost")
   await again.close()
 }
@@ -253,7 +266,7 @@ describe("fault sweep", () => {
         disk = disk.restarted(unsynced)
         // What only the system's cache had may be gone for good.
         if (unsynced === "lost") ledgers.cached.acknowledged.clear()
-        const running = await startBare(disk)
+        const running = await startEngine(disk)
         await explain(broken, call, fault, () => verify(running, ledgers, unsynced), `seed ${seed}, life ${life}`)
         // What was once served must be there for ever, however soon the power fails.
         const fails = random() < 0.5

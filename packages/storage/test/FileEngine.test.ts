@@ -33,6 +33,11 @@ import {
 
 suite("file engine", () => ({ layer: fileLayer(new SimulatedDisk(seeded(1))), survives: true }))
 
+suite("file engine, most batches written once", () => ({
+  layer: fileLayer(new SimulatedDisk(seeded(1)), { largeBatchBytes: 128 }),
+  survives: true
+}))
+
 const value = "x".repeat(200)
 const running: Array<Running> = []
 const directories: Array<string> = []

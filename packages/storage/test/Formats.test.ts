@@ -1,4 +1,5 @@
 import { batchOf } from "./Support.js"
+import { decodeReference, encodeReference, headOf } from "../src/internal/file/BatchReference.js"
 import { decodeCatalog, encodeCatalog } from "../src/internal/file/Catalog.js"
 import { Segment } from "../src/internal/file/Segment.js"
 import { ChunkBuilder, decodeChunk, decodeDetails } from "../src/internal/file/SegmentIndex.js"
@@ -34,7 +35,7 @@ describe("formats on disk, frozen", () => {
     }
   })
 
-  it("log frame", () => {
+  it("log frame", async () => {
     const frame = { kind: frameKind.created, shardNumber: 7, payload: Buffer.from("default/a/0") }
     const bytes = Buffer.alloc(walHeaderSizeBytes + frameSizeBytes(frame.payload.length))
     writeFrameHeader(bytes, walHeaderSizeBytes, frame, 0xcafe, 64)
@@ -44,11 +45,33 @@ describe("formats on disk, frozen", () => {
     )
     const seen: Array<unknown> = []
     const header = { sequence: 1, salt: 0xcafe, previousEnd: 0 }
-    const scan = scanWal(bytes, header, undefined, (kind, number, start, end) =>
-      seen.push([kind, number, bytes.toString("utf8", start, end)])
-    )
+    const scan = await scanWal(bytes, header, undefined, ({ end, kind, shardNumber, start }) => {
+      seen.push([kind, shardNumber, bytes.toString("utf8", start, end)])
+      return undefined
+    })
     expect(scan).toEqual({ end: bytes.length, damagedAt: undefined })
     expect(seen).toEqual([[2, 7, "default/a/0"]])
+  })
+
+  it("reference to a large batch", () => {
+    const head = headOf(Buffer.from("000000000000000500040000ffffffff02cafebabe0000", "hex"))
+    const reference = { segmentBase: 3, position: 258, endOffset: 7, head, isSynced: true }
+    const bytes = bytesOf("0000000000000003", "0000000000000102", "0000000000000007", head.toString("hex"), "01")
+    expect(encodeReference(reference)).toEqual(bytes)
+    expect(decodeReference(bytes)).toEqual(reference)
+    const header = Buffer.alloc(24)
+    writeFrameHeader(header, 0, { kind: frameKind.reference, shardNumber: 7, payload: bytes }, 0xcafe, 64, true)
+    expect(header.toString("hex", 4)).toBe("0000002e0000cafe000000070000004006010000")
+  })
+
+  it("catalog of format 2, and no later one", () => {
+    const cuts = [{ shardNumber: 3, walSequence: 9, offset: 20 }]
+    const catalog = { format: 2, cuts, walSequence: 9, nextShardNumber: 4, shards: [] } as const
+    expect(encodeCatalog(catalog).toString("utf8", 9)).toBe(
+      '{"format":2,"walSequence":9,"nextShardNumber":4,"shards":[],"cuts":[{"shardNumber":3,"walSequence":9,"offset":20}]}'
+    )
+    expect(decodeCatalog(encodeCatalog(catalog))).toEqual(catalog)
+    expect(() => decodeCatalog(encodeCatalog({ ...catalog, format: 3 as 2 }))).toThrow(/has format 3/)
   })
 
   it("index block", () => {
@@ -92,6 +115,8 @@ describe("formats on disk, frozen", () => {
     const segment = new Segment(3, 10, 2, 1700000000000)
     Object.assign(segment, { endOffset: 20, sizeBytes: 300, indexBytes: 40, maxTimestampMs: 5, sealed: true, clean: true })
     const bytes = encodeCatalog({
+      format: 1,
+      cuts: [],
       walSequence: 9,
       nextShardNumber: 4,
       shards: [{ number: 3, name: "default/a/0", startOffset: 11, storedOffset: 20, segments: [segment] }]

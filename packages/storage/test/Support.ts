@@ -17,7 +17,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import type { FileLog } from "../src/internal/file/FileLog.js"
-import { resolveFileLogOptions } from "../src/internal/file/FileLogOptions.js"
+import { type FileLogOptions, resolveFileLogOptions } from "../src/internal/file/FileLogOptions.js"
 import { recover } from "../src/internal/file/Recovery.js"
 import { toStorageError } from "../src/internal/file/StorageFailure.js"
 
@@ -139,8 +139,8 @@ export const fileLayer = (
   FileEngine.layerDisk({ ...smallFiles, ...options }).pipe(Layer.provide(Layer.succeed(Disk, disk)))
 
 /** The file engine without its layer, for suites that start it thousands of times. Rejects with `StorageError`. */
-export const startBare = async (disk: SimulatedDisk): Promise<Running> => {
-  const options = resolveFileLogOptions(smallFiles)
+export const startBare = async (disk: SimulatedDisk, given: Partial<FileLogOptions> = {}): Promise<Running> => {
+  const options = resolveFileLogOptions({ ...smallFiles, ...given })
   const hooks = { now: () => 2_000_000, synced: () => {}, appended: () => {} }
   const failed = (cause: unknown) => toStorageError("a test", cause)
   let log: FileLog

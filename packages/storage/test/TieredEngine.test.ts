@@ -17,7 +17,7 @@ import { append, fileLayer, idOf, plainOptions, readAll, type Running, run, seed
 const small = { isUsual: true, objectBytes: 3000, localBytes: 3000, cacheBytes: 20_000, cleanIntervalMs: 60_000 }
 
 const tieredLayer = (store: ObjectStoreService, disk: SimulatedDisk) =>
-  TieredEngine.layer(fileLayer(disk), small).pipe(
+  TieredEngine.layer(fileLayer(disk, { largeBatchBytes: 200 }), small).pipe(
     Layer.provide(Layer.succeed(ObjectStore, store)),
     Layer.provide(Logger.minimumLogLevel(LogLevel.None))
   )

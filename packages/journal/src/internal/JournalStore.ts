@@ -38,6 +38,8 @@ export interface Catalogued {
 
 const checkpointKey = "checkpoint"
 const idOf = (partition: number): ShardId => ({ tenant: "default", topic: journalTopic, partition })
+/** Entries are synced all the time. Only a checkpoint has to wait for the other shards. */
+const logOptions: ShardOptions = { durability: "fsync", cleanup: "delete", segmentBytes: 16 * 1024 * 1024, syncsAlone: true }
 const pieceBytesMax = 4 * 1024 * 1024
 const batchOverheadBytes = 128
 
@@ -58,7 +60,7 @@ export class JournalStore {
   }
 
   static async open(engine: ShardEngineService, run: Run): Promise<JournalStore> {
-    const log = await run(engine.open(idOf(0), { durability: "fsync", cleanup: "delete", segmentBytes: 16 * 1024 * 1024 }))
+    const log = await run(engine.open(idOf(0), logOptions))
     const state = await run(engine.open(idOf(1), { durability: "fsync", cleanup: "compact", segmentBytes: 1024 * 1024 }))
     return new JournalStore(engine, log, state, run)
   }

@@ -3,6 +3,8 @@
  *
  * Text: the CRC-32C of what follows in hexadecimal, a line break, and JSON. Everything newer is in the write-ahead log from file
  * `walSequence` on; replaying it over the catalog gives the state at the crash, and replaying more than is needed changes nothing.
+ *
+ * Format 2 says that the log may refer to batches in segment files. Releases before 0.6.0 would remove those, and refuse this format.
  */
 import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
@@ -10,7 +12,14 @@ import { type DiskService, readWhole, writeFully } from "../../Disk.js"
 import { Segment } from "./Segment.js"
 import { corrupt } from "./StorageFailure.js"
 
-const format = 1
+export type CatalogFormat = 1 | 2
+
+/** A power loss took a shard's batch at `offset`: its frames from there on do not count, in the log up to part `walSequence`. */
+export interface Cut {
+  readonly shardNumber: number
+  readonly walSequence: number
+  readonly offset: number
+}
 
 export interface CatalogShard {
   readonly number: number
@@ -23,6 +32,8 @@ export interface CatalogShard {
 }
 
 export interface Catalog {
+  readonly format: CatalogFormat
+  readonly cuts: ReadonlyArray<Cut>
   readonly walSequence: number
   readonly nextShardNumber: number
   readonly shards: ReadonlyArray<CatalogShard>
@@ -37,6 +48,7 @@ interface CatalogText {
   readonly walSequence: number
   readonly nextShardNumber: number
   readonly shards: ReadonlyArray<ShardRow>
+  readonly cuts?: ReadonlyArray<Cut>
 }
 
 const segmentToRow = (segment: Segment): SegmentRow => [
@@ -64,7 +76,7 @@ const segmentFromRow = (shardNumber: number, row: SegmentRow): Segment => {
 
 export const encodeCatalog = (catalog: Catalog): Buffer => {
   const text: CatalogText = {
-    format,
+    format: catalog.format,
     walSequence: catalog.walSequence,
     nextShardNumber: catalog.nextShardNumber,
     shards: catalog.shards.map((shard) => [
@@ -73,7 +85,8 @@ export const encodeCatalog = (catalog: Catalog): Buffer => {
       shard.startOffset,
       shard.storedOffset,
       shard.segments.map(segmentToRow)
-    ])
+    ]),
+    ...(catalog.cuts.length > 0 ? { cuts: catalog.cuts } : {})
   }
   const json = Buffer.from(JSON.stringify(text))
   return Buffer.concat([Buffer.from(`${crc32c(json).toString(16).padStart(8, "0")}\n`), json])
@@ -85,8 +98,10 @@ export const decodeCatalog = (bytes: Buffer): Catalog => {
     throw corrupt("the catalog fails its checksum")
   }
   const text = JSON.parse(bytes.toString("utf8", 9)) as CatalogText
-  if (text.format !== format) throw corrupt(`the catalog has format ${text.format}, this version reads ${format}`)
+  if (text.format !== 1 && text.format !== 2) throw corrupt(`the catalog has format ${text.format}, this version reads 1 and 2`)
   return {
+    format: text.format,
+    cuts: text.cuts ?? [],
     walSequence: text.walSequence,
     nextShardNumber: text.nextShardNumber,
     shards: text.shards.map(([number, name, startOffset, storedOffset, segments]) => ({

@@ -1,7 +1,7 @@
 /**
  * The open files of segments, opened when first needed and closed when long unused, so that shards cost no descriptors.
  *
- * Invariant: a file is not closed between `acquire` and its `release`; beyond those in use at most `filesMax` are open.
+ * Invariant: a file is not closed between `hold` and its `release`; beyond those in use at most `filesMax` are open.
  */
 import type { DiskFile, DiskService } from "../../Disk.js"
 
@@ -9,6 +9,11 @@ interface Handle {
   readonly file: DiskFile
   users: number
   dropped: boolean
+}
+
+export interface HeldFile {
+  readonly file: DiskFile
+  release(): void
 }
 
 export class FileHandles {
@@ -22,6 +27,15 @@ export class FileHandles {
 
   /** Runs with the file open for reading and writing; it is made where it is not and `mode` is write. */
   async use<A>(path: string, mode: "read" | "write", run: (file: DiskFile) => Promise<A>): Promise<A> {
+    const held = this.hold(path, mode)
+    try {
+      return await run(held.file)
+    } finally {
+      held.release()
+    }
+  }
+
+  hold(path: string, mode: "read" | "write"): HeldFile {
     let handle = this.#handleByPath.get(path)
     if (handle === undefined) {
       if (mode === "read") this.disk.close(this.disk.open(path, "read"))
@@ -30,12 +44,11 @@ export class FileHandles {
     this.#handleByPath.set(path, handle)
     handle.users++
     this.#shrink()
-    try {
-      return await run(handle.file)
-    } finally {
+    const release = () => {
       handle.users--
       if (handle.dropped && handle.users === 0) this.disk.close(handle.file)
     }
+    return { file: handle.file, release }
   }
 
   #shrink(): void {

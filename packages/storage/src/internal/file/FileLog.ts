@@ -4,6 +4,7 @@
  * Invariants
  * - Offsets are given in memory, become durable in log order, and are rolled back when the log refuses them.
  * - Only synced segments are named by the catalog, and log files are released only after the catalog that makes them needless.
+ * - The log refers to large batches only once a catalog of format 2 is saved.
  * - After a failed write or sync (other than for want of space) nothing is written any more; reads go on.
  */
 import { join } from "node:path"
@@ -13,18 +14,19 @@ import type { DiskService } from "../../Disk.js"
 import { compacts, retains, type ShardOptions } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
 import { retentionCut } from "../Retention.js"
-import { type Catalog, saveCatalog } from "./Catalog.js"
+import { type Catalog, type CatalogFormat, type Cut, saveCatalog } from "./Catalog.js"
 import { Compaction } from "./Compaction.js"
 import { FileHandles } from "./FileHandles.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
 import { FileShard, LogEntry, type ShardHost } from "./FileShard.js"
+import { LargeBatches } from "./LargeBatches.js"
 import type { Segment } from "./Segment.js"
 import { SegmentReader } from "./SegmentReader.js"
 import { SegmentTables } from "./SegmentTables.js"
 import { SegmentWriter } from "./SegmentWriter.js"
 import { isNoSpace } from "./StorageFailure.js"
 import type { WalFiles } from "./WalFiles.js"
-import { frameKind } from "./WalFrame.js"
+import { type FrameFields, frameKind } from "./WalFrame.js"
 import { type WalOwner, WriteAheadLog } from "./WriteAheadLog.js"
 import { WriteBehind } from "./WriteBehind.js"
 
@@ -51,7 +53,11 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   nextShardNumber = 1
   /** Where the log begins that the catalog on disk needs. */
   walSequence = 1
-  readonly #handles: FileHandles
+  /** Of the catalog on disk. */
+  format: CatalogFormat = 1
+  cuts: ReadonlyArray<Cut> = []
+  readonly large: LargeBatches
+  readonly handles: FileHandles
   readonly #writer: SegmentWriter
   readonly #compactionWriter: SegmentWriter
   readonly #compaction: Compaction
@@ -66,6 +72,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   #saving: Promise<unknown> = Promise.resolve()
   #cleaning: Promise<unknown> = Promise.resolve()
   #saveWanted = false
+  #hasLargeBatches = false
+  #isRecovered = false
+  /** The offsets behind a cut are not given again until the catalog on disk has it. */
+  #areCutsSaved = true
   #retryCheckpoint = false
   readonly #goOn = () => this.wal.error === undefined || this.wal.error.reason === "full"
 
@@ -76,11 +86,12 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     readonly hooks: FileLogHooks
   ) {
     this.segmentsDirectory = join(options.directory, "segments")
-    this.#handles = new FileHandles(disk, options.openFilesMax)
-    this.tables = new SegmentTables(disk, this.#handles, this.segmentsDirectory, options.tablesMax)
+    this.handles = new FileHandles(disk, options.openFilesMax)
+    this.tables = new SegmentTables(disk, this.handles, this.segmentsDirectory, options.tablesMax)
     this.reader = new SegmentReader(this.tables)
-    this.#writer = new SegmentWriter(disk, this.#handles, this.segmentsDirectory, this.tables)
-    this.#compactionWriter = new SegmentWriter(disk, this.#handles, this.segmentsDirectory, this.tables)
+    this.large = new LargeBatches(disk, this.handles, this.segmentsDirectory)
+    this.#writer = new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large)
+    this.#compactionWriter = new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large)
     this.wal = new WriteAheadLog<LogEntry>(disk, files, { ...options, filesMax: options.walFilesMax }, this)
     this.writeBehind = new WriteBehind(this.#writer, { ...options, now: hooks.now }, this.#goOn, () => this.wal.isWaiting)
     const compactionOptions = { ...options, segmentBytes: options.compactSegmentBytes, now: hooks.now }
@@ -92,6 +103,16 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   configure(options: Pick<FileLogOptions, "syncIntervalMs" | "segmentBytes">): void {
     this.wal.syncIntervalMs = options.syncIntervalMs
     this.writeBehind.options.segmentBytes = options.segmentBytes
+  }
+
+  /** The log has been replayed, with these new cuts. From now on catalogs are saved. */
+  async recovered(cuts: ReadonlyArray<Cut>): Promise<void> {
+    this.#isRecovered = true
+    if (cuts.length > 0) {
+      this.cuts = [...this.cuts, ...cuts]
+      this.#areCutsSaved = false
+      await this.#save().catch((error) => (isNoSpace(error) ? this.wal.suspend(error) : Promise.reject(error)))
+    } else if (this.#saveWanted) this.#saveSoon()
   }
 
   // Shards
@@ -165,7 +186,24 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     shard.segments = []
   }
 
-  // What the write-ahead log tells
+  // What the write-ahead log asks and tells
+
+  frameOf(entry: LogEntry): FrameFields {
+    if (entry.payload.length < this.options.largeBatchBytes || entry.kind !== frameKind.batch || entry.shard.removed) return entry
+    if (this.format === 2) return this.large.write(entry, this.writeBehind.segmentBytes(entry.shard)) ?? entry
+    if (!this.#hasLargeBatches) this.#saveSoon()
+    this.#hasLargeBatches = true
+    return entry
+  }
+
+  get areReferencesSynced(): boolean {
+    return this.large.isSynced
+  }
+
+  syncReferenced(entries: ReadonlyArray<LogEntry> | "all"): Promise<void> {
+    const isAlone = entries !== "all" && entries.every(({ shard }) => shard.options.syncsAlone === true)
+    return this.large.sync(isAlone ? entries.map(({ shard }) => shard) : "all")
+  }
 
   stored(entries: ReadonlyArray<LogEntry>): void {
     const group = ++this.#group
@@ -189,6 +227,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   refused(entries: ReadonlyArray<LogEntry>, error: StorageError): Array<LogEntry> {
     const kept: Array<LogEntry> = []
+    for (const shard of new Set(entries.map((entry) => entry.shard))) this.large.rollBack(shard)
     for (const entry of entries) {
       if (entry.kind === frameKind.batch) entry.shard.rollBack()
       // Whoever waits for one of these is told now; the log has it when there is space again.
@@ -239,6 +278,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   /** What there is now. */
   catalog(): Catalog {
     return {
+      format: this.#hasLargeBatches ? 2 : this.format,
+      cuts: this.cuts.filter(({ walSequence }) => walSequence >= this.walSequence),
       walSequence: this.walSequence,
       nextShardNumber: this.nextShardNumber,
       shards: [...this.shardsByNumber.values()].map((shard) => ({
@@ -304,10 +345,13 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       this.tables.drop(segment)
       this.#garbage.push(segment)
     }
-    if (segments.length === 0 || this.#saveWanted) return
+    if (segments.length > 0 && !this.#saveWanted) this.#saveSoon()
+  }
+
+  #saveSoon(): void {
     this.#saveWanted = true
     setImmediate(() => {
-      if (this.#saveWanted && this.#goOn()) void this.#durably(() => this.#save())
+      if (this.#saveWanted && this.#isRecovered && this.#goOn()) void this.#durably(() => this.#save())
     })
   }
 
@@ -318,8 +362,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       this.#saveWanted = false
       const garbage = this.#garbage
       this.#garbage = []
+      const catalog = this.catalog()
       try {
-        await saveCatalog(this.disk, this.options.directory, this.catalog(), async () => {
+        await saveCatalog(this.disk, this.options.directory, catalog, async () => {
           await this.#writer.syncDirectory()
           await this.#compactionWriter.syncDirectory()
         })
@@ -328,6 +373,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
         this.#saveWanted = true
         throw error
       }
+      this.format = catalog.format
+      this.#areCutsSaved = true
+      this.discard(this.large.release(catalog))
       if (this.#held !== undefined) this.#held.push(...garbage)
       else for (const segment of garbage) this.#unlink(segment)
     })
@@ -336,8 +384,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   #unlink(segment: Segment): void {
+    // It is discarded again when the log needs it no more.
+    if (this.large.referencesInto(segment) !== undefined) return
     for (const path of [segment.logPath(this.segmentsDirectory), segment.indexPath(this.segmentsDirectory)]) {
-      this.#handles.drop(path)
+      this.handles.drop(path)
       try {
         this.disk.unlink(path)
       } catch {
@@ -352,7 +402,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     this.#missDirectory()
     if (this.#retryCheckpoint) await this.checkpoint()
     else if (this.#saveWanted) await this.#durably(() => this.#save())
-    await this.wal.resume()
+    if (this.#areCutsSaved) await this.wal.resume()
   }
 
   /** What is written to a file that somebody has removed is lost with the process: nobody may take it for stored. */
@@ -402,6 +452,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   #seal(growing: Segment): Promise<void> {
     return this.#exclusively(async () => {
+      // Else its large batches would stay in its file as waste.
+      const shard = this.shardsByNumber.get(growing.shardNumber)
+      if (shard !== undefined && this.large.isAhead(growing)) await this.writeBehind.flush(shard)
       if (!growing.dropped && !growing.sealed) await this.writeBehind.seal(growing)
     })
   }
@@ -436,6 +489,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     await this.#checkpoint
     await this.#flushing
     await this.#saving
-    this.#handles.close()
+    this.large.close()
+    this.handles.close()
   }
 }

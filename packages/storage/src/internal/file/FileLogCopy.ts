@@ -1,6 +1,7 @@
 /**
  * A copy of the log of one moment, while it goes on: the catalog of that moment, the segments that it names as long as they were then, and the
- * write-ahead log up to what had been written. Whoever opens it finds what a crash at that moment would have left.
+ * write-ahead log up to what had been written, with the large batches that it refers to.
+ * Whoever opens it finds what a crash at that moment would have left.
  *
  * Segments that the log needs no more keep their files until `release`. Files of the write-ahead log are used again and again, so they are
  * copied at once, into the folder `copy`; for that long the log takes new files instead.
@@ -107,15 +108,17 @@ export const copyLog = async (log: FileLog): Promise<FileLogCopy> => {
     // From here on nothing happens in between until all is noted.
     const catalog = log.catalog()
     const copied = [inMemory("catalog", encodeCatalog(catalog))]
+    const logBytesByName = new Map<string, number>()
+    const source = (name: string, bytes: number, mayBeShort: boolean) =>
+      onDisk.push(new OnDisk(disk, join(log.segmentsDirectory, name), `segments/${name}`, bytes, mayBeShort))
+    for (const { segment, sizeBytes } of log.large.files()) logBytesByName.set(segment.name, sizeBytes)
     for (const { segments } of catalog.shards) {
-      for (const segment of segments) {
-        const { indexBytes, name, sizeBytes } = segment
-        const source = (path: string, ending: string, bytes: number) =>
-          onDisk.push(new OnDisk(disk, path, `segments/${name}.${ending}`, bytes, ending === "index"))
-        source(segment.logPath(log.segmentsDirectory), "log", sizeBytes)
-        source(segment.indexPath(log.segmentsDirectory), "index", indexBytes)
+      for (const { indexBytes, name, sizeBytes } of segments) {
+        logBytesByName.set(name, Math.max(sizeBytes, logBytesByName.get(name) ?? 0))
+        source(`${name}.index`, indexBytes, true)
       }
     }
+    for (const [name, bytes] of logBytesByName) source(`${name}.log`, bytes, false)
     const parts = files.written(catalog.walSequence)
     for (const [index, { file, sizeBytes }] of parts.entries()) {
       const name = `${String(index + 1).padStart(8, "0")}.wal`

@@ -14,6 +14,8 @@ export interface FileLogOptions {
   readonly gatheredBytesMax: number
   /** Largest batch; 16 MiB. */
   readonly batchBytesMax: number
+  /** A batch of this size or more is written once, to its segment, and the log only refers to it; 256 KiB. */
+  readonly largeBatchBytes: number
   /** How late a sync may be for shards with durability `interval`; 100 ms. */
   readonly syncIntervalMs: number
   /** A segment that has grown to this is sealed; 128 MiB, and 32 MiB for shards with cleanup `compact`. */
@@ -32,6 +34,7 @@ export const fileLogDefaults: Omit<FileLogOptions, "directory"> = {
   groupBytesMax: 2 * 1024 * 1024,
   gatheredBytesMax: 64 * 1024 * 1024,
   batchBytesMax: 16 * 1024 * 1024,
+  largeBatchBytes: 256 * 1024,
   syncIntervalMs: 100,
   segmentBytes: 128 * 1024 * 1024,
   compactSegmentBytes: 32 * 1024 * 1024,
@@ -50,6 +53,7 @@ export const resolveFileLogOptions = (
   const all: FileLogOptions = { ...fileLogDefaults, directory: options.directory, ...chosen }
   if (all.walFileBytes < 4096 || all.walFileBytes >= 2 ** 31) throw new Error("walFileBytes is 4 KiB to 2 GiB")
   if (all.walFilesMax < 2) throw new Error("walFilesMax is at least 2")
+  if (all.largeBatchBytes < 128) throw new Error("largeBatchBytes is at least 128")
   // A group, and a batch with its frame, fit into one file behind its header.
   const room = all.walFileBytes - 256
   return { ...all, groupBytesMax: Math.min(all.groupBytesMax, room), batchBytesMax: Math.min(all.batchBytesMax, room) }

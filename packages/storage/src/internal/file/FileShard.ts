@@ -65,6 +65,8 @@ export interface ShardHost {
 export class FileShard implements Shard {
   readonly tail = new BatchTail()
   segments: Array<Segment> = []
+  /** The segment that is being written behind. If it is new, it is not among `segments` yet. */
+  flushed: Segment | undefined
   removed = false
   /** The last group in which its listeners were told. */
   toldInGroup = 0
@@ -319,6 +321,8 @@ export class FileShard implements Shard {
     const baseOffset = batchBaseOffset(batch)
     const endOffset = batchEndOffset(batch)
     if (endOffset <= this.end) return true
+    // An earlier start found the log ending before the shard's start, and went on there.
+    if (baseOffset > this.end && baseOffset <= this.start) this.#skipTo(baseOffset)
     if (baseOffset !== this.end) return false
     if (this.tail.count === 0) {
       this.host.dirty(this)
@@ -333,10 +337,13 @@ export class FileShard implements Shard {
 
   /** The log has been replayed. What a power loss took of unsynced batches cannot be before the start: there it is gone anyway. */
   replayed(): void {
-    if (this.end >= this.start) return
+    if (this.end < this.start) this.#skipTo(this.start)
+  }
+
+  #skipTo(offset: number): void {
     this.tail.dropFirst(this.tail.count)
-    this.stored = this.start
-    this.committed = this.start
-    this.end = this.start
+    this.stored = offset
+    this.committed = offset
+    this.end = offset
   }
 }

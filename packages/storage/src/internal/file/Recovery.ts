@@ -1,24 +1,22 @@
 /**
  * From the files of a directory to a running log: the catalog, then the frames of the write-ahead log from where the catalog says.
  *
- * Only the log's tail is read; segments and their indexes wait until somebody reads them. What was never synced and is torn is cut.
+ * Only the log's tail and the batches that it refers to are read; the rest waits until somebody reads it.
+ * What was never synced and is torn is cut.
  * What was read is made durable before anything is built upon it.
  * Damage to what was synced is reported as `corrupt` and nothing is changed: the answer is a replica or a backup, not less data.
  */
 import { join } from "node:path"
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import { type DiskFile, type DiskService, readFully, writeFully } from "../../Disk.js"
-import type { ShardOptions } from "../../Shard.js"
 import { type Catalog, loadCatalog, saveCatalog } from "./Catalog.js"
 import { FileLog, type FileLogHooks } from "./FileLog.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
 import { StorageError } from "../../StorageError.js"
+import { optionsUntilOpened, Replay } from "./Replay.js"
 import { corrupt, isNoSpace } from "./StorageFailure.js"
 import { WalFiles } from "./WalFiles.js"
-import { decodeWalHeader, frameKind, scanWal, type WalHeader, walHeaderSizeBytes } from "./WalFrame.js"
-
-/** How a shard is kept until its owner opens it and says so. */
-const optionsUntilOpened: ShardOptions = { durability: "fsync", cleanup: "delete" }
+import { decodeWalHeader, scanWal, type WalHeader, walHeaderSizeBytes } from "./WalFrame.js"
 
 interface FoundFile {
   readonly file: DiskFile
@@ -52,40 +50,10 @@ const holdsData = async (
     const bytes = Buffer.allocUnsafe(sizeBytes)
     const count = await readFully(disk, file, bytes, 0)
     let frames = 0
-    scanWal(bytes.subarray(0, count), header, undefined, () => frames++)
+    await scanWal(bytes.subarray(0, count), header, undefined, () => void frames++)
     if (frames > 0 || header.sequence > 1) return true
   }
   return false
-}
-
-class Replay {
-  constructor(
-    readonly log: FileLog,
-    readonly catalog: Catalog
-  ) {}
-
-  frame(kind: number, number: number, payload: Buffer, where: () => string): void {
-    const shard = this.log.shardsByNumber.get(number)
-    if (kind === frameKind.mark) return
-    if (kind === frameKind.created) {
-      const name = payload.toString("utf8")
-      const id = shardIdFromString(name)
-      // A number that the catalog has passed and does not hold was removed later.
-      if (shard !== undefined || number < this.catalog.nextShardNumber) return
-      if (id === undefined || this.log.shardsByName.has(name)) throw corrupt(`the shard made at ${where()} has no fitting name`)
-      this.log.add(id, number, optionsUntilOpened)
-      return
-    }
-    if (shard === undefined) {
-      if (number >= this.log.nextShardNumber) throw corrupt(`the frame at ${where()} is of a shard that was never made`)
-      return
-    }
-    if (kind === frameKind.removed) this.log.forget(shard)
-    else if (kind === frameKind.trimmed) shard.trimNow(Math.min(Number(payload.readBigInt64BE(0)), shard.committed))
-    else if (kind !== frameKind.batch)
-      throw corrupt(`the frame at ${where()} is of kind ${kind}, which this version does not know`)
-    else if (!shard.replay(Buffer.from(payload))) throw corrupt(`the batch at ${where()} does not follow what its shard has`)
-  }
 }
 
 const replayFile = async (disk: DiskService, found: FoundFile, next: WalHeader | undefined, replay: Replay): Promise<number> => {
@@ -93,30 +61,29 @@ const replayFile = async (disk: DiskService, found: FoundFile, next: WalHeader |
   const bytes = Buffer.allocUnsafe(found.sizeBytes)
   const whole = bytes.subarray(0, await readFully(disk, found.file, bytes, 0))
   const path = found.file.path
-  const scan = scanWal(whole, header, next?.previousEnd, (kind, number, start, end) =>
-    replay.frame(kind, number, whole.subarray(start, end), () => `${start} of ${path}`)
-  )
+  const part = { path, sequence: header.sequence, bytes: whole }
+  const scan = await scanWal(whole, header, next?.previousEnd, (frame) => replay.frame(part, frame))
   if (scan.damagedAt !== undefined) throw corrupt(`${path} is damaged at ${scan.damagedAt}, in what was once synced`)
   // The end of the last file may be in the system's cache only, left by a process that was killed before a sync, or by a sync that
   // failed, after which the system takes it for synced. It is written once more and synced before anything is built upon it.
   if (next === undefined) {
+    await replay.syncReferenced()
     await writeFully(disk, found.file, whole.subarray(0, scan.end), 0)
     await disk.sync(found.file)
   }
   return scan.end
 }
 
-/** Removes what no catalog names, and makes sure that what it names is there. */
-const settleSegments = (disk: DiskService, directory: string, catalog: Catalog): void => {
-  const present = new Set(disk.list(directory))
-  const wanted = new Set<string>()
+/** Makes sure that what the catalog names is there. Returns the names of the other files. */
+const checkSegments = (disk: DiskService, directory: string, catalog: Catalog): Set<string> => {
+  const others = new Set(disk.list(directory))
   for (const shard of catalog.shards) {
     for (const segment of shard.segments) {
-      wanted.add(`${segment.name}.log`).add(`${segment.name}.index`)
-      if (!present.has(`${segment.name}.log`)) throw corrupt(`${segment.logPath(directory)} is missing`)
+      if (!others.delete(`${segment.name}.log`)) throw corrupt(`${segment.logPath(directory)} is missing`)
+      others.delete(`${segment.name}.index`)
     }
   }
-  for (const name of present) if (!wanted.has(name)) disk.unlink(join(directory, name))
+  return others
 }
 
 const restore = (log: FileLog, catalog: Catalog): void => {
@@ -132,6 +99,8 @@ const restore = (log: FileLog, catalog: Catalog): void => {
   }
   log.nextShardNumber = catalog.nextShardNumber
   log.walSequence = catalog.walSequence
+  log.format = catalog.format
+  log.cuts = catalog.cuts
 }
 
 /** The files of the log that count, oldest first and without a gap from the catalog's place on. */
@@ -172,6 +141,7 @@ export const recover = async (
     return await build(disk, options, log, found)
   } catch (error) {
     for (const { file } of found) disk.close(file)
+    log.handles.close()
     throw error
   }
 }
@@ -193,7 +163,8 @@ const build = async (disk: DiskService, options: FileLogOptions, log: FileLog, f
     })
     files.advance()
     await files.writeHeader()
-    await saveCatalog(disk, options.directory, { walSequence: 1, nextShardNumber: 1, shards: [] })
+    await saveCatalog(disk, options.directory, log.catalog())
+    await log.recovered([])
     return log
   }
   restore(log, catalog)
@@ -201,11 +172,17 @@ const build = async (disk: DiskService, options: FileLogOptions, log: FileLog, f
   await disk.syncDirectory(join(options.directory, "wal"))
   await disk.syncDirectory(segmentsDirectory)
   await disk.syncDirectory(options.directory)
-  settleSegments(disk, segmentsDirectory, catalog)
-  const replay = new Replay(log, catalog)
+  const unnamed = checkSegments(disk, segmentsDirectory, catalog)
+  const lastSequence = catalog.walSequence + sequence.length - 1
+  const replay = new Replay(log, catalog, lastSequence)
   let end = 0
   for (const [index, one] of sequence.entries()) end = await replayFile(disk, one, sequence[index + 1]?.header, replay)
   for (const shard of log.shardsByNumber.values()) shard.replayed()
+  for (const { segment } of log.large.files()) unnamed.delete(`${segment.name}.log`)
+  for (const name of unnamed) {
+    log.handles.drop(join(segmentsDirectory, name))
+    disk.unlink(join(segmentsDirectory, name))
+  }
   for (const one of sequence) files.adopt(one.file, one.sizeBytes, one.number, (one.header as WalHeader).sequence)
   for (const one of found) {
     if (sequence.includes(one)) continue
@@ -215,13 +192,14 @@ const build = async (disk: DiskService, options: FileLogOptions, log: FileLog, f
       disk.unlink(one.file.path)
     }
   }
-  files.last = { sequence: (sequence[sequence.length - 1].header as WalHeader).sequence, end }
+  files.last = { sequence: lastSequence, end }
   if (files.spares.length === 0 && files.count < options.walFilesMax) {
     await files.prepare().catch((error) => {
       // Without space the log opens full, for readers.
       if (!isNoSpace(error)) throw error
     })
   }
+  await log.recovered(replay.cuts)
   if (sequence.length > 1) void log.checkpoint()
   return log
 }

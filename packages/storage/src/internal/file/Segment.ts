@@ -2,7 +2,7 @@
  * A run of a shard in one file, with its index in another beside it. Only the newest segment of a shard grows.
  *
  * Invariant: the first `sizeBytes` of the file are synced and hold whole batches of offsets from `baseOffset` to `endOffset`; what lies
- * behind them in the file counts for nothing.
+ * behind them in the file counts only where the write-ahead log refers to it.
  */
 import { join } from "node:path"
 
@@ -16,6 +16,8 @@ export class Segment {
   sealed = false
   /** True when compaction has left no record that a later one of this or an older segment replaces. */
   clean = false
+  /** True when batches were added after a gap in offsets, since the start. */
+  hasGap = false
   /** True when the shard no longer has it: its files are going. */
   dropped = false
 

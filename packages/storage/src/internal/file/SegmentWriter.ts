@@ -1,9 +1,12 @@
 /**
  * Adds runs of batches to a segment's files, and makes them count only once they are synced.
  */
+import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type DiskFile, type DiskService, writeFully, writevFully } from "../../Disk.js"
+import { baseOffsetOf } from "./BatchReference.js"
 import type { FileHandles } from "./FileHandles.js"
 import { keysPerTurn, nextTurn } from "./KeyTurns.js"
+import type { LargeBatches } from "./LargeBatches.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, ChunkBuilder } from "./SegmentIndex.js"
 import type { SegmentTables } from "./SegmentTables.js"
@@ -40,7 +43,8 @@ export class SegmentWriter {
     readonly disk: DiskService,
     readonly handles: FileHandles,
     readonly directory: string,
-    readonly tables: SegmentTables
+    readonly tables: SegmentTables,
+    readonly large: LargeBatches
   ) {}
 
   /** Writes one chunk. One call at a time for each segment. */
@@ -58,7 +62,7 @@ export class SegmentWriter {
     const chunk = builder.chunk(growth.indexBytes, block)
     this.#freeBuilders.push(builder)
     const { segment } = growth
-    await this.#put(segment.logPath(this.directory), batches, chunk.end - chunk.start, growth.sizeBytes)
+    await this.#putBatches(segment, batches, growth.sizeBytes)
     await this.#put(segment.indexPath(this.directory), [block], block.length, growth.indexBytes)
     if (growth.sizeBytes === 0) this.madeFiles = true
     growth.chunks.push(chunk)
@@ -66,6 +70,23 @@ export class SegmentWriter {
     growth.indexBytes += block.length
     growth.endOffset = chunk.endOffset
     growth.maxTimestampMs = Math.max(growth.maxTimestampMs, chunk.maxTimestampMs)
+  }
+
+  /** Leaves out the large batches that are in their place already. */
+  async #putBatches(segment: Segment, batches: ReadonlyArray<Uint8Array>, position: number): Promise<void> {
+    const path = segment.logPath(this.directory)
+    const offsetByPosition = new Map(this.large.referencesInto(segment)?.map((one) => [one.position, baseOffsetOf(one)]))
+    let [first, start, end] = [0, position, position]
+    for (let index = 0; index < batches.length; index++) {
+      const batch = batches[index]
+      if (offsetByPosition.size > 0 && offsetByPosition.get(end) === batchBaseOffset(batch)) {
+        if (end > start) await this.#put(path, batches.slice(first, index), end - start, start)
+        first = index + 1
+        start = end + batch.length
+      }
+      end += batch.length
+    }
+    if (end > start) await this.#put(path, batches.slice(first), end - start, start)
   }
 
   #put(path: string, pieces: ReadonlyArray<Uint8Array>, bytes: number, position: number): Promise<void> {
@@ -95,7 +116,7 @@ export class SegmentWriter {
   /** Makes what was written durable; `both` also the index. */
   async sync(growth: SegmentGrowth, files: "log" | "both"): Promise<void> {
     const segment = growth.segment
-    await this.handles.use(segment.logPath(this.directory), "write", (file) => this.disk.sync(file))
+    await this.large.syncFile(segment)
     if (files === "both") await this.syncIndex(segment)
   }
 

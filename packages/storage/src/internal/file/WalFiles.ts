@@ -13,6 +13,8 @@ const zerosBytes = 1024 * 1024
 export class WalFile {
   /** Where the next frame goes; 0 while the header is not written. */
   position = 0
+  /** Bytes that its references stand for. They count as its content, so that tails and the work of a start stay bounded. */
+  referencedBytes = 0
   /** Up to where the file is synced. */
   durable = 0
   /** True when nothing more may be written, because a failed write left bytes behind. */

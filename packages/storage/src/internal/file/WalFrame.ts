@@ -21,7 +21,8 @@
  * |  8 | salt     | uint32 | the file's                                                                       |
  * | 12 | shard    | uint32 | number of the shard                                                              |
  * | 16 | durable  | uint32 | the position up to which this file was synced when the frame was written         |
- * | 20 | kind     | uint8  | see `frameKind`; three zero bytes follow                                         |
+ * | 20 | kind     | uint8  | see `frameKind`                                                                  |
+ * | 21 | synced   | uint8  | 1: all batches that earlier frames refer to were synced; two zero bytes follow   |
  * | 24 | payload  |        | padded with zeros to a multiple of eight                                         |
  *
  * The rest of a batch is covered by the batch's own checksum. Files are reused without wiping them; what an earlier life left carries
@@ -38,8 +39,9 @@ const secondHeaderAt = 32
 /**
  * `batch`: a record batch. `created`: the shard's name in UTF-8. `removed`: nothing. `trimmed`: the new start offset, int64.
  * `mark`: nothing; written when the log falls silent, so that the last batches too are known to have been synced.
+ * `reference`: a `BatchReference`; only with a catalog of format 2.
  */
-export const frameKind = { batch: 1, created: 2, removed: 3, trimmed: 4, mark: 5 } as const
+export const frameKind = { batch: 1, created: 2, removed: 3, trimmed: 4, mark: 5, reference: 6 } as const
 export type FrameKind = (typeof frameKind)[keyof typeof frameKind]
 
 export interface WalHeader {
@@ -95,13 +97,20 @@ export interface FrameFields {
 }
 
 /** Writes the 24 bytes before a payload. */
-export const writeFrameHeader = (target: Uint8Array, at: number, frame: FrameFields, salt: number, durable: number): void => {
+export const writeFrameHeader = (
+  target: Uint8Array,
+  at: number,
+  frame: FrameFields,
+  salt: number,
+  durable: number,
+  referencesSynced = false
+): void => {
   const payload = frame.payload
   putUint32(target, at + 4, payload.length)
   putUint32(target, at + 8, salt)
   putUint32(target, at + 12, frame.shardNumber)
   putUint32(target, at + 16, durable)
-  putUint32(target, at + 20, frame.kind << 24)
+  putUint32(target, at + 20, (frame.kind << 24) | (referencesSynced ? 1 << 16 : 0))
   const crc = crc32c(target, at + 4, at + frameHeaderSizeBytes)
   putUint32(target, at, crc32c(payload, 0, coveredBytes(frame.kind, payload.length), crc))
 }
@@ -116,6 +125,16 @@ const checkFrame = (bytes: Buffer, at: number, salt: number): number => {
   return bytes.readUInt32BE(at) === crc32c(bytes, start, start + coveredBytes(bytes[at + 20], size), crc) ? size : -1
 }
 
+export interface ScannedFrame {
+  readonly kind: number
+  readonly shardNumber: number
+  /** Where its payload is in the file. */
+  readonly start: number
+  readonly end: number
+  readonly durable: number
+  readonly referencesSynced: boolean
+}
+
 export interface WalScan {
   /** Where the good frames end. */
   readonly end: number
@@ -128,12 +147,12 @@ export interface WalScan {
  *
  * `end` is where they must end when the next file says so; undefined for the last file.
  */
-export const scanWal = (
+export const scanWal = async (
   bytes: Buffer,
   header: WalHeader,
   end: number | undefined,
-  visit: (kind: number, shardNumber: number, payloadStart: number, payloadEnd: number) => void
-): WalScan => {
+  visit: (frame: ScannedFrame) => Promise<void> | undefined
+): Promise<WalScan> => {
   const limit = end ?? bytes.length
   let at = walHeaderSizeBytes
   while (at < limit) {
@@ -142,7 +161,9 @@ export const scanWal = (
     const start = at + frameHeaderSizeBytes
     const kind = bytes[at + 20]
     if (kind === frameKind.batch && validateBatch(bytes, start, start + size, "stored") !== undefined) break
-    visit(kind, bytes.readUInt32BE(at + 12), start, start + size)
+    const [shardNumber, durable] = [bytes.readUInt32BE(at + 12), bytes.readUInt32BE(at + 16)]
+    const visiting = visit({ kind, shardNumber, start, end: start + size, durable, referencesSynced: bytes[at + 21] === 1 })
+    if (visiting !== undefined) await visiting
     at += frameSizeBytes(size)
   }
   if (end !== undefined) return { end: at, damagedAt: at === end ? undefined : at }

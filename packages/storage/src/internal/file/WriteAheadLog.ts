@@ -28,6 +28,12 @@ export interface WalEntry extends FrameFields {
 }
 
 export interface WalOwner<E extends WalEntry> {
+  /** What the log holds for an entry: the entry itself, or a smaller frame that refers to what the owner has just written elsewhere. */
+  frameOf(entry: E): FrameFields
+  /** Whether all that frames refer to is durable. */
+  readonly areReferencesSynced: boolean
+  /** Makes durable what frames refer to, as far as these entries promise it. */
+  syncReferenced(entries: ReadonlyArray<E> | "all"): Promise<void>
   /** These are as durable as they asked to be. */
   stored(entries: ReadonlyArray<E>): void
   /** These, all that were not stored, are refused. Returns the ones to keep and write first when there is space again. */
@@ -103,7 +109,8 @@ export class WriteAheadLog<E extends WalEntry> {
     if (this.#busy || this.error !== undefined) return
     const current = this.files.current
     if (this.#gathered.length === 0) {
-      if (this.#syncDue && current !== undefined && current.durable < current.position) this.#sync([])
+      if (this.#syncDue && current !== undefined && (current.durable < current.position || !this.owner.areReferencesSynced))
+        this.#sync([])
       else this.#wakeClose?.()
       return
     }
@@ -115,33 +122,39 @@ export class WriteAheadLog<E extends WalEntry> {
       bytes += size
       count++
     }
-    if (current === undefined || current.sealed || current.position + bytes > current.sizeBytes) {
+    if (current === undefined || current.sealed || current.position + current.referencedBytes + bytes > current.sizeBytes) {
       this.#busy = true
       void this.#roll()
       return
     }
     const group = count === this.#gathered.length ? this.#gathered : this.#gathered.slice(0, count)
     this.#gathered = count === this.#gathered.length ? [] : this.#gathered.slice(count)
+    let writtenBytes: number
     try {
-      this.#write(group)
+      writtenBytes = this.#write(group)
     } catch (error) {
       void this.#writeFailed(group, error)
       return
     }
     this.gatheredBytes -= bytes - (current.position === 0 ? walHeaderSizeBytes : 0)
-    current.position += bytes
+    current.position += writtenBytes
+    current.referencedBytes += bytes - writtenBytes
     this.#written(group)
   }
 
-  /** Writes a group at the position of the current file. */
-  #write(group: ReadonlyArray<E>): void {
+  /** Writes a group at the position of the current file; returns its bytes. */
+  #write(group: ReadonlyArray<E>): number {
     const current = this.files.current as NonNullable<typeof this.files.current>
     const buffers: Array<Uint8Array> = current.position === 0 ? [current.header()] : []
     let slab = this.#slab
     let from = 0
     let at = 0
+    let bytes = current.position === 0 ? walHeaderSizeBytes : 0
     for (const entry of group) {
-      const payload = entry.payload
+      const referencesSynced = this.owner.areReferencesSynced
+      const frame = this.owner.frameOf(entry)
+      const payload = frame.payload
+      bytes += frameSizeBytes(payload.length)
       const size = payload.length <= copyBytesMax ? frameSizeBytes(payload.length) : frameHeaderSizeBytes
       if (at + size > slab.length) {
         if (at > from) buffers.push(slab.subarray(from, at))
@@ -149,7 +162,7 @@ export class WriteAheadLog<E extends WalEntry> {
         from = 0
         at = 0
       }
-      writeFrameHeader(slab, at, entry, current.salt, current.durable)
+      writeFrameHeader(slab, at, frame, current.salt, current.durable, referencesSynced)
       at += frameHeaderSizeBytes
       if (payload.length <= copyBytesMax) {
         slab.set(payload, at)
@@ -164,6 +177,7 @@ export class WriteAheadLog<E extends WalEntry> {
     }
     if (at > from) buffers.push(slab.subarray(from, at))
     writevFully(this.disk, current.file, buffers, current.position)
+    return bytes
   }
 
   /** How late a sync may be from now on, of what waits for one too. */
@@ -203,8 +217,12 @@ export class WriteAheadLog<E extends WalEntry> {
     const start = performance.now()
     this.#busy = true
     this.#syncing = true
+    const referenced = this.owner.areReferencesSynced ? undefined : this.owner.syncReferenced(this.#syncDue ? "all" : group)
     this.#syncDue = false
-    this.disk.sync(current.file).then(
+    const own = this.disk.sync(current.file)
+    const synced =
+      referenced === undefined ? own : Promise.allSettled([own, referenced]).then(() => Promise.all([own, referenced]))
+    synced.then(
       () => {
         this.#syncing = false
         const bytes = position - current.durable
@@ -223,8 +241,9 @@ export class WriteAheadLog<E extends WalEntry> {
   /** Notes, without waiting for it, that all so far is durable. */
   #mark(): void {
     const current = this.files.current as NonNullable<typeof this.files.current>
-    if (current.sealed || current.position + frameHeaderSizeBytes > current.sizeBytes) return
-    writeFrameHeader(this.#slab, 0, { kind: frameKind.mark, shardNumber: 0, payload: noBytes }, current.salt, current.durable)
+    if (current.sealed || current.position === 0 || current.position + frameHeaderSizeBytes > current.sizeBytes) return
+    const mark = { kind: frameKind.mark, shardNumber: 0, payload: noBytes }
+    writeFrameHeader(this.#slab, 0, mark, current.salt, current.durable, this.owner.areReferencesSynced)
     try {
       writevFully(this.disk, current.file, [this.#slab.subarray(0, frameHeaderSizeBytes)], current.position)
       current.position += frameHeaderSizeBytes
@@ -323,6 +342,11 @@ export class WriteAheadLog<E extends WalEntry> {
   fence(cause: unknown): void {
     if (this.#syncing) this.#fenceAfterSync = cause
     else this.#fence([], cause)
+  }
+
+  /** Takes nothing until `resume`. Only before the first append. */
+  suspend(cause: unknown): void {
+    this.#full([], cause)
   }
 
   /** Says that writing behind finds no space; where the log waits for a file, it is full. */

@@ -72,16 +72,19 @@ export class WriteBehind {
     const limit = shard.committed
     while (!shard.removed && shard.stored < limit && this.goOn()) {
       const segment = await this.#growing(shard)
-      let run = this.#run(shard, shard.stored, limit)
+      const run = this.#run(shard, shard.stored, limit)
       if (segment === undefined || run.length === 0) break
-      const growth = new SegmentGrowth(segment)
-      const bytesMax = Math.min(segment.sizeBytes + syncBytesMax, this.#segmentBytes(shard))
-      do {
-        await this.writer.write(growth, run)
-        run = this.#run(shard, growth.endOffset, limit)
-      } while (run.length > 0 && growth.sizeBytes < bytesMax && this.isAwaited() && !shard.removed && this.goOn())
-      await this.writer.sync(growth, "log")
       const isNew = segment.sizeBytes === 0
+      if (batchBaseOffset(run[0]) !== segment.endOffset) {
+        if (isNew || this.writer.large.referencesInto(segment) !== undefined) continue
+        segment.hasGap = true
+      }
+      shard.flushed = segment
+      const growth = await this.#write(shard, segment, run, limit).catch((error) => {
+        shard.flushed = undefined
+        throw error
+      })
+      shard.flushed = undefined
       if (shard.removed) {
         if (isNew) shard.host.discard([segment])
         break
@@ -97,16 +100,33 @@ export class WriteBehind {
     if (shard.tail.count === 0) this.dirty.delete(shard)
   }
 
+  /** Writes a run, and more where the log waits for it, and syncs them. */
+  async #write(shard: FileShard, segment: Segment, first: Array<Uint8Array>, limit: number): Promise<SegmentGrowth> {
+    const growth = new SegmentGrowth(segment)
+    const bytesMax = Math.min(segment.sizeBytes + syncBytesMax, this.segmentBytes(shard))
+    for (let run = first; ; ) {
+      await this.writer.write(growth, run)
+      const { endOffset } = growth
+      run = this.#run(shard, endOffset, limit)
+      if (run.length === 0 || batchBaseOffset(run[0]) !== endOffset || shard.removed || !this.goOn()) break
+      if (growth.sizeBytes >= bytesMax || this.writer.large.nextFileAt(shard, endOffset) === endOffset) break
+      // Large batches are in the system's cache already: smaller syncs would not shorten the first.
+      if (!this.isAwaited() && this.writer.large.referencesInto(segment) === undefined) break
+    }
+    await this.writer.sync(growth, "log")
+    return growth
+  }
+
   /** Whether the active segment of a compacted shard is full or old. The tail counts: on a quiet node it never gets to a checkpoint. */
   isRollDue(shard: FileShard): boolean {
     const last = shard.segments.at(-1)
     const growing = last?.sealed === false ? last : undefined
     const bytes = (growing?.sizeBytes ?? 0) + shard.tail.sizeBytes
     const ageMs = this.options.now() - (growing?.openedAtMs ?? shard.tailSinceMs)
-    return bytes > 0 && (bytes >= this.#segmentBytes(shard) || ageMs > rollMsOf(shard.options))
+    return bytes > 0 && (bytes >= this.segmentBytes(shard) || ageMs > rollMsOf(shard.options))
   }
 
-  #segmentBytes(shard: FileShard): number {
+  segmentBytes(shard: FileShard): number {
     const { cleanup, segmentBytes } = shard.options
     if (segmentBytes !== undefined) return segmentBytes
     return compacts(cleanup) ? this.options.compactSegmentBytes : this.options.segmentBytes
@@ -116,12 +136,20 @@ export class WriteBehind {
   async #growing(shard: FileShard): Promise<Segment | undefined> {
     const last = shard.segments[shard.segments.length - 1]
     if (last !== undefined && !last.sealed) {
-      if (last.sizeBytes < this.#segmentBytes(shard)) return last
+      if (this.#takesMore(shard, last)) return last
       await this.seal(last)
     }
     if (shard.tail.count === 0) return undefined
     const openedAtMs = compacts(shard.options.cleanup) ? shard.tailSinceMs : this.options.now()
     return new Segment(shard.number, batchBaseOffset(shard.tail.at(0)), 0, openedAtMs)
+  }
+
+  /** Follows where large batches were written, so that they need not be written again. */
+  #takesMore(shard: FileShard, segment: Segment): boolean {
+    const { large } = this.writer
+    const next = shard.tail.firstOffset(shard.stored)
+    if (next !== segment.endOffset && large.referencesInto(segment) !== undefined) return false
+    return large.isAhead(segment) || (segment.sizeBytes < this.segmentBytes(shard) && large.nextFileAt(shard, next) !== next)
   }
 
   /** Ends a segment: nothing more is added to it. */
@@ -130,13 +158,15 @@ export class WriteBehind {
     segment.sealed = true
   }
 
-  /** The next batches of the tail from `offset` on, at most a chunk. */
+  /** The next batches of the tail from `offset` on, at most a chunk, and none of the next file. */
   #run(shard: FileShard, offset: number, limit: number): Array<Uint8Array> {
     const run: Array<Uint8Array> = []
+    const nextFileAt = this.writer.large.nextFileAt(shard, offset + 1)
     let bytes = 0
     for (let index = shard.tail.indexOf(offset); index < shard.tail.count; index++) {
       const batch = shard.tail.at(index)
       if (batchEndOffset(batch) > limit || (run.length > 0 && bytes + batch.length > chunkBytes)) break
+      if (run.length > 0 && batchBaseOffset(batch) >= nextFileAt) break
       run.push(batch)
       bytes += batch.length
     }

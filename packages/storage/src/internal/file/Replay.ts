@@ -1,0 +1,132 @@
+/**
+ * Applies the frames of the write-ahead log to the shards of the catalog.
+ *
+ * A power loss can keep a reference and take the batch it refers to. That shard is then cut there, and the others go on: what follows
+ * in it cannot have been synced. If a later frame shows that the batch was synced, it is damaged, not lost.
+ */
+import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { shardIdFromString } from "@effectmq/schemas/ShardId"
+import { DiskError, readFully, writeFully } from "../../Disk.js"
+import type { ShardOptions } from "../../Shard.js"
+import { type BatchReference, baseOffsetOf, decodeReference, endPositionOf, isReferenced } from "./BatchReference.js"
+import type { Catalog, Cut } from "./Catalog.js"
+import type { FileLog } from "./FileLog.js"
+import type { FileShard } from "./FileShard.js"
+import { Segment } from "./Segment.js"
+import { corrupt } from "./StorageFailure.js"
+import { frameKind, type ScannedFrame } from "./WalFrame.js"
+
+/** How a shard is kept until its owner opens it and says so. */
+export const optionsUntilOpened: ShardOptions = { durability: "fsync", cleanup: "delete" }
+
+/** One file of the log. */
+export interface WalPart {
+  readonly path: string
+  readonly sequence: number
+  readonly bytes: Buffer
+}
+
+interface MissingBatch {
+  readonly path: string
+  readonly reference: BatchReference
+  /** Where the reference is in the log. */
+  readonly sequence: number
+  readonly position: number
+}
+
+export class Replay {
+  /** Those that this start has made. */
+  readonly cuts: Array<Cut> = []
+  readonly #missing: Array<MissingBatch> = []
+  readonly #foundByPath = new Map<string, Array<{ readonly batch: Buffer; readonly position: number }>>()
+
+  constructor(
+    readonly log: FileLog,
+    readonly catalog: Catalog,
+    readonly lastSequence: number
+  ) {}
+
+  /** Returns a promise where a batch has to be read. */
+  frame(part: WalPart, frame: ScannedFrame): Promise<void> | undefined {
+    const { kind, shardNumber: number } = frame
+    const payload = part.bytes.subarray(frame.start, frame.end)
+    const where = () => `${frame.start} of ${part.path}`
+    this.#checkMissing(part, frame)
+    if (kind === frameKind.mark) return
+    const shard = this.log.shardsByNumber.get(number)
+    if (kind === frameKind.created) {
+      const name = payload.toString("utf8")
+      const id = shardIdFromString(name)
+      // A number that the catalog has passed and does not hold was removed later.
+      if (shard !== undefined || number < this.catalog.nextShardNumber) return
+      if (id === undefined || this.log.shardsByName.has(name)) throw corrupt(`the shard made at ${where()} has no fitting name`)
+      this.log.add(id, number, optionsUntilOpened)
+      return
+    }
+    if (shard === undefined) {
+      if (number >= this.log.nextShardNumber) throw corrupt(`the frame at ${where()} is of a shard that was never made`)
+      return
+    }
+    const cut = this.#cutOffset(number, part.sequence)
+    if (kind === frameKind.removed) this.log.forget(shard)
+    else if (kind === frameKind.trimmed) shard.trimNow(Math.min(Number(payload.readBigInt64BE(0)), shard.committed, cut))
+    else if (kind === frameKind.batch) {
+      if (batchBaseOffset(payload) < cut && !shard.replay(Buffer.from(payload))) throw gapAt(where())
+    } else if (kind === frameKind.reference) {
+      const reference = decodeReference(payload)
+      if (baseOffsetOf(reference) < cut && reference.endOffset > shard.end) return this.#follow(shard, reference, part, frame)
+    } else throw corrupt(`the frame at ${where()} is of kind ${kind}, which this version does not know`)
+    return undefined
+  }
+
+  /** From which offset on a shard's frames in this part of the log do not count. */
+  #cutOffset(number: number, sequence: number): number {
+    let offset = Number.POSITIVE_INFINITY
+    for (const cuts of [this.log.cuts, this.cuts]) {
+      for (const cut of cuts) if (cut.shardNumber === number && sequence <= cut.walSequence) offset = Math.min(offset, cut.offset)
+    }
+    return offset
+  }
+
+  #checkMissing({ sequence }: WalPart, { durable, referencesSynced }: ScannedFrame): void {
+    for (const missing of this.#missing) {
+      const isLogSynced = sequence > missing.sequence || durable > missing.position
+      if (referencesSynced || (missing.reference.isSynced && isLogSynced)) {
+        throw corrupt(`${missing.path} is damaged at ${missing.reference.position}, in what was once synced`)
+      }
+    }
+  }
+
+  async #follow(shard: FileShard, reference: BatchReference, part: WalPart, frame: ScannedFrame): Promise<void> {
+    const { disk, handles, large, segmentsDirectory } = this.log
+    const { position } = reference
+    const path = new Segment(shard.number, reference.segmentBase, 0, 0).logPath(segmentsDirectory)
+    const batch = Buffer.allocUnsafe(endPositionOf(reference) - position)
+    const count = await handles
+      .use(path, "read", (file) => readFully(disk, file, batch, position))
+      .catch((error) => (error instanceof DiskError && error.code === "ENOENT" ? 0 : Promise.reject(error)))
+    if (count < batch.length || !isReferenced(reference, batch)) {
+      this.#missing.push({ path, reference, sequence: part.sequence, position: frame.start })
+      this.cuts.push({ shardNumber: shard.number, walSequence: this.lastSequence, offset: baseOffsetOf(reference) })
+      return
+    }
+    if (!shard.replay(batch)) throw gapAt(`${frame.start} of ${part.path}`)
+    large.restore(shard, reference)
+    const found = this.#foundByPath.get(path) ?? []
+    found.push({ batch, position })
+    this.#foundByPath.set(path, found)
+  }
+
+  /** Referenced batches may be in the system's cache only, like the end of the log: they too are written once more and synced. */
+  async syncReferenced(): Promise<void> {
+    const { disk, handles } = this.log
+    for (const [path, found] of this.#foundByPath) {
+      await handles.use(path, "write", async (file) => {
+        for (const { batch, position } of found) await writeFully(disk, file, batch, position)
+        await disk.sync(file)
+      })
+    }
+  }
+}
+
+const gapAt = (where: string) => corrupt(`the batch at ${where} does not follow what its shard has`)
