@@ -9,6 +9,7 @@ import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
+import { guard } from "./internal/guard.js"
 import { type MemoryEntry, type MemoryHost, MemoryShard } from "./internal/MemoryShard.js"
 import { compacts, type ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
@@ -31,7 +32,6 @@ class MemoryLog implements MemoryHost {
   readonly batchBytesMax: number
   bytes = 0
   closed = false
-  #round = 0
   #cleaning = Promise.resolve()
   #pending: Array<{ readonly shard: MemoryShard; readonly entry: MemoryEntry }> = []
   readonly #commitTask = () => this.#commit()
@@ -78,25 +78,11 @@ class MemoryLog implements MemoryHost {
   #commit(): void {
     const pending = this.#pending
     this.#pending = []
-    const round = ++this.#round
-    for (const { shard, entry } of pending) shard.commit(entry)
-    for (const { entry } of pending) this.#guard(() => entry.done(undefined, entry.baseOffset))
+    for (const { shard, entry } of pending) shard.committed = entry.endOffset
+    for (const { entry } of pending) guard(() => entry.done(undefined, entry.baseOffset))
     for (const { shard } of pending) {
-      if (shard.toldInRound === round) continue
-      shard.toldInRound = round
-      shard.tell(this.#guard)
+      if (!shard.notify()) continue
       if (shard.options.retentionBytes !== undefined && shard.sizeBytes() > shard.options.retentionBytes) shard.retain(this.now())
-    }
-  }
-
-  /** A listener that throws is a bug of its owner: it goes to the process's handler and harms nobody else here. */
-  readonly #guard = (run: () => void): void => {
-    try {
-      run()
-    } catch (error) {
-      setImmediate(() => {
-        throw error
-      })
     }
   }
 

@@ -4,6 +4,7 @@
 import { batchBaseOffset, batchCompression, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadOptions, ReadResult } from "../Shard.js"
+import type { RetainedRun } from "./Retention.js"
 
 /** With a key filter, how many bytes one call looks through before it gives the event loop back. */
 const filterBytesMax = 1024 * 1024
@@ -106,6 +107,16 @@ export class BatchTail {
     this.#head = 0
     this.sizeBytes = 0
     for (const batch of batches) this.sizeBytes += batch.length
+  }
+
+  /** The batches that end at `limitOffset` or before, for retention and compaction. */
+  *runs(limitOffset: number): Iterable<RetainedRun> {
+    for (let index = 0; index < this.count; index++) {
+      const batch = this.at(index)
+      const endOffset = batchEndOffset(batch)
+      if (endOffset > limitOffset) return
+      yield { endOffset, sizeBytes: batch.length, maxTimestampMs: batchMaxTimestampMs(batch) }
+    }
   }
 
   /** Batches from `fromOffset` on that end at `limitOffset` or before. With a filter it may stop early without having found any. */

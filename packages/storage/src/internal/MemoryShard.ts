@@ -2,17 +2,12 @@
  * A shard that is only in memory. What is appended is committed before the microtask queue is done.
  */
 import { withKeyTest } from "../KeyPatterns.js"
-import {
-  batchEndOffset,
-  batchLastOffsetDelta,
-  batchMaxTimestampMs,
-  setBaseOffset,
-  validateBatch
-} from "@effectmq/schemas/record/RecordBatch"
+import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { type AppendCallback, type ReadOptions, type ReadResult, retains, type Shard, type ShardOptions } from "../Shard.js"
-import { OffsetOutOfRange, StorageError, type StorageErrorReason } from "../StorageError.js"
+import { type OffsetOutOfRange, StorageError } from "../StorageError.js"
+import { BaseShard } from "./BaseShard.js"
 import { BatchTail } from "./BatchTail.js"
 import { CompactionPass } from "./compaction/CompactionPass.js"
 import { dueCompactionEnd } from "./compaction/CompactionPolicy.js"
@@ -38,108 +33,47 @@ export interface MemoryEntry {
   readonly done: AppendCallback
 }
 
-export class MemoryShard implements Shard {
+export class MemoryShard extends BaseShard implements Shard {
   readonly #tail = new BatchTail()
-  removed = false
-  toldInRound = 0
-  #start = 0
-  #committed = 0
-  #end = 0
   /** What lies before was left by a compaction. */
   cleanEnd = 0
-  tombstonesDueMs: number | undefined
-  #listeners: Array<(committedOffset: number) => void> = []
 
   constructor(
     readonly host: MemoryHost,
-    readonly id: ShardId,
-    public options: ShardOptions
-  ) {}
-
-  startOffset(): number {
-    return this.#start
-  }
-
-  committedOffset(): number {
-    return this.#committed
-  }
-
-  endOffset(): number {
-    return this.#end
+    id: ShardId,
+    options: ShardOptions
+  ) {
+    super(id, options, host.batchBytesMax)
   }
 
   sizeBytes(): number {
     return this.#tail.sizeBytes
   }
 
-  append(batch: Uint8Array, done: AppendCallback): number {
-    return this.#append(batch, done, "fresh")
+  protected refusal(sizeBytes: number): StorageError | undefined {
+    const { bytesMax, closed } = this.host
+    if (closed) return new StorageError({ reason: "closed", message: "the storage engine was closed" })
+    if (this.host.bytes + sizeBytes > bytesMax) this.host.makeRoom()
+    if (this.host.bytes + sizeBytes <= bytesMax) return undefined
+    return new StorageError({ reason: "full", message: `the memory engine holds at most ${bytesMax} bytes` })
   }
 
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.#append(batch, done, "stored")
-  }
-
-  #append(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
-    const refusal = this.#refusal(batch, kind)
-    if (refusal !== undefined) {
-      const error = new StorageError(refusal)
-      queueMicrotask(() => done(error, -1))
-      return -1
-    }
-    const baseOffset = this.#end
-    setBaseOffset(batch, baseOffset)
-    this.#end = baseOffset + batchLastOffsetDelta(batch) + 1
+  protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {
     this.#tail.push(batch)
     this.host.bytes += batch.length
-    this.host.soon(this, { baseOffset, endOffset: this.#end, done })
-    return baseOffset
-  }
-
-  #refusal(
-    batch: Uint8Array,
-    kind: "fresh" | "stored"
-  ): { readonly reason: StorageErrorReason; readonly message: string } | undefined {
-    const { batchBytesMax, bytesMax } = this.host
-    if (this.removed || this.host.closed) return { reason: "closed", message: "the shard or its engine is closed" }
-    if (batch.length > batchBytesMax) return { reason: "too-large", message: `a batch has at most ${batchBytesMax} bytes` }
-    const problem = validateBatch(batch, 0, batch.length, kind)
-    if (problem !== undefined) return { reason: "malformed", message: `no valid record batch: ${problem}` }
-    if (this.host.bytes + batch.length > bytesMax) this.host.makeRoom()
-    if (this.host.bytes + batch.length > bytesMax)
-      return { reason: "full", message: `the memory engine holds at most ${bytesMax} bytes` }
-    return undefined
-  }
-
-  commit(entry: MemoryEntry): void {
-    this.#committed = entry.endOffset
-  }
-
-  tell(guard: (run: () => void) => void): void {
-    for (const listener of this.#listeners) guard(() => listener(this.#committed))
+    this.host.soon(this, { baseOffset, endOffset: this.end, done })
   }
 
   read(fromOffset: number, given: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     const options = withKeyTest(given)
     const attempt: Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> = Effect.suspend(() => {
-      if (this.removed) return Effect.fail(new StorageError({ reason: "closed", message: "the shard was removed" }))
-      if (fromOffset < this.#start || fromOffset > this.#committed || !Number.isInteger(fromOffset)) {
-        return Effect.fail(
-          new OffsetOutOfRange({ offset: fromOffset, startOffset: this.#start, committedOffset: this.#committed })
-        )
-      }
-      const result = this.#tail.read(fromOffset, this.#committed, options)
-      if (result.batches.length > 0 || result.nextOffset >= this.#committed) return Effect.succeed(result)
-      return Effect.zipRight(Effect.yieldNow(), this.read(Math.max(result.nextOffset, this.#start), options))
+      const refusal = this.readRefusal(fromOffset)
+      if (refusal !== undefined) return Effect.fail(refusal)
+      const result = this.#tail.read(fromOffset, this.committed, options)
+      if (result.batches.length > 0 || result.nextOffset >= this.committed) return Effect.succeed(result)
+      return Effect.zipRight(Effect.yieldNow(), this.read(Math.max(result.nextOffset, this.start), options))
     })
     return attempt
-  }
-
-  onCommitted(listener: (committedOffset: number) => void): () => void {
-    this.#listeners = [...this.#listeners, listener]
-    return () => {
-      this.#listeners = this.#listeners.filter((one) => one !== listener)
-    }
   }
 
   trim(offset: number): Effect.Effect<void> {
@@ -147,39 +81,28 @@ export class MemoryShard implements Shard {
   }
 
   trimNow(offset: number): void {
-    this.#start = Math.max(this.#start, Math.min(offset, this.#committed))
+    this.start = Math.max(this.start, Math.min(offset, this.committed))
     const before = this.#tail.sizeBytes
     // All that end at the start or before.
-    this.#tail.dropFirst(this.#tail.indexOf(this.#start))
+    this.#tail.dropFirst(this.#tail.indexOf(this.start))
     this.host.bytes += this.#tail.sizeBytes - before
   }
 
   offsetForTimestamp(timestampMs: number): Effect.Effect<number> {
-    return Effect.sync(() =>
-      Math.max(this.#start, this.#tail.offsetForTimestamp(timestampMs, this.#committed) ?? this.#committed)
-    )
-  }
-
-  *#runs(): Iterable<{ endOffset: number; sizeBytes: number; maxTimestampMs: number }> {
-    for (let index = 0; index < this.#tail.count; index++) {
-      const batch = this.#tail.at(index)
-      const endOffset = batchEndOffset(batch)
-      if (endOffset > this.#committed) return
-      yield { endOffset, sizeBytes: batch.length, maxTimestampMs: batchMaxTimestampMs(batch) }
-    }
+    return Effect.sync(() => Math.max(this.start, this.#tail.offsetForTimestamp(timestampMs, this.committed) ?? this.committed))
   }
 
   /** Applies retention by age and size. */
   retain(nowMs: number): void {
     const { retentionMs, retentionBytes, cleanup } = this.options
     if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return
-    const cut = retentionCut(this.#runs(), this.#tail.sizeBytes, { retentionMs, retentionBytes, nowMs })
+    const cut = retentionCut(this.#tail.runs(this.committed), this.#tail.sizeBytes, { retentionMs, retentionBytes, nowMs })
     if (cut !== undefined) this.trimNow(cut)
   }
 
   /** Leaves only the newest committed record of every key, where that is due. */
   async compact(which: "due" | "all", tombstoneRetentionMs: number, nowMs: number): Promise<void> {
-    const limit = await dueCompactionEnd(this, this.#runs(), which, nowMs)
+    const limit = await dueCompactionEnd(this, this.#tail.runs(this.committed), which, nowMs)
     if (limit === undefined) return
     const sources = Array.from({ length: this.#tail.indexOf(limit) }, (_, index) => this.#tail.at(index))
     const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs, tombstoneRetentionMs })
@@ -191,7 +114,7 @@ export class MemoryShard implements Shard {
     }
     if (this.removed) return
     const before = this.#tail.sizeBytes
-    const batches = kept.filter((batch) => batchEndOffset(batch) > this.#start)
+    const batches = kept.filter((batch) => batchEndOffset(batch) > this.start)
     for (let index = this.#tail.indexOf(limit); index < this.#tail.count; index++) batches.push(this.#tail.at(index))
     this.#tail.replace(batches)
     this.cleanEnd = pass.endOffset

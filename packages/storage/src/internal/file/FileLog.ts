@@ -13,6 +13,7 @@ import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { DiskService } from "../../Disk.js"
 import { compacts, retains, type ShardOptions } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
+import { guard } from "../guard.js"
 import { retentionCut } from "../Retention.js"
 import { type Catalog, type CatalogFormat, type Cut, saveCatalog } from "./Catalog.js"
 import { Compaction } from "./Compaction.js"
@@ -65,7 +66,6 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   /** Segments whose files stay for a copy that is being made. */
   #held: Array<Segment> | undefined
   #garbage: Array<Segment> = []
-  #group = 0
   #checkpoint: Promise<void> | undefined
   #checkpointAgain = false
   #flushing: Promise<unknown> = Promise.resolve()
@@ -206,7 +206,6 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   stored(entries: ReadonlyArray<LogEntry>): void {
-    const group = ++this.#group
     const nowMs = performance.now()
     for (const entry of entries) {
       if (entry.kind !== frameKind.batch) continue
@@ -216,13 +215,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     }
     for (const entry of entries) {
       const done = entry.done
-      if (done !== undefined) this.#guard(() => done(undefined, entry.baseOffset))
+      if (done !== undefined) guard(() => done(undefined, entry.baseOffset))
     }
-    for (const { kind, shard } of entries) {
-      if (kind !== frameKind.batch || shard.toldInGroup === group) continue
-      shard.toldInGroup = group
-      shard.tell(this.#guard)
-    }
+    for (const { kind, shard } of entries) if (kind === frameKind.batch) shard.notify()
   }
 
   refused(entries: ReadonlyArray<LogEntry>, error: StorageError): Array<LogEntry> {
@@ -235,7 +230,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     }
     for (const entry of entries) {
       const done = entry.done
-      if (done !== undefined) this.#guard(() => done(error, -1))
+      if (done !== undefined) guard(() => done(error, -1))
     }
     return kept
   }
@@ -246,17 +241,6 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   synced(seconds: number, bytes: number): void {
     this.hooks.synced(seconds, bytes)
-  }
-
-  /** A listener that throws is a bug of its owner: it goes to the process's handler and harms nobody else here. */
-  readonly #guard = (run: () => void): void => {
-    try {
-      run()
-    } catch (error) {
-      setImmediate(() => {
-        throw error
-      })
-    }
   }
 
   /** A copy of the log is being made. */

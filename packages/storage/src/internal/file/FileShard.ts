@@ -9,19 +9,14 @@
  */
 import * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import {
-  batchBaseOffset,
-  batchEndOffset,
-  batchLastOffsetDelta,
-  batchMaxTimestampMs,
-  setBaseOffset,
-  validateBatch
-} from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { withKeyTest } from "../../KeyPatterns.js"
 import { keep } from "../../LentBatch.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
-import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { BaseShard } from "../BaseShard.js"
 import { BatchTail } from "../BatchTail.js"
+import type { RetainedRun } from "../Retention.js"
 import type { Segment } from "./Segment.js"
 import type { SegmentReader } from "./SegmentReader.js"
 import { toReadError, toStorageError } from "./StorageFailure.js"
@@ -62,48 +57,30 @@ export interface ShardHost {
   discard(segments: ReadonlyArray<Segment>): void
 }
 
-export class FileShard implements Shard {
+export class FileShard extends BaseShard implements Shard {
   readonly tail = new BatchTail()
   segments: Array<Segment> = []
   /** The segment that is being written behind. If it is new, it is not among `segments` yet. */
   flushed: Segment | undefined
-  removed = false
-  /** The last group in which its listeners were told. */
-  toldInGroup = 0
-  start = 0
   /** What lies before is in segments, or gone. */
   stored = 0
-  committed = 0
-  end = 0
   /** Entries that wait for a sync. */
   unsynced = 0
   /** Wall-clock ms since which the tail has held batches. */
   tailSinceMs = 0
-  tombstonesDueMs: number | undefined
-  #listeners: Array<(committedOffset: number) => void> = []
 
   constructor(
     readonly host: ShardHost,
-    readonly id: ShardId,
+    id: ShardId,
     readonly number: number,
-    public options: ShardOptions
-  ) {}
+    options: ShardOptions
+  ) {
+    super(id, options, host.batchBytesMax)
+  }
 
   /** What lies before was left by a compaction. */
   get cleanEnd(): number {
     return this.segments.findLast(({ clean }) => clean)?.endOffset ?? 0
-  }
-
-  startOffset(): number {
-    return this.start
-  }
-
-  committedOffset(): number {
-    return this.committed
-  }
-
-  endOffset(): number {
-    return this.end
   }
 
   sizeBytes(): number {
@@ -116,47 +93,23 @@ export class FileShard implements Shard {
     return this.host.isCongested()
   }
 
-  append(batch: Uint8Array, done: AppendCallback): number {
-    return this.#append(batch, done, "fresh")
+  protected refusal(): StorageError | undefined {
+    return this.host.refusal()
   }
 
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.#append(batch, done, "stored")
-  }
-
-  #append(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
-    const error = this.host.refusal() ?? this.#batchRefusal(batch, kind)
-    if (error !== undefined) {
-      queueMicrotask(() => done(error, -1))
-      return -1
-    }
-    const baseOffset = this.end
-    setBaseOffset(batch, baseOffset)
-    this.end = baseOffset + batchLastOffsetDelta(batch) + 1
+  protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {
     if (this.tail.count === 0) this.host.dirty(this)
     this.tail.push(batch)
     // While an entry waits for a sync, later ones do too: answers come in offset order.
     const durability = this.unsynced > 0 ? "fsync" : this.options.durability
     if (durability === "fsync") this.unsynced++
     this.host.log(new LogEntry(frameKind.batch, this, batch, durability, baseOffset, this.end, done))
-    return baseOffset
-  }
-
-  #batchRefusal(batch: Uint8Array, kind: "fresh" | "stored"): StorageError | undefined {
-    if (this.removed) return new StorageError({ reason: "closed", message: "the shard was removed" })
-    const bytesMax = this.host.batchBytesMax
-    if (batch.length > bytesMax)
-      return new StorageError({ reason: "too-large", message: `a batch has at most ${bytesMax} bytes` })
-    const problem = validateBatch(batch, 0, batch.length, kind)
-    return problem === undefined
-      ? undefined
-      : new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
   }
 
   read(fromOffset: number, given: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     const options = withKeyTest(given)
     return Effect.suspend((): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> => {
-      const refusal = this.#readRefusal(fromOffset)
+      const refusal = this.readRefusal(fromOffset)
       if (refusal !== undefined) return Effect.fail(refusal)
       if (fromOffset >= this.stored && options.keyFilter === undefined) {
         return Effect.succeed(this.#readTail(fromOffset, options))
@@ -169,14 +122,6 @@ export class FileShard implements Shard {
     const result = this.tail.read(fromOffset, this.committed, options)
     keep(result.batches)
     return result
-  }
-
-  #readRefusal(fromOffset: number): StorageError | OffsetOutOfRange | undefined {
-    if (this.removed) return new StorageError({ reason: "closed", message: "the shard was removed" })
-    if (fromOffset < this.start || fromOffset > this.committed || !Number.isInteger(fromOffset)) {
-      return new OffsetOutOfRange({ offset: fromOffset, startOffset: this.start, committedOffset: this.committed })
-    }
-    return undefined
   }
 
   /** Goes through segments, then the tail, until there is something or nothing is left. */
@@ -194,7 +139,7 @@ export class FileShard implements Shard {
         } catch (error) {
           if (!segment.dropped) throw error
           // Retention or compaction took the segment while it was read.
-          const refusal = this.#readRefusal(offset)
+          const refusal = this.readRefusal(offset)
           if (refusal !== undefined) throw refusal
           continue
         }
@@ -215,18 +160,6 @@ export class FileShard implements Shard {
       else low = middle + 1
     }
     return low
-  }
-
-  onCommitted(listener: (committedOffset: number) => void): () => void {
-    this.#listeners = [...this.#listeners, listener]
-    return () => {
-      this.#listeners = this.#listeners.filter((one) => one !== listener)
-    }
-  }
-
-  /** Tells the listeners; `guard` keeps what one throws from the others. */
-  tell(guard: (run: () => void) => void): void {
-    for (const listener of this.#listeners) guard(() => listener(this.committed))
   }
 
   trim(offset: number): Effect.Effect<void, StorageError> {
@@ -275,14 +208,9 @@ export class FileShard implements Shard {
   }
 
   /** The segments, then the committed batches of the tail, for retention. */
-  *committedRuns(): Iterable<{ endOffset: number; sizeBytes: number; maxTimestampMs: number }> {
+  *committedRuns(): Iterable<RetainedRun> {
     yield* this.segments
-    for (let index = 0; index < this.tail.count; index++) {
-      const batch = this.tail.at(index)
-      const endOffset = batchEndOffset(batch)
-      if (endOffset > this.committed) return
-      yield { endOffset, sizeBytes: batch.length, maxTimestampMs: batchMaxTimestampMs(batch) }
-    }
+    yield* this.tail.runs(this.committed)
   }
 
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {

@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import { keyProblem, type ObjectVersion, type PutCondition } from "../../ObjectStore.js"
 import type { ReadOptions, ReadResult, ShardOptions } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
+import { guard } from "../guard.js"
 import { BlockReader } from "./BlockReader.js"
 import type { DiskCache } from "./DiskCache.js"
 import { type Entry, type Group, type GroupHost, GroupWriter } from "./GroupWriter.js"
@@ -175,7 +176,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     this.writtenAtMs = nowMs
     let count = 0
     for (const { shard, batches, part } of group.parts) {
-      if (part.run === undefined || shard.isRemoved) continue
+      if (part.run === undefined || shard.removed) continue
       shard.commit(part.run)
       shard.looseSinceMs ??= nowMs
       this.blocks.keep(shard.id, part.run, batches)
@@ -184,25 +185,14 @@ export class ObjectLog implements ShardHost, GroupHost {
     if (count > 0) this.runCountByNumber.set(group.number, count)
     else this.emptyNumbers.push(group.number)
     for (const { shard, baseOffset, done } of group.entries)
-      this.guard(() => (shard.isRemoved ? done(closedError(), -1) : done(undefined, baseOffset)))
+      guard(() => (shard.removed ? done(closedError(), -1) : done(undefined, baseOffset)))
     for (const { shard, part } of group.parts) {
-      if (shard.isRemoved) continue
-      if (part.run !== undefined) shard.tell(this.guard)
+      if (shard.removed) continue
+      if (part.run !== undefined) shard.notify()
       shard.forgetBefore(part.startOffset)
     }
     this.hooks.stored(group.bytes.length)
     if (group.number >= this.checkpointDue) void this.checkpoint()
-  }
-
-  /** A listener that throws is a bug of its owner: it goes to the process's handler and harms nobody else here. */
-  private readonly guard = (run: () => void): void => {
-    try {
-      run()
-    } catch (error) {
-      setImmediate(() => {
-        throw error
-      })
-    }
   }
 
   // --- reads
@@ -314,7 +304,7 @@ export class ObjectLog implements ShardHost, GroupHost {
   store(shard: ObjectShard, next: () => Manifest | undefined): Promise<boolean> {
     return shard.inTurn(async () => {
       for (;;) {
-        const manifest = shard.isRemoved || shard.fault !== undefined ? undefined : next()
+        const manifest = shard.removed || shard.fault !== undefined ? undefined : next()
         if (manifest === undefined) return false
         let found: StoredManifest | undefined
         try {
@@ -343,7 +333,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     const shard = this.shardsByName.get(name)
     this.shardsByName.delete(name)
     if (shard !== undefined) {
-      shard.isRemoved = true
+      shard.removed = true
       await shard.inTurn(() => Promise.resolve())
       this.countDown(shard.runs)
     }
@@ -434,7 +424,7 @@ export class ObjectLog implements ShardHost, GroupHost {
 
   sealed(entries: ReadonlyArray<Entry>): void {
     if (this.isClosed) {
-      for (const { done } of entries) this.guard(() => done(closedError(), -1))
+      for (const { done } of entries) guard(() => done(closedError(), -1))
       return
     }
     if (this.hooks.now() - this.openedAtMs > 2 * reopenMsMax) this.reopenMs = 0
@@ -484,6 +474,6 @@ export class ObjectLog implements ShardHost, GroupHost {
     })
     await Effect.runPromise(Effect.timeoutOption(end, timeoutMs).pipe(Effect.catchAllCause(() => Effect.void)))
     this.calls.stop()
-    for (const { done } of writer.giveBack()) this.guard(() => done(closedError(), -1))
+    for (const { done } of writer.giveBack()) guard(() => done(closedError(), -1))
   }
 }

@@ -5,13 +5,14 @@
  * - `runs` holds what is committed, in offset order, without overlap. Where retention, compaction or trimming took records, there are gaps.
  * - `manifest` and `version` are what the store last took from this owner. What it does not have yet is in the owner's log.
  */
-import { batchLastOffsetDelta, batchMaxTimestampMs, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { ObjectVersion } from "../../ObjectStore.js"
 import { type AppendCallback, compacts, type ReadOptions, type ReadResult, type Shard, type ShardOptions } from "../../Shard.js"
-import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { BaseShard, removedError } from "../BaseShard.js"
 import type { Entry } from "./GroupWriter.js"
 import { isSameOwner, type Manifest } from "./Manifest.js"
 import { type Run, runBytes, runIndexOf } from "./Run.js"
@@ -29,11 +30,8 @@ export interface ShardHost {
   release(shard: ObjectShard, runs: ReadonlyArray<Run>): void
 }
 
-const removedError = () => new StorageError({ reason: "closed", message: "the shard was removed" })
-
-export class ObjectShard implements Shard {
+export class ObjectShard extends BaseShard implements Shard {
   runs: Array<Run>
-  isRemoved = false
   /** Another node may have taken it over: it is left alone until it is opened again. */
   isReleased = false
   /** Set once another owner has taken the shard over. */
@@ -42,23 +40,19 @@ export class ObjectShard implements Shard {
   looseSinceMs: number | undefined
   /** When the last compaction began. */
   compactedAtMs = Number.NEGATIVE_INFINITY
-  tombstonesDueMs: number | undefined
-  private start: number
-  private committed: number
-  private end: number
   private bytes = 0
-  private listeners: ReadonlyArray<(committedOffset: number) => void> = []
   private turn: Promise<unknown> = Promise.resolve()
   /** Of the manifest that was last tried: an answer can be lost, and the next try must not look like it. */
   private revision: number
 
   constructor(
     private readonly host: ShardHost,
-    readonly id: ShardId,
-    public options: ShardOptions,
+    id: ShardId,
+    options: ShardOptions,
     public manifest: Manifest,
     public version: ObjectVersion
   ) {
+    super(id, options, host.batchBytesMax)
     this.revision = manifest.revision
     this.start = manifest.startOffset
     this.committed = manifest.endOffset
@@ -71,18 +65,6 @@ export class ObjectShard implements Shard {
     return this.manifest.cleanEnd
   }
 
-  startOffset(): number {
-    return this.start
-  }
-
-  committedOffset(): number {
-    return this.committed
-  }
-
-  endOffset(): number {
-    return this.end
-  }
-
   sizeBytes(): number {
     return this.bytes
   }
@@ -91,37 +73,12 @@ export class ObjectShard implements Shard {
     return this.host.isCongested()
   }
 
-  private refusal(batch: Uint8Array, kind: "fresh" | "stored"): StorageError | undefined {
-    if (this.isRemoved) return removedError()
-    if (this.fault !== undefined) return this.fault
-    const { batchBytesMax } = this.host
-    if (batch.length > batchBytesMax)
-      return new StorageError({ reason: "too-large", message: `a batch has at most ${batchBytesMax} bytes` })
-    const problem = validateBatch(batch, 0, batch.length, kind)
-    if (problem !== undefined) return new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
-    return this.host.refusal(batch.length)
+  protected refusal(sizeBytes: number): StorageError | undefined {
+    return this.fault ?? this.host.refusal(sizeBytes)
   }
 
-  append(batch: Uint8Array, done: AppendCallback): number {
-    return this.take(batch, done, "fresh")
-  }
-
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.take(batch, done, "stored")
-  }
-
-  private take(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
-    const error = this.refusal(batch, kind)
-    if (error !== undefined) {
-      queueMicrotask(() => done(error, -1))
-      return -1
-    }
-    const baseOffset = this.end
-    setBaseOffset(batch, baseOffset)
-    const endOffset = baseOffset + batchLastOffsetDelta(batch) + 1
-    this.end = endOffset
-    this.host.log({ shard: this, batch, baseOffset, endOffset, maxTimestampMs: batchMaxTimestampMs(batch), done })
-    return baseOffset
+  protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {
+    this.host.log({ shard: this, batch, baseOffset, endOffset: this.end, maxTimestampMs: batchMaxTimestampMs(batch), done })
   }
 
   /** A run of the log is stored. */
@@ -131,27 +88,15 @@ export class ObjectShard implements Shard {
     this.committed = run.endOffset
   }
 
-  tell(guard: (run: () => void) => void): void {
-    for (const listener of this.listeners) guard(() => listener(this.committed))
-  }
-
-  onCommitted(listener: (committedOffset: number) => void): () => void {
-    this.listeners = [...this.listeners, listener]
-    return () => {
-      this.listeners = this.listeners.filter((one) => one !== listener)
-    }
-  }
-
   read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     return Effect.tryPromise({ try: () => this.readNow(fromOffset, withKeyTest(options)), catch: toReadError })
   }
 
   private async readNow(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
     for (;;) {
-      if (this.isRemoved) throw removedError()
+      const refusal = this.readRefusal(fromOffset)
+      if (refusal !== undefined) throw refusal
       const { start, committed, runs } = this
-      if (fromOffset < start || fromOffset > committed || !Number.isInteger(fromOffset))
-        throw new OffsetOutOfRange({ offset: fromOffset, startOffset: start, committedOffset: committed })
       if (fromOffset === committed) return { batches: [], nextOffset: committed }
       try {
         return await this.host.read(this, fromOffset, options)
@@ -178,7 +123,7 @@ export class ObjectShard implements Shard {
 
   /** Nothing before `offset` is read from now on; `done` once that is stored. */
   moveStart(offset: number, done: (error: StorageError | undefined) => void): void {
-    const error = this.isRemoved ? removedError() : (this.fault ?? this.host.refusal(0))
+    const error = this.removed ? removedError() : this.refusal(0)
     if (error !== undefined) return done(error)
     const to = Math.min(offset, this.committed)
     if (to <= this.start) return done(undefined)

@@ -51,7 +51,7 @@ export class Upkeep {
       await this.retain()
       let failure: unknown
       for (const shard of [...this.log.shardsByName.values()]) {
-        if (shard.fault !== undefined || shard.isRemoved || shard.isReleased) continue
+        if (shard.fault !== undefined || shard.removed || shard.isReleased) continue
         try {
           if (shard.compacts() && (which === "all" || this.mayCompact(shard))) await this.compact(shard, which)
           if (which === "all" || this.isDue(shard)) await this.merge(shard, which)
@@ -75,7 +75,7 @@ export class Upkeep {
     const nowMs = this.now()
     const moving = [...this.log.shardsByName.values()].map((shard) => {
       const { retentionMs, retentionBytes, cleanup } = shard.options
-      if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined) || shard.isRemoved) return undefined
+      if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined) || shard.removed) return undefined
       if (shard.isReleased) return undefined
       const runs = shard.runs.map((run) => ({ ...run, sizeBytes: runBytes(run) }))
       const cut = retentionCut(runs, shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })

@@ -13,6 +13,8 @@ import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { retains, type ReadOptions, type ReadResult, type ShardOptions } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
 import { rollMsOf } from "../compaction/CompactionPolicy.js"
+import { removedError } from "../BaseShard.js"
+import { guard } from "../guard.js"
 import { retentionCut } from "../Retention.js"
 import type { Rocks, RocksWriter } from "./RocksDatabase.js"
 import { batchKey, encodeRun, encodeShard, type Run, runKey, shardKey, syncKey } from "./RocksKeys.js"
@@ -71,7 +73,6 @@ export class RocksLog implements RocksHost {
   #writing: Promise<void> | undefined
   #syncTimer: NodeJS.Timeout | undefined
   #isSyncDue = false
-  #group = 0
 
   constructor(
     readonly database: Rocks,
@@ -338,7 +339,6 @@ export class RocksLog implements RocksHost {
   }
 
   #stored({ entries, told }: Group, growing: ReadonlyMap<RocksShard, ReadonlyArray<Run>>): void {
-    const group = ++this.#group
     for (const [shard, runs] of growing) {
       const last = shard.runs[shard.runs.length - 1]
       if (last?.firstOffset === runs[0].firstOffset) {
@@ -354,18 +354,13 @@ export class RocksLog implements RocksHost {
       this.gatheredBytes -= entry.batch.length
       if (!entry.shard.removed) entry.shard.committed = entry.endOffset
     }
-    const removed = new StorageError({ reason: "closed", message: "the shard was removed" })
     for (const entry of entries) {
       const { baseOffset, done, shard } = entry
       entry.done = undefined
-      if (done !== undefined) this.#guard(() => (shard.removed ? done(removed, -1) : done(undefined, baseOffset)))
+      if (done !== undefined) guard(() => (shard.removed ? done(removedError(), -1) : done(undefined, baseOffset)))
     }
-    for (const each of told) this.#guard(() => each(undefined))
-    for (const { shard } of entries) {
-      if (shard.toldInGroup === group || shard.removed) continue
-      shard.toldInGroup = group
-      shard.tell(this.#guard)
-    }
+    for (const each of told) guard(() => each(undefined))
+    for (const { shard } of entries) if (!shard.removed) shard.notify()
     this.#keepRecent(entries)
   }
 
@@ -408,19 +403,8 @@ export class RocksLog implements RocksHost {
     this.#told = []
     this.gatheredBytes = 0
     for (const { shard } of entries) shard.rollBack()
-    for (const { done } of entries) if (done !== undefined) this.#guard(() => done(error, -1))
-    for (const each of told) this.#guard(() => each(error))
-  }
-
-  /** A listener that throws is a bug of its owner: it goes to the process's handler and harms nobody else here. */
-  readonly #guard = (run: () => void): void => {
-    try {
-      run()
-    } catch (error) {
-      setImmediate(() => {
-        throw error
-      })
-    }
+    for (const { done } of entries) if (done !== undefined) guard(() => done(error, -1))
+    for (const each of told) guard(() => each(error))
   }
 
   /** Writes what is gathered, then closes the database. */

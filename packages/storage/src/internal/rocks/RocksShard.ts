@@ -5,12 +5,13 @@
  * - tailStart and startOffset <= committedOffset <= endOffset. The tail holds exactly the batches from tailStart on.
  * - `runs` say what is committed, in offset order; they change only between two writes of the database.
  */
-import { batchEndOffset, batchLastOffsetDelta, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
 import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { BaseShard } from "../BaseShard.js"
 import { BatchTail } from "../BatchTail.js"
 import type { Run } from "./RocksKeys.js"
 
@@ -45,38 +46,21 @@ const toReadError = (cause: unknown): StorageError | OffsetOutOfRange =>
     ? cause
     : new StorageError({ reason: "io", message: `reading from RocksDB: ${(cause as Error).message}`, cause })
 
-export class RocksShard implements Shard {
+export class RocksShard extends BaseShard implements Shard {
   readonly tail = new BatchTail()
   runs: Array<Run> = []
   bytes = 0
-  removed = false
-  toldInGroup = 0
-  start = 0
   tailStart = 0
-  committed = 0
-  end = 0
   /** What lies before was left by a compaction. */
   cleanEnd = 0
-  tombstonesDueMs: number | undefined
-  #listeners: Array<(committedOffset: number) => void> = []
 
   constructor(
     readonly host: RocksHost,
-    readonly id: ShardId,
+    id: ShardId,
     readonly number: number,
-    public options: ShardOptions
-  ) {}
-
-  startOffset(): number {
-    return this.start
-  }
-
-  committedOffset(): number {
-    return this.committed
-  }
-
-  endOffset(): number {
-    return this.end
+    options: ShardOptions
+  ) {
+    super(id, options, host.batchBytesMax)
   }
 
   sizeBytes(): number {
@@ -87,43 +71,19 @@ export class RocksShard implements Shard {
     return this.host.isCongested()
   }
 
-  append(batch: Uint8Array, done: AppendCallback): number {
-    return this.#append(batch, done, "fresh")
+  protected refusal(): StorageError | undefined {
+    return this.host.refusal()
   }
 
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.#append(batch, done, "stored")
-  }
-
-  #append(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
-    const error = this.host.refusal() ?? this.#batchRefusal(batch, kind)
-    if (error !== undefined) {
-      queueMicrotask(() => done(error, -1))
-      return -1
-    }
-    const baseOffset = this.end
-    setBaseOffset(batch, baseOffset)
-    this.end = baseOffset + batchLastOffsetDelta(batch) + 1
+  protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {
     this.tail.push(batch)
     this.host.append(new RocksEntry(this, batch, this.options.durability, baseOffset, this.end, done))
-    return baseOffset
-  }
-
-  #batchRefusal(batch: Uint8Array, kind: "fresh" | "stored"): StorageError | undefined {
-    if (this.removed) return new StorageError({ reason: "closed", message: "the shard was removed" })
-    const bytesMax = this.host.batchBytesMax
-    if (batch.length > bytesMax)
-      return new StorageError({ reason: "too-large", message: `a batch has at most ${bytesMax} bytes` })
-    const problem = validateBatch(batch, 0, batch.length, kind)
-    return problem === undefined
-      ? undefined
-      : new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
   }
 
   read(fromOffset: number, given: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     const options = withKeyTest(given)
     return Effect.suspend((): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> => {
-      const refusal = this.#readRefusal(fromOffset)
+      const refusal = this.readRefusal(fromOffset)
       if (refusal !== undefined) return Effect.fail(refusal)
       if (fromOffset >= this.tailStart && options.keyFilter === undefined) {
         return Effect.succeed(this.tail.read(fromOffset, this.committed, options))
@@ -132,19 +92,11 @@ export class RocksShard implements Shard {
     })
   }
 
-  #readRefusal(fromOffset: number): StorageError | OffsetOutOfRange | undefined {
-    if (this.removed) return new StorageError({ reason: "closed", message: "the shard was removed" })
-    if (fromOffset < this.start || fromOffset > this.committed || !Number.isInteger(fromOffset)) {
-      return new OffsetOutOfRange({ offset: fromOffset, startOffset: this.start, committedOffset: this.committed })
-    }
-    return undefined
-  }
-
   /** Goes through the database, then the tail, until there is something or nothing is left. */
   async #read(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
     let offset = fromOffset
     for (;;) {
-      const refusal = this.#readRefusal(offset)
+      const refusal = this.readRefusal(offset)
       if (refusal !== undefined) throw refusal
       if (offset >= this.committed) return { batches: [], nextOffset: offset }
       const result =
@@ -155,18 +107,6 @@ export class RocksShard implements Shard {
       offset = result.nextOffset
       await new Promise<void>((resolve) => setImmediate(resolve))
     }
-  }
-
-  onCommitted(listener: (committedOffset: number) => void): () => void {
-    this.#listeners = [...this.#listeners, listener]
-    return () => {
-      this.#listeners = this.#listeners.filter((one) => one !== listener)
-    }
-  }
-
-  /** Tells the listeners; `guard` keeps what one throws from the others. */
-  tell(guard: (run: () => void) => void): void {
-    for (const listener of this.#listeners) guard(() => listener(this.committed))
   }
 
   trim(offset: number): Effect.Effect<void, StorageError> {

@@ -1,0 +1,100 @@
+/**
+ * What the shards of all engines share: offsets, the checks of appends and reads, and the listeners for commits.
+ *
+ * Invariant: start <= committed <= end.
+ */
+import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { AppendCallback, ShardOptions } from "../Shard.js"
+import { OffsetOutOfRange, StorageError } from "../StorageError.js"
+import { guard } from "./guard.js"
+
+/** `stored`: out of another shard, where compaction may have taken records. */
+type BatchKind = "fresh" | "stored"
+
+export const removedError = () => new StorageError({ reason: "closed", message: "the shard was removed" })
+
+export abstract class BaseShard {
+  start = 0
+  committed = 0
+  end = 0
+  removed = false
+  tombstonesDueMs: number | undefined
+  #notified = -1
+  #listeners: ReadonlyArray<(committedOffset: number) => void> = []
+
+  constructor(
+    readonly id: ShardId,
+    public options: ShardOptions,
+    private readonly batchBytesMax: number
+  ) {}
+
+  /** Why the engine does not take a valid batch of this size now. */
+  protected abstract refusal(sizeBytes: number): StorageError | undefined
+
+  /** Begins to store a batch that has the offsets from `baseOffset` to `end`. */
+  protected abstract store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void
+
+  startOffset(): number {
+    return this.start
+  }
+
+  committedOffset(): number {
+    return this.committed
+  }
+
+  endOffset(): number {
+    return this.end
+  }
+
+  append(batch: Uint8Array, done: AppendCallback): number {
+    return this.#append(batch, done, "fresh")
+  }
+
+  appendStored(batch: Uint8Array, done: AppendCallback): number {
+    return this.#append(batch, done, "stored")
+  }
+
+  #append(batch: Uint8Array, done: AppendCallback, kind: BatchKind): number {
+    const error = this.#batchRefusal(batch, kind) ?? this.refusal(batch.length)
+    if (error !== undefined) {
+      queueMicrotask(() => done(error, -1))
+      return -1
+    }
+    const baseOffset = this.end
+    setBaseOffset(batch, baseOffset)
+    this.end = batchEndOffset(batch)
+    this.store(batch, baseOffset, done)
+    return baseOffset
+  }
+
+  #batchRefusal(batch: Uint8Array, kind: BatchKind): StorageError | undefined {
+    if (this.removed) return removedError()
+    if (batch.length > this.batchBytesMax) {
+      return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
+    }
+    const problem = validateBatch(batch, 0, batch.length, kind)
+    return problem && new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
+  }
+
+  protected readRefusal(offset: number): StorageError | OffsetOutOfRange | undefined {
+    if (this.removed) return removedError()
+    if (offset >= this.start && offset <= this.committed && Number.isInteger(offset)) return undefined
+    return new OffsetOutOfRange({ offset, startOffset: this.start, committedOffset: this.committed })
+  }
+
+  onCommitted(listener: (committedOffset: number) => void): () => void {
+    this.#listeners = [...this.#listeners, listener]
+    return () => {
+      this.#listeners = this.#listeners.filter((one) => one !== listener)
+    }
+  }
+
+  /** Calls the listeners if the committed offset has moved since the last time, and says whether it has. */
+  notify(): boolean {
+    if (this.#notified === this.committed) return false
+    this.#notified = this.committed
+    for (const listener of this.#listeners) guard(() => listener(this.committed))
+    return true
+  }
+}
