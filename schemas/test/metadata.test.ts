@@ -115,7 +115,7 @@ describe("what is no event of a known version", () => {
       '{"_tag":"TenantDeleted","_version":2,"tenant":"a"}',
       "version 2 of TenantDeleted is not known here, upgrade"
     ],
-    ["a later version of what has two", '{"_tag":"NodeRegistered","_version":3,"nodeId":1}', "version 3 of NodeRegistered"],
+    ["a later version of what has several", '{"_tag":"NodeRegistered","_version":4,"nodeId":1}', "version 4 of NodeRegistered"],
     ["a version that is none", '{"_tag":"TenantDeleted","_version":0.5,"tenant":"a"}', "version 0.5 of TenantDeleted"],
     ["without a tag", '{"_tag":{"toString":0},"_version":1}', "without a tag"],
     ["with a version that is no number", '{"_tag":"UserPut","_version":{"toString":0}}', 'version {"toString":0} of UserPut'],

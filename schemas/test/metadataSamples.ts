@@ -9,16 +9,20 @@ const shardGroup = {
   groupId: 1001,
   revision: 4,
   epoch: 2,
-  owner: 2,
+  owner: 7,
+  primary: 2,
   incarnation: "a1",
   isOpen: true,
+  isNew: false,
+  isDedicated: false,
   replicas: [1, 2, 3],
   inSync: [2, 3],
   target: [2, 3, 4],
+  broker: 7,
   copies: 3,
   history: "s1"
 }
-const location = { nodeId: 100002, host: "h", rack: "r", processOf: 2, groups: 1, isDraining: false }
+const location = { nodeId: 100002, host: "h", rack: "r", processOf: 2, groups: 1, replicas: 3, isDraining: false }
 
 const atMs = 1_790_000_000_123
 const tenant = "default"
@@ -155,7 +159,27 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
   { _tag: "TenantCreated", tenant, quota: {}, defaultQueueType: "quorum", createdAtMs: atMs },
   { _tag: "TenantConfigured", tenant, quota: {}, defaultQueueType: "classic" },
   { _tag: "NodeLocated", ...location },
-  { _tag: "GroupPut", ...shardGroup }
+  { _tag: "GroupPut", ...shardGroup },
+  {
+    _tag: "NodeRegistered",
+    nodeId: 7,
+    name: "b",
+    version: "0.6.0",
+    addresses: [],
+    roles: ["broker"],
+    isStoreless: true,
+    registeredAtMs: atMs
+  },
+  {
+    _tag: "TopicConfigured",
+    tenant,
+    name: "t",
+    partitions: 1,
+    cleanup: "delete",
+    durability: "fsync",
+    replicas: 2,
+    owners: [1001]
+  }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }
@@ -204,7 +228,8 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
   { _tag: "PutAcl", ...stamp, ...keyRule },
   { _tag: "CreateTenant", ...stamp, tenant, quota: {}, defaultQueueType: "quorum" },
   { _tag: "ConfigureTenant", ...stamp, tenant, quota: {}, defaultQueueType: "classic" },
-  { _tag: "ChangeGroups", ...stamp, groups: [shardGroup], locations: [location] }
+  { _tag: "ChangeGroups", ...stamp, groups: [shardGroup], locations: [location] },
+  { _tag: "CreateTopic", ...stamp, tenant, name: "t", replicas: 2, assignment: [[2, 1]] }
 ]
 
 export const errors: ReadonlyArray<MetadataError> = [

@@ -2,6 +2,7 @@
  * `/topics`, their partitions and what is stored in them.
  */
 import { ConfigureTopicBody, CreateTopicBody } from "@effectmq/schemas/admin/Topics"
+import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { topicOf } from "@effectmq/metadata/core/Image"
@@ -69,16 +70,24 @@ const checkEngine = (engine: string, isSaid: boolean, { cleanup = "delete", dura
     return problem === undefined ? Effect.void : Effect.fail(badRequest(problem.message))
   })
 
+const storageOf = (wish: TopicStorage, before?: Topic) =>
+  Effect.gen(function* () {
+    return yield* Effect.mapError(
+      storageOfTopic((yield* Metadata).image(), yield* ShardEngines.ShardEngines, wish, before),
+      ofMetadata
+    )
+  })
+
 const createTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
   if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is the broker's own`))
-  const wished = yield* body(CreateTopicBody)
+  const { replicas, ...wished } = yield* body(CreateTopicBody)
   const usual = (yield* ServerSettings).live.current["storage.engine"]
-  const { engine = usual } = wished
-  yield* checkEngine(engine, wished.engine !== undefined, wished)
+  const storage = yield* storageOf({ engine: wished.engine ?? usual, replicas })
+  yield* checkEngine(storage.engine, wished.engine !== undefined, wished)
   const controller = yield* Controller
-  const command = { _tag: "CreateTopic", ...(yield* stamp), tenant: tenantId, name, ...wished, engine } as const
+  const command = { _tag: "CreateTopic", ...(yield* stamp), tenant: tenantId, name, ...wished, ...storage } as const
   yield* Effect.mapError(controller.submit(command), ofMetadata)
   yield* audited(tenantId, "topic-create", name)
   return created(yield* show(tenantId, name))
@@ -87,15 +96,17 @@ const createTopic = Effect.gen(function* () {
 const configureTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
-  const wished = yield* body(ConfigureTopicBody)
+  const { replicas: asked, ...wished } = yield* body(ConfigureTopicBody)
   const before = yield* show(tenantId, name)
-  const { cleanup = before.cleanup, durability = before.durability, engine = before.engine, settings = before.settings } = wished
+  const { engine, ...replicas } = yield* storageOf({ engine: wished.engine ?? before.engine, replicas: asked }, before)
+  const { cleanup = before.cleanup, durability = before.durability, settings = before.settings } = wished
   const isSame = engine === before.engine && cleanup === before.cleanup && durability === before.durability
   if (!isSame || wished.settings !== undefined) {
     yield* checkEngine(engine, wished.engine !== undefined, { cleanup, durability, settings })
   }
   const controller = yield* Controller
-  const command = { _tag: "ConfigureTopic", ...(yield* stamp), tenant: tenantId, name, ...wished } as const
+  const changed = { ...wished, ...replicas, ...(wished.engine === undefined ? {} : { engine }) }
+  const command = { _tag: "ConfigureTopic", ...(yield* stamp), tenant: tenantId, name, ...changed } as const
   yield* Effect.mapError(controller.submit(command), ofMetadata)
   yield* audited(tenantId, "topic-configure", name)
   return ok(yield* show(tenantId, name))

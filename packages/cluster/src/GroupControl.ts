@@ -1,12 +1,22 @@
 /**
- * What operators see of shard groups and do with them, through any node. A command only sets targets: the owners move the data.
+ * What operators see of shard groups and do with them, through any node. A command only sets targets: the primaries move the data.
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { groupsReducedWithout } from "@effectmq/metadata/core/decideGroups"
-import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
+import {
+  changed,
+  groupOf,
+  groupsOf,
+  isAlive,
+  isImplicit,
+  isOffline,
+  preferredOwnerOf,
+  usualCopiesOf
+} from "@effectmq/metadata/core/Groups"
 import { holdingsOfGroups } from "@effectmq/metadata/core/Holdings"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
+import { checkNodes, chosenReplicas } from "@effectmq/metadata/core/TopicReplicas"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { GroupMoves, GroupProgress, GroupStatus, RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
 import {
@@ -24,10 +34,11 @@ import { isSameSet, Layout, withPreferred } from "./core/Layout.js"
 import { reconcile } from "./core/reconcile.js"
 
 export const stateOf = (image: Image, group: ShardGroup): GroupStatus["state"] => {
-  const { copies, inSync, isOpen, owner, replicas, target } = group
+  const { copies, inSync, isOpen, owner, primary, replicas, target } = group
   if (isOffline(image, group)) return "offline"
-  if (!isOpen || !isAlive(image, owner)) return "recovering"
-  if (!isSameSet(replicas, target) || (owner !== target[0] && isAlive(image, target[0] as number))) return "moving"
+  if (!isOpen || !isAlive(image, owner) || !isAlive(image, primary)) return "recovering"
+  const goes = (from: number, to: number) => from !== to && isAlive(image, to)
+  if (!isSameSet(replicas, target) || goes(primary, target[0] as number) || goes(owner, preferredOwnerOf(group))) return "moving"
   return inSync.filter((nodeId) => isAlive(image, nodeId)).length < copies ? "degraded" : "online"
 }
 
@@ -38,16 +49,18 @@ export const statusOf = (image: Image, progress: ReadonlyArray<GroupProgress> = 
     if (!isInternalTopic(name)) for (const groupId of owners) counts.set(groupId, (counts.get(groupId) ?? 0) + 1)
   }
   return groupsOf(image).map((group) => {
-    const { copies, epoch, groupId, owner, replicas, target } = group
+    const { copies, epoch, groupId, isDedicated, owner, primary, replicas, target } = group
     return {
       groupId,
       state: stateOf(image, group),
       owner,
+      primary,
       epoch,
       replicas,
       inSync: group.inSync.filter((nodeId) => isAlive(image, nodeId)),
       target,
       copies,
+      isDedicated,
       sharesHost: replicas.some((nodeId) => layout.overlap(nodeId, replicas)[0] > 0),
       partitions: counts.get(groupId) ?? 0,
       followers: [],
@@ -76,7 +89,7 @@ const withChange = (image: Image, { groups, locations }: Change): Image => ({
   locationsByNode: locations.reduce((table, one) => table.set(String(one.nodeId), one), image.locationsByNode)
 })
 
-/** Answers the moves that follow from the change. It is decided again if an owner has changed a group meanwhile. */
+/** Answers the moves that follow from the change. It is decided again if a primary has changed a group meanwhile. */
 const change = (
   decide: (layout: Layout) => Change | MetadataError,
   isDryRun = false
@@ -98,12 +111,13 @@ const change = (
     if ("_tag" in decided) return yield* Effect.fail(decided)
     if (!isDryRun) yield* (yield* Controller).submit({ _tag: "ChangeGroups", ...(yield* stamp), ...decided })
     const after = withChange(image, decided)
-    const moves = groupsOf(withChange(after, { groups: reconcile(after), locations: [] })).flatMap(
-      ({ groupId, owner, replicas, target }) => {
-        const before = groupOf(image, groupId)?.target ?? target
-        return String(before) === String(target) ? [] : [{ groupId, from: withPreferred(replicas, owner), to: target }]
-      }
-    )
+    const moves = groupsOf(withChange(after, { groups: reconcile(after), locations: [] })).flatMap((group) => {
+      const before = groupOf(image, group.groupId) ?? group
+      const toOwner = preferredOwnerOf(group)
+      if (String(before.target) === String(group.target) && preferredOwnerOf(before) === toOwner) return []
+      const from = withPreferred(before.replicas, before.primary)
+      return [{ groupId: group.groupId, from, to: group.target, fromOwner: before.owner, toOwner }]
+    })
     return { moves }
   }).pipe(Effect.retry({ times: 10, while: (error) => error._tag === "InvalidField" && error.field === "revision" }))
 
@@ -113,20 +127,48 @@ export const drain = (nodeId: number, isDraining = true) =>
     if (location === undefined) return new UnknownNode({ nodeId })
     if (location.processOf !== undefined)
       return new InvalidMembership({ nodeId, reason: `it is a process of node ${location.processOf}: drain that` })
-    if (isDraining && layout.available.every((other) => other === nodeId))
+    const isOnlyOne = (nodeIds: ReadonlyArray<number>) => isSameSet(nodeIds, [nodeId])
+    if (isDraining && (isOnlyOne(layout.available) || isOnlyOne(layout.brokers)))
       return new InvalidMembership({ nodeId, reason: "no other node can take its groups" })
     return { groups: [], locations: [{ ...location, isDraining }] }
   })
 
 export const balance = (isDryRun: boolean) => change(({ image }) => ({ groups: balanced(image), locations: [] }), isDryRun)
 
+/** Dedicated groups stay as they are, and no topic gets fewer replicas than it has chosen. */
 export const replicate = (copies: number) =>
-  change(({ available, groups }) =>
-    copies > available.length
-      ? new InvalidField({
-          field: "replicas",
-          value: String(copies),
-          reason: `only ${available.length} nodes are alive and not draining`
-        })
-      : { groups: groups.map((group) => changed(group, { copies })), locations: [] }
-  )
+  change(({ available, generalGroups, image }) => {
+    if (copies > available.length) {
+      const reason = `only ${available.length} nodes store data, are alive and not draining`
+      return new InvalidField({ field: "replicas", value: String(copies), reason })
+    }
+    const chosen = chosenReplicas(image.topicsByName.values())
+    const groups = generalGroups.map((group) => changed(group, { copies: Math.max(copies, chosen.get(group.groupId) ?? 1) }))
+    return { groups, locations: [] }
+  })
+
+/** Why the group cannot be stored on these nodes. `topicId`: the topic whose choice of replicas this replaces. */
+export const reassignmentProblem = (
+  image: Image,
+  group: ShardGroup,
+  nodeIds: ReadonlyArray<number>,
+  topicId: number
+): string | undefined => {
+  if (isImplicit(group)) return "the shard group cannot move: its node is alone, or some node runs an earlier release"
+  const problem = checkNodes(image, nodeIds)?.message
+  if (problem !== undefined || nodeIds.length >= group.copies) return problem
+  const others = chosenReplicas([...image.topicsByName.values()].filter((topic) => topic.topicId !== topicId))
+  const least = Math.max(others.get(group.groupId) ?? 1, group.isDedicated ? 1 : (usualCopiesOf(image) ?? 1))
+  return nodeIds.length < least ? `other data in shard group ${group.groupId} need ${least} replicas` : undefined
+}
+
+/** By group: its replicas, the preferred primary first. */
+export const reassign = (targets: ReadonlyMap<number, ReadonlyArray<number>>) =>
+  change((layout) => ({
+    groups: layout.groups.flatMap((group) => {
+      const target = targets.get(group.groupId)
+      if (target === undefined) return []
+      return [changed(group, { target, copies: target.length, broker: layout.isBroker(target[0] as number) ? 0 : group.broker })]
+    }),
+    locations: []
+  }))

@@ -1,12 +1,14 @@
 /**
  * `ShardGroups` for a node of a cluster: groups are replicated, fail over, and move on command.
  *
+ * The roles with which the node has registered say what it does: it owns groups only as a `broker`, and stores none if it `isStoreless`.
+ *
  * Provide `layer` below the protocols, and put `started` above them: groups are activated once all controllers are registered.
  */
 import { acceptOwner } from "@effectmq/journal/acceptOwner"
 import { Replica } from "@effectmq/journal/Replica"
 import { Controller, randomId } from "@effectmq/metadata/Controller"
-import { groupOf, groupsOf, isAlive, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
+import { groupOf, groupsOf, isAlive, isImplicit, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
 import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -15,6 +17,7 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import { Relay } from "@effectmq/network/Relay"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
+import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import { groupLinkChannel } from "@effectmq/schemas/rpc/GroupLink"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -36,6 +39,7 @@ import { joinGroups } from "./internal/joinGroups.js"
 import { LocalGroup, storesOn } from "./internal/LocalGroup.js"
 import { namespace } from "./internal/namespace.js"
 import { placePartitions, reconcileGroups } from "./internal/Reconciler.js"
+import { RemoteGroups } from "./internal/RemoteGroups.js"
 import type { TenureHost } from "./internal/Tenure.js"
 import { onPlacementChange, Wakeup } from "./internal/Wakeup.js"
 import { type GroupController, ShardGroups, type ShardGroupsService } from "./ShardGroups.js"
@@ -50,7 +54,7 @@ export interface MovingGroupsOptions {
   readonly processOf?: number | undefined
   /** Of each group, if this node founds a cluster without data; 3. With more than one it waits for a second node. */
   readonly replicas?: number | undefined
-  /** How many groups the cluster has for this node; 2. */
+  /** How many groups the cluster has for this node, if it is a broker; 2. */
   readonly groups?: number | undefined
   /** How long a node is fenced before its replicas are rebuilt on a spare one; 5 minutes. */
   readonly rebuildAfterMs?: number | undefined
@@ -83,8 +87,12 @@ const make = (options: MovingGroupsOptions) =>
     const running = yield* FiberSet.make<void>()
     const fork = yield* FiberSet.runtime(running)<never>()
     let phase: "starting" | "running" | "stopping" = "starting"
+    const isBroker = () => metadata.image().nodesById.get(String(nodeId))?.roles.includes("broker") !== false
+    const turns = new Map<number, Effect.Semaphore>()
     const host: TenureHost = {
       nodeId,
+      turnOf: (groupId) =>
+        turns.get(groupId) ?? (turns.set(groupId, Effect.unsafeMakeSemaphore(1)).get(groupId) as Effect.Semaphore),
       metadata,
       controller: yield* Controller,
       meters: groupMeters(yield* Meters),
@@ -93,13 +101,19 @@ const make = (options: MovingGroupsOptions) =>
       registrations,
       active: [],
       isStopping: () => phase === "stopping",
-      connect: async (other, acceptor) => {
+      connect: (channel) => async (other, acceptor) => {
         const address = metadata.image().nodesById.get(String(other))?.rpcAddress
         if (address === undefined || transport === undefined || !isAlive(metadata.image(), other))
           throw new Error(`node ${other} is offline`)
-        return run(transport.connect({ nodeId: other, address }, journalChannel, acceptor))
+        return run(transport.connect({ nodeId: other, address }, channel, acceptor))
       }
     }
+    const remoteGroups = new RemoteGroups({
+      ...host,
+      run,
+      takesGroups: () => phase === "running" && isBroker(),
+      fork: (effect) => void fork(Effect.interruptible(effect))
+    })
 
     const replicaOf = (groupId: number): Replica => {
       const inGroup = (engine: ShardEngineService) => namespace(engine, groupId, nodeId)
@@ -121,6 +135,7 @@ const make = (options: MovingGroupsOptions) =>
 
     const follow = (image: Image): void => {
       for (const local of locals.values()) local.follow()
+      remoteGroups.follow()
       host.links.closeStale()
       relay?.retain?.((other) => isAlive(image, other))
       for (const { groupId } of phase === "running" ? groupsOf(image) : []) {
@@ -131,10 +146,10 @@ const make = (options: MovingGroupsOptions) =>
       }
     }
 
-    const replicaFor = async (groupId: number, epoch: number, owner: number) => {
+    const replicaFor = async (groupId: number, epoch: number, primary: number) => {
       const isNamed = (image: Image) => {
         const group = groupOf(image, groupId)
-        return group?.epoch === epoch && group.owner === owner && storesOn(group, nodeId)
+        return group?.epoch === epoch && group.primary === primary && storesOn(group, nodeId)
       }
       if (phase === "starting") return undefined
       return isNamed(metadata.image()) || isNamed(await run(metadata.sync)) ? locals.get(groupId)?.replica : undefined
@@ -148,6 +163,7 @@ const make = (options: MovingGroupsOptions) =>
     yield* placePartitions(stores === undefined ? [] : yield* stores.enginesOf(nodeId))
     if (transport !== undefined) {
       yield* transport.accept(groupLinkChannel, host.links.accept)
+      yield* transport.accept(remoteShardsChannel, remoteGroups.accept)
       yield* transport.accept(journalChannel, (link) =>
         acceptOwner({ replicaFor, canOwn: (groupId) => phase === "running" && locals.get(groupId)?.hasFailed() === false }, link)
       )
@@ -168,13 +184,14 @@ const make = (options: MovingGroupsOptions) =>
       follow(metadata.image())
     })
     const canJoin = (image: Image) => sharesPartitions(image) && isEveryNodeAtLeast(image, shardGroupsSince)
-    const location = {
+    const location = () => ({
       nodeId,
       host: options.host,
-      groups,
+      groups: isBroker() ? groups : 0,
+      replicas,
       ...(rack === undefined ? {} : { rack }),
       ...(processOf === undefined ? {} : { processOf })
-    }
+    })
 
     const takePart = Effect.gen(function* () {
       // Old metadata could name this node as the owner of a group that has left it.
@@ -189,7 +206,7 @@ const make = (options: MovingGroupsOptions) =>
       for (;;) {
         if (!canJoin(metadata.image())) yield* begin
         yield* until(canJoin)
-        yield* persist(joinGroups({ location, incarnation, replicas, hasData: phase !== "starting" }))
+        yield* persist(joinGroups({ location: location(), incarnation, hasData: phase !== "starting" }))
         yield* begin
         const isAddedAgain = ({ locationsByNode, nodesById }: Image) =>
           nodesById.has(String(nodeId)) && !locationsByNode.has(String(nodeId))
@@ -199,11 +216,14 @@ const make = (options: MovingGroupsOptions) =>
 
     const isReady = (image: Image): boolean =>
       phase === "running" &&
-      (!sharesPartitions(image) || hostGroupOf(image, defaultTenant) !== undefined) &&
+      (!sharesPartitions(image) || !isBroker() || hostGroupOf(image, defaultTenant) !== undefined) &&
       groupsOf(image).every((group) => {
-        if (isOffline(image, group) || !storesOn(group, nodeId)) return true
+        if (isOffline(image, group)) return true
+        const isServed = host.active.some(({ groupId, isServing }) => groupId === group.groupId && isServing)
+        if (!storesOn(group, nodeId)) return isServed || preferredOwnerOf(group) !== nodeId
         if (isImplicit(group) && canJoin(image)) return false
-        if (group.owner === nodeId && locals.get(group.groupId)?.tenure?.activation.isServing !== true) return false
+        if (!isBroker()) return group.inSync.includes(nodeId)
+        if (group.owner === nodeId && !isServed) return false
         return group.inSync.includes(nodeId) && (isSettled(group) || !isAlive(image, group.target[0] as number))
       })
 
@@ -232,6 +252,10 @@ const make = (options: MovingGroupsOptions) =>
         const isLoading = () => [...locals.values()].some(({ tenure }) => tenure?.isLoading === true)
         yield* Effect.interruptible(
           until((image) => isReady(image) || metadata.isStale() || (performance.now() > untilMs && !isLoading()))
+        )
+        if (!isBroker() || groupsOf(metadata.image()).length > 0 || metadata.isStale()) return
+        yield* Effect.logWarning(
+          "clients are refused until as many nodes with the role journal have started as cluster.replicas says"
         )
       }),
       progress: () => [...locals.values()].flatMap(({ progress }) => progress ?? [])

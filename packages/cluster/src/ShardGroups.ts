@@ -20,6 +20,8 @@ export interface ActiveGroup {
   readonly groupId: number
   /** Higher than that of every other node that has owned it. */
   readonly epoch: number
+  /** It has only partitions of topics that chose their replicas: a controller keeps nothing else in it. */
+  readonly isDedicated: boolean
   /** Another node may own it by now: nothing more can be stored, so finalizers need not try. */
   isLost(): boolean
   /** Whether it is the first of this node's groups, which serves the clients that need no particular one. */
@@ -47,7 +49,7 @@ export interface ShardGroupsService {
   register<A, E, R>(controller: GroupController<A, E, R>): Effect.Effect<Activations<A>, E, R | Scope>
   /** Begins to activate groups, and waits a bounded time until they serve. When the scope closes they are handed to other replicas. */
   readonly start: Effect.Effect<void, never, Scope>
-  /** Of the groups that this node owns. */
+  /** Of the groups whose primary this node is. */
   progress(): ReadonlyArray<GroupProgress>
 }
 
@@ -70,6 +72,7 @@ export const register = <A, E, R>(
     const only = yield* controller({
       groupId,
       epoch: 0,
+      isDedicated: false,
       isLost: () => false,
       isFirst: () => true,
       onLeave: () => {},

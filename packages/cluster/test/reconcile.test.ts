@@ -1,9 +1,11 @@
 import { apply } from "@effectmq/metadata/core/apply"
 import { decide } from "@effectmq/metadata/core/decide"
-import { changed, groupOf, groupsOf, implicitGroup } from "@effectmq/metadata/core/Groups"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { changed, groupOf, groupsOf, implicitGroup, preferredOwnerOf, reducedTo } from "@effectmq/metadata/core/Groups"
+import { emptyImage, type Image, topicOf } from "@effectmq/metadata/core/Image"
+import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeLocation } from "@effectmq/schemas/metadata/ShardGroup"
+import * as Either from "effect/Either"
 import { expect, it } from "vitest"
 import { reconcile } from "../src/core/reconcile.js"
 import { lossOf } from "../src/GroupControl.js"
@@ -13,6 +15,17 @@ const after = (image: Image, ...events: ReadonlyArray<MetadataEvent>) =>
 const fenced = (image: Image, nodeId: number) => after(image, { _tag: "NodeFenced", nodeId, fencedAtMs: 1 })
 const node = (nodeId: number, version = "0.6.0") => ({ nodeId, name: "n", version, addresses: [], roles: ["broker"] }) as const
 const stamp = { commandId: "c", atMs: 1 }
+
+/** After the moves that the leader asks for. */
+const settled = (image: Image, givenUp: ReadonlyArray<number> = []): Image =>
+  after(
+    image,
+    ...reconcile(image, new Set(givenUp)).map((one): MetadataEvent => {
+      const { target } = one
+      const moved = { owner: preferredOwnerOf(one), primary: target[0] as number, replicas: target, inSync: target }
+      return { _tag: "GroupPut", ...one, ...moved, isNew: false }
+    })
+  )
 
 /** Nodes from 1 on, with every group at its target. */
 const clusterOf = (copies: number, ...locations: ReadonlyArray<Partial<NodeLocation>>): Image => {
@@ -26,16 +39,7 @@ const clusterOf = (copies: number, ...locations: ReadonlyArray<Partial<NodeLocat
       ]
     )
   )
-  const moved = reconcile(joined).map(
-    (one): MetadataEvent => ({
-      _tag: "GroupPut",
-      ...one,
-      owner: one.target[0] as number,
-      replicas: one.target,
-      inSync: one.target
-    })
-  )
-  return after(joined, ...moved)
+  return settled(joined)
 }
 
 it("gives each node its groups, spreads their replicas over racks, and then rests", () => {
@@ -88,5 +92,99 @@ it("refuses a change that was decided on an older revision, and a node that coul
   expect(decide(image, { _tag: "ChangeGroups", ...stamp, groups, locations: [] })).toMatchObject({ left: { field: "revision" } })
   expect(decide(image, { _tag: "RegisterNode", ...stamp, ...node(4, "0.5.0") })).toMatchObject({
     left: { _tag: "UpgradeNeeded" }
+  })
+})
+
+const decided = (image: Image, command: MetadataCommand) =>
+  after(image, ...Either.getOrThrow(decide(image, { ...command, commandId: `c${image.version}` })).events)
+const topic = { ...stamp, tenant: "default", name: "t" }
+const withTenant = (image: Image) => after(image, { _tag: "TenantCreated", tenant: "default", quota: {}, createdAtMs: 0 })
+const groupsOfTopic = (image: Image, name = "t") => topicOf(image, "default", name)?.owners?.map((id) => groupOf(image, id)) ?? []
+
+it("places a topic that chooses its replicas in dedicated groups, which other topics avoid", () => {
+  const image = settled(
+    decided(withTenant(clusterOf(3, {}, {}, {})), { _tag: "CreateTopic", ...topic, partitions: 6, replicas: 2 })
+  )
+  expect(groupsOfTopic(image).map((group) => [group?.isDedicated, group?.replicas.length])).toEqual(Array(6).fill([true, 2]))
+  expect(new Set(groupsOfTopic(image).map((group) => group?.owner)).size).toBe(3)
+  for (const replicas of [undefined, 3]) {
+    const usual = decided(image, { _tag: "CreateTopic", ...topic, name: "u", partitions: 12, replicas })
+    expect(groupsOfTopic(usual, "u").filter((group) => group?.isDedicated)).toEqual([])
+  }
+  expect(groupsOf(decided(image, { _tag: "CreateTopic", ...topic, name: "u", replicas: 2 }))).toEqual(groupsOf(image))
+  expect(decide(image, { _tag: "CreateTopic", ...topic, name: "u", replicas: 4 })).toMatchObject({ left: { field: "replicas" } })
+})
+
+it("gives assigned partitions exactly their replicas", () => {
+  const assignment = [
+    [3, 1],
+    [2, 3],
+    [3, 1]
+  ]
+  const cluster = withTenant(clusterOf(3, {}, {}, {}))
+  const image = settled(decided(cluster, { _tag: "CreateTopic", ...topic, partitions: 3, assignment }))
+  expect(groupsOfTopic(image).map((group) => group?.target)).toEqual(assignment)
+  for (const nodeIds of [[1, 1], [9]])
+    expect(decide(cluster, { _tag: "CreateTopic", ...topic, assignment: [nodeIds] })).toMatchObject({
+      left: { field: "assignment" }
+    })
+})
+
+it("never takes replicas from other data when a topic asks for fewer", () => {
+  const create = (image: Image, name: string) =>
+    decided(image, { _tag: "CreateTopic", ...topic, name, partitions: 3, replicas: 2 })
+  const fewer = (image: Image) =>
+    groupsOfTopic(decided(image, { _tag: "ConfigureTopic", ...topic, replicas: 1 })).map((one) => one?.copies)
+  const alone = create(withTenant(clusterOf(3, {}, {}, {})), "t")
+  expect(fewer(alone)).toEqual([1, 1, 1])
+  expect(fewer(create(alone, "u"))).toEqual([2, 2, 2])
+  expect(fewer(create(withTenant(clusterOf(2, {}, {}, {})), "t"))).toEqual([2, 2, 2])
+})
+
+/** Journal nodes from 1 on, and brokers from 11 on. */
+const servicesOf = (journals: number, brokers: number): Image =>
+  settled(
+    after(
+      emptyImage,
+      ...Array.from(
+        { length: journals },
+        (_, at): Array<MetadataEvent> => [
+          { _tag: "NodeRegistered", ...node(at + 1), roles: ["journal"], registeredAtMs: 0 },
+          { _tag: "NodeLocated", nodeId: at + 1, host: `host-${at}`, groups: 0, replicas: 3, isDraining: false },
+          { _tag: "GroupPut", ...reducedTo(implicitGroup(at + 1), () => false) }
+        ]
+      ).flat(),
+      ...Array.from({ length: brokers }, (_, at) => broker(11 + at)).flat()
+    )
+  )
+const broker = (nodeId: number): Array<MetadataEvent> => [
+  { _tag: "NodeRegistered", ...node(nodeId), isStoreless: true, registeredAtMs: 0 },
+  { _tag: "NodeLocated", nodeId, host: "b", groups: 2, isDraining: false }
+]
+
+it("has brokers own the groups that journal nodes store, once there are enough of those", () => {
+  expect(groupsOf(servicesOf(2, 2))).toEqual([])
+  const image = servicesOf(3, 2)
+  expect(groupsOf(image).map(({ owner, replicas }) => [owner, [...replicas].sort()])).toEqual(
+    [11, 12, 11, 12].map((id) => [id, [1, 2, 3]])
+  )
+  expect(reconcile(image)).toEqual([])
+  expect(reconcile(fenced(image, 1)).map(({ owner, primary }) => [owner, primary !== 1])).toEqual([
+    [11, true],
+    [12, true]
+  ])
+})
+
+it("replaces a broker without a new group or replica", () => {
+  const image = servicesOf(3, 2)
+  expect(reconcile(fenced(image, 11))).toMatchObject(Array(2).fill({ owner: 12, broker: 11, epoch: 2 }))
+  const replaced = settled(after(fenced(image, 11), ...broker(13)), [11])
+  expect(groupsOf(replaced).map(({ replicas }) => replicas)).toEqual(groupsOf(image).map(({ replicas }) => replicas))
+  expect(groupsOf(replaced).map(({ owner }) => owner)).toEqual([13, 12, 13, 12])
+})
+
+it("refuses a node that stores replicas and returns without the role journal", () => {
+  expect(decide(clusterOf(3, {}, {}, {}), { _tag: "RegisterNode", ...stamp, ...node(1), isStoreless: true })).toMatchObject({
+    left: { _tag: "InvalidMembership" }
   })
 })

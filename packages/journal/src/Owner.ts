@@ -10,6 +10,7 @@ import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
+import { congestedBytes, entryBytes, pendingBytesMax } from "./core/limits.js"
 import { committedIndex, type Recovery, recoveryOf } from "./core/Quorum.js"
 import { asStorageError } from "./internal/calls.js"
 import { Follower } from "./internal/Follower.js"
@@ -44,10 +45,6 @@ interface Pending {
   readonly callbacks: ReadonlyArray<Done>
 }
 
-const mebibyte = 1024 * 1024
-const entryBytes = mebibyte
-const congestedBytes = 16 * mebibyte
-const pendingBytesMax = 64 * mebibyte
 const tickMs = 250
 /** Operations fail when nothing was committed for so many ticks. Ticks stop while the process is paused. */
 const stalledTicksMax = 60

@@ -2,7 +2,7 @@
  * The brokers as Kafka clients see them: this node and, where nodes share partitions, the others, at the addresses that they have told the
  * cluster.
  */
-import { groupOf, groupsOf, implicitGroup, isOffline, replicationOf } from "@effectmq/metadata/core/Groups"
+import { groupOf, isAlive, isOffline, preferredOwnerOf, usualCopiesOf } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { kafkaListener, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -35,10 +35,8 @@ export interface BrokerService {
   brokers(connection: Connection): ReadonlyArray<BrokerAddress>
   /** By partition, as a client that came this way is told. */
   leaders(topic: Topic, connection: Connection): ReadonlyArray<PartitionLeader>
-  /** The replicas that every new partition gets. */
+  /** The replicas of a topic that does not choose. */
   replicationFactor(): number
-  /** A shard group that the first of the brokers is to lead, and that all of them store. `turn` chooses among several. */
-  groupOn(brokerIds: ReadonlyArray<number>, turn: number): number | undefined
   /** The node that looks after a group, alive or not; undefined while there is none. */
   coordinatorOf(tenant: string, groupId: string): number | undefined
 }
@@ -50,6 +48,8 @@ export interface PartitionLeader {
   readonly replicaNodes: ReadonlyArray<number>
   readonly isrNodes: ReadonlyArray<number>
   readonly offlineReplicas: ReadonlyArray<number>
+  /** Where that is not the first replica: a broker that stores nothing. */
+  readonly preferredLeaderId?: number | undefined
 }
 
 const nobody = -1
@@ -64,15 +64,16 @@ const leaderOf = (nodeId: number): PartitionLeader => {
 const leaderOfGroup = (image: Image, group: ShardGroup | undefined, reached: ReadonlyArray<number>): PartitionLeader => {
   const { inSync = none, replicas = none, target = none } = group ?? {}
   const replicaNodes = [...new Set([...target, ...replicas])]
-  const offlineReplicas = replicaNodes.filter((nodeId) => !reached.includes(nodeId))
-  const isrNodes = inSync.filter((nodeId) => reached.includes(nodeId))
+  const offlineReplicas = replicaNodes.filter((nodeId) => !isAlive(image, nodeId))
+  const isrNodes = inSync.filter((nodeId) => isAlive(image, nodeId))
   const isLed = group !== undefined && reached.includes(group.owner) && !isOffline(image, group)
   return {
     errorCode: isLed ? ErrorCode.none : ErrorCode.leaderNotAvailable,
     leaderId: isLed ? group.owner : nobody,
     replicaNodes,
     isrNodes,
-    offlineReplicas
+    offlineReplicas,
+    preferredLeaderId: group && preferredOwnerOf(group)
   }
 }
 
@@ -120,13 +121,7 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
             return topic.engine === "memory" && leader.leaderId !== nobody ? leaderOf(leader.leaderId) : leader
           })
         },
-        replicationFactor: () => replicationOf(metadata.image()),
-        groupOn: (brokerIds, turn) => {
-          if (new Set(brokerIds).size < brokerIds.length) return undefined
-          const all = sharesPartitions(metadata.image()) ? groupsOf(metadata.image()) : [implicitGroup(nodeId)]
-          const fitting = all.filter(({ target }) => target[0] === brokerIds[0] && brokerIds.every((id) => target.includes(id)))
-          return fitting[turn % fitting.length]?.groupId
-        },
+        replicationFactor: () => usualCopiesOf(metadata.image()) ?? 1,
         coordinatorOf: (tenant, groupId) => coordinatorOf(metadata.image(), nodeId, tenant, groupId)
       }
     })

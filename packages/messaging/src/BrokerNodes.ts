@@ -1,7 +1,7 @@
 /**
  * The brokers of the cluster as each of them sees the others: who is there, and whose business a name is. A node alone has none of it.
  */
-import { groupsOf, haveGroupsChanged, isImplicit, isOffline, ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import { generalGroupsOf, groupsOf, haveGroupsChanged, isImplicit, isOffline, ownerNodeOf } from "@effectmq/metadata/core/Groups"
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -60,8 +60,8 @@ const nodesOf = ({ nodesById }: Image): ReadonlyArray<Peer> =>
     )
 
 /** The groups, under their own numbers and at the addresses of their owners. */
-export const groupPeersOf = (image: Image): ReadonlyArray<Peer> =>
-  groupsOf(image).flatMap((group) => {
+export const groupPeersOf = (image: Image, groups = groupsOf(image)): ReadonlyArray<Peer> =>
+  groups.flatMap((group) => {
     const owner = ownerNodeOf(image, group.groupId)
     if (isImplicit(group) && (owner?.rpcAddress === undefined || !takesPart(owner))) return []
     return [{ nodeId: group.groupId, address: owner?.rpcAddress ?? "", isLost: isOffline(image, group) }]
@@ -101,6 +101,11 @@ export const brokerNodes = viewOf(nodesOf)
 /** Within a controller: the shard groups, in the place of the nodes. */
 export const peerGroups = viewOf(groupPeersOf)
 
+const sessionPeersOf = (image: Image) => groupPeersOf(image, generalGroupsOf(image))
+
+/** Those of them that may have sessions. */
+export const sessionGroups = viewOf(sessionPeersOf)
+
 /** Where a node sends clients. */
 export interface BrokerGroups {
   /** Of this node. */
@@ -109,7 +114,7 @@ export interface BrokerGroups {
   ownerOf(groupId: number): NodeTarget | undefined
   /** A node with a group, if this one is not about to have one. */
   standIn(name: string): NodeTarget | undefined
-  /** The groups that are offline. */
+  /** The groups that may have sessions and are offline. */
   lost(): ReadonlyArray<number>
 }
 
@@ -128,10 +133,10 @@ export const brokerGroups: Effect.Effect<BrokerGroups | undefined> = Effect.gen(
     nodeId: nodeId ?? 0,
     ownerOf,
     standIn: (name) => {
-      const groups = groupsOf(metadata.image())
+      const groups = generalGroupsOf(metadata.image())
       const owners = groups.flatMap((group) => (group.isOpen && !isImplicit(group) ? (ownerOf(group.groupId) ?? []) : []))
       return owners.length === 0 || groups.some(({ owner }) => owner === nodeId) ? undefined : keeperAmong(owners, name)
     },
-    lost: () => groupPeersOf(metadata.image()).flatMap((group) => (group.isLost ? [group.nodeId] : []))
+    lost: () => sessionPeersOf(metadata.image()).flatMap((group) => (group.isLost ? [group.nodeId] : []))
   }
 })

@@ -6,9 +6,9 @@ import * as Schema from "effect/Schema"
 const nodeIds = Schema.Array(Schema.Int)
 
 const progressFields = {
-  /** Of its shards on the owner's disk; absent for a group with one replica that is not moving. */
+  /** Of its shards on the primary's disk; absent for a group with one replica that is not moving. */
   sizeBytes: Schema.optional(Schema.Int),
-  /** Why its owner cannot serve it. */
+  /** Why it cannot be served. */
   problem: Schema.optional(Schema.String),
   /** The other replicas, and the nodes that are to become one. */
   followers: Schema.Array(
@@ -22,7 +22,7 @@ const progressFields = {
   )
 }
 
-/** What only the owner knows. */
+/** What only the primary knows. */
 export const GroupProgress = Schema.Struct({ groupId: Schema.Int, ...progressFields })
 export type GroupProgress = typeof GroupProgress.Type
 
@@ -30,14 +30,19 @@ export const GroupStatus = Schema.Struct({
   groupId: Schema.Int,
   /** `degraded`: fewer replicas are in sync than were asked for. `offline`: no majority of its replicas is alive. */
   state: Schema.Literal("online", "moving", "degraded", "recovering", "offline"),
+  /** The node that serves its clients. */
   owner: Schema.Int,
+  /** The replica that numbers its writes: the owner, unless that stores nothing. */
+  primary: Schema.Int,
   epoch: Schema.Int,
   replicas: nodeIds,
   inSync: nodeIds,
-  /** The replicas that it is to have, the preferred owner first. */
+  /** The replicas that it is to have, the preferred primary first. */
   target: nodeIds,
   /** How many replicas were asked for. */
   copies: Schema.Int,
+  /** It has only partitions of topics that chose their replicas. */
+  isDedicated: Schema.Boolean,
   /** Two of its replicas are on one host. */
   sharesHost: Schema.Boolean,
   /** Of users' topics. */
@@ -55,9 +60,11 @@ export const BalanceBody = Schema.Struct({ dryRun: Schema.optional(Schema.Boolea
 /** Body of `POST /cluster/replicate`. */
 export const ReplicateBody = Schema.Struct({ replicas: Schema.Int.pipe(Schema.between(1, 7)) })
 
-/** Answer of the three: the moves that begin. Each list names the owner first. */
+/** Answer of the three: the moves that begin, with the replicas before and after, the primary first. */
 export const GroupMoves = Schema.Struct({
-  moves: Schema.Array(Schema.Struct({ groupId: Schema.Int, from: nodeIds, to: nodeIds }))
+  moves: Schema.Array(
+    Schema.Struct({ groupId: Schema.Int, from: nodeIds, to: nodeIds, fromOwner: Schema.Int, toOwner: Schema.Int })
+  )
 })
 export type GroupMoves = typeof GroupMoves.Type
 

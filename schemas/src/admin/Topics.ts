@@ -18,7 +18,9 @@ export const CreateTopicBody = Schema.Struct({
   cleanup,
   durability,
   mqttFilter,
-  settings
+  settings,
+  /** Absent: as many as the cluster keeps. */
+  replicas: CreateTopic.fields.replicas
 })
 export type CreateTopicBody = typeof CreateTopicBody.Type
 
@@ -33,7 +35,8 @@ export const ConfigureTopicBody = Schema.Struct({
   durability: ConfigureTopic.fields.durability,
   mqttFilter: ConfigureTopic.fields.mqttFilter,
   /** All of them anew. */
-  settings: ConfigureTopic.fields.settings
+  settings: ConfigureTopic.fields.settings,
+  replicas: ConfigureTopic.fields.replicas
 })
 export type ConfigureTopicBody = typeof ConfigureTopicBody.Type
 

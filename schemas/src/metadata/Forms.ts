@@ -5,7 +5,7 @@
  * understands is still written as it knows it. The leader writes a form only once every registered node runs a release that
  * knows it (`releaseOf`).
  */
-import { nodeVersion } from "./Node.js"
+import { type Node, nodeVersion } from "./Node.js"
 
 /** Everything that has no row below. */
 const firstRelease = "0.2.0"
@@ -26,17 +26,23 @@ interface TopicLike {
   readonly settings?: unknown
   readonly owners?: unknown
   readonly leaderEpochs?: unknown
+  readonly replicas?: unknown
+  readonly assignment?: unknown
 }
 /** Every release after 0.4.0 counts the leader epochs of partitions. */
 export const leaderEpochsSince = "0.4.1"
-const topicReleases = [firstRelease, "0.3.0", "0.4.0", leaderEpochsSince]
+/** The release that first had shard groups in the metadata. */
+export const shardGroupsSince = "0.6.0"
+const topicReleases = [firstRelease, "0.3.0", "0.4.0", leaderEpochsSince, shardGroupsSince]
 const firstForms = ({ cleanup, settings }: TopicLike): number => (settings === undefined && cleanup !== "compact,delete" ? 1 : 2)
 const newTopic = kind<TopicLike>(topicReleases, (topic) => {
+  if ((topic.replicas ?? topic.assignment) !== undefined) return 5
   if (topic.leaderEpochs !== undefined) return 4
   const { engine = "file", formerEngines, owners } = topic
   return formerEngines === undefined && owners === undefined && (engine === "memory" || engine === "file") ? firstForms(topic) : 3
 })
 const changedTopic = kind<TopicLike>(topicReleases, (topic) => {
+  if ((topic.replicas ?? topic.assignment) !== undefined) return 5
   if (topic.leaderEpochs !== undefined) return 4
   return topic.engine === undefined && topic.owners === undefined ? firstForms(topic) : 3
 })
@@ -68,11 +74,11 @@ const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(["0.3.0", "0.
   Math.max(1, ...put.map(amqpForm))
 )
 const amqp = kind(["0.3.0"], () => 1)
-/** The release that first had shard groups in the metadata. */
-export const shardGroupsSince = "0.6.0"
 const groups = kind([shardGroupsSince], () => 1)
 
-const node = kind([firstRelease, firstRelease], nodeVersion)
+const node = kind<Pick<Node, "storeId" | "rpcAddress" | "isStoreless">>([firstRelease, firstRelease, shardGroupsSince], (one) =>
+  one.isStoreless === undefined ? nodeVersion(one) : 3
+)
 
 /** A kind that is new in a release has one form of that release: `kind(["0.3.0"], () => 1)`. */
 const kindByTag: { readonly [tag: string]: Kind | undefined } = {

@@ -58,6 +58,9 @@ export const CreateTopic = command("CreateTopic", {
   durability: Schema.optional(TopicDurability),
   mqttFilter: Schema.optional(Schema.String),
   settings: Schema.optional(Schema.Array(TopicSetting)),
+  replicas: Schema.optional(Schema.Int),
+  /** The nodes that are to store each partition, the preferred leader first. */
+  assignment: Schema.optional(Schema.Array(Schema.Array(Schema.Int))),
   /** The shard group of each partition, 0 for one that is decided later; absent: they are spread over the nodes. */
   owners: Schema.optional(Schema.Array(Schema.Int))
 })
@@ -74,7 +77,9 @@ export const ConfigureTopic = command("ConfigureTopic", {
   mqttFilter: Schema.optional(Schema.NullOr(Schema.String)),
   /** Takes the place of all that there were. */
   settings: Schema.optional(Schema.Array(TopicSetting)),
-  /** Of the partitions that come with this command. */
+  replicas: Schema.optional(Schema.Int),
+  /** Both of the partitions that come with this command. */
+  assignment: Schema.optional(Schema.Array(Schema.Array(Schema.Int))),
   owners: Schema.optional(Schema.Array(Schema.Int))
 })
 /**

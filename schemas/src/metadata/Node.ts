@@ -24,7 +24,9 @@ export const nodeFields = {
   /** Of its Raft store, made with it: a node that comes with another one has lost what it promised. Absent where it has none. */
   storeId: Schema.optional(Schema.String),
   /** `host:port` where other nodes call it; absent where it takes no calls. */
-  rpcAddress: Schema.optional(Schema.String)
+  rpcAddress: Schema.optional(Schema.String),
+  /** It keeps no shards. The roles cannot say so: earlier releases store data without naming the role `journal`. */
+  isStoreless: Schema.optional(Schema.Literal(true))
 }
 
 export const Node = Schema.Struct({ ...nodeFields, registeredAtMs: Schema.Int })

@@ -10,20 +10,28 @@ export const ShardGroup = Schema.Struct({
   groupId: Schema.Int,
   /** Rises by one with every change. A change that was decided on another revision is refused. */
   revision: Schema.Int,
-  /** Rises with every new owner, and with every start of one. Replicas refuse older epochs. */
+  /** Rises with every new owner or primary, and with every start of one. Replicas refuse older epochs. */
   epoch: Schema.Int,
-  /** The node that appends to it; always one of `replicas`. */
+  /** The node that serves its clients and appends to it. */
   owner: Schema.Int,
-  /** The start of the owner's process that has claimed this epoch; empty until one has. */
+  /** The replica that numbers the journal's entries. It is the owner, or stores for the owner. */
+  primary: Schema.Int,
+  /** The start of the primary's process that has claimed this epoch; empty until one has. */
   incarnation: Schema.String,
-  /** The owner has recovered the group and serves it. */
+  /** The primary has recovered the group, and the owner serves it. */
   isOpen: Schema.Boolean,
+  /** It waits for its first replicas, and has never been served. */
+  isNew: Schema.Boolean,
+  /** It has only partitions of topics that chose their replicas: no sessions, queues or coordinators. */
+  isDedicated: Schema.Boolean,
   /** The nodes of which a majority must store an append. Empty: the group is retired, and its data are gone. */
   replicas: nodeIds,
-  /** The replicas that keep up, as the owner last reported. Safety does not depend on it. */
+  /** The replicas that keep up, as the primary last reported. Safety does not depend on it. */
   inSync: nodeIds,
-  /** The replicas that it is to have, the preferred owner first. */
+  /** The replicas that it is to have, the preferred primary first. */
   target: nodeIds,
+  /** The preferred owner; 0: the primary. */
+  broker: Schema.Int,
   /** How many replicas were asked for. */
   copies: Schema.Int,
   /** Changes when the metadata are restored: a topic that is missing then was not deleted. */
@@ -40,6 +48,8 @@ export const NodeLocation = Schema.Struct({
   processOf: Schema.optional(Schema.Int),
   /** How many groups the cluster should have for this node. */
   groups: Schema.Int,
+  /** The replicas of the first groups, if they are created for this node. */
+  replicas: Schema.optional(Schema.Int),
   /** Its groups move away, and it is given no others. */
   isDraining: Schema.Boolean
 })

@@ -53,6 +53,8 @@ export const topicConfigFields = {
   mqttFilter: Schema.optional(Schema.String),
   /** In the order of their keys, each once; absent where there are none. */
   settings: Schema.optional(Schema.Array(TopicSetting)),
+  /** Its partitions have at least so many; absent: as many as the cluster keeps. */
+  replicas: Schema.optional(Schema.Int),
   /** The shard group of each partition, 0 where that is not decided yet; absent where the topic was made before nodes shared them. */
   owners: Schema.optional(Schema.Array(Schema.Int)),
   /** The leader epoch at which each partition entered its group; 0 where it has no entry. */

@@ -2,7 +2,7 @@
  * The alarms of a node's part in the cluster. An election takes about a second, so that no leader is a matter for an operator
  * only where the next look finds none either.
  */
-import { groupsOf, isAlive } from "@effectmq/metadata/core/Groups"
+import { groupsOf, isAlive, storageNodesOf } from "@effectmq/metadata/core/Groups"
 import { type AlarmRule, Alarms } from "@effectmq/metrics/Alarms"
 import { holdingsOf, holdingsText } from "@effectmq/metadata/core/Holdings"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -51,9 +51,9 @@ export const clusterAlarmRules = (metadata: MetadataStanding): ReadonlyArray<Ala
       check: () => {
         const image = metadata.image()
         // The processes of one node have no other disk to copy to.
-        if ([...image.locationsByNode.values()].filter(({ processOf }) => processOf === undefined).length < 2) return undefined
-        const short = groupsOf(image).flatMap(({ copies, groupId, inSync }) => {
-          if (copies === 1) return [`${groupId} (one copy)`]
+        if (image.locationsByNode.size === 0 || storageNodesOf(image).length < 2) return undefined
+        const short = groupsOf(image).flatMap(({ copies, groupId, inSync, isDedicated }) => {
+          if (copies === 1 && !isDedicated) return [`${groupId} (one copy)`]
           const count = inSync.filter((nodeId) => isAlive(image, nodeId)).length
           return count < copies ? [`${groupId} (${count} of ${copies} in sync)`] : []
         })

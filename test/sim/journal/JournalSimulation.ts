@@ -1,6 +1,7 @@
 /**
  * One shard group on three to five nodes, under overlapping faults: crashes, power loss, lost and full disks, pauses, cuts, owners that are replaced while
  * they are well, and replicas that change. Some faults are aimed at a message of the journal. Then faults stop, writes must go on, and all copies must agree.
+ * With every third seed those nodes only store, and two brokers without storage own the group.
  */
 import { changed, groupOf, implicitGroup, nextEpoch } from "@effectmq/metadata/core/Groups"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
@@ -13,7 +14,21 @@ import { LaggingMetadata } from "./LaggingMetadata.js"
 import { ShardLedger } from "./ShardLedger.js"
 
 const kinds = ["crash", "powerLoss", "blackout", "wipe", "full", "pause", "cut", "breakLinks", "elect", "retarget"] as const
-const moments = ["hello", "position", "copy", "have", "stored", "follow", "entry", "synced", "volatile"]
+const moments = [
+  "hello",
+  "position",
+  "copy",
+  "have",
+  "stored",
+  "follow",
+  "entry",
+  "synced",
+  "volatile",
+  "offer",
+  "serving",
+  "progress",
+  "leave"
+]
 
 class JournalSimulation {
   private readonly world: VirtualWorld
@@ -23,6 +38,8 @@ class JournalSimulation {
   private readonly metadata: LaggingMetadata
   private readonly ledger: ShardLedger
   private readonly nodes: ReadonlyArray<JournalNode>
+  /** The first so many nodes. */
+  private readonly storing: number
   private readonly kinds: ReadonlyArray<(typeof kinds)[number]>
   private readonly faults: Array<string> = []
   private readonly troubled = new Set<JournalNode>()
@@ -45,13 +62,14 @@ class JournalSimulation {
       random,
       onMessage: this.onMessage.bind(this)
     }
+    this.storing = random.int(3, 5)
     this.nodes = Array.from(
-      { length: random.int(3, 5) },
+      { length: this.storing + (seed % 3 === 0 ? 2 : 0) },
       (_, at) => new JournalNode(at + 1, world.process(`node ${at + 1}`), parts)
     )
     this.kinds = kinds.filter((kind) => kind === "elect" || random.chance(0.6))
     this.mayWipe = this.kinds.includes("wipe")
-    this.copies = this.mayWipe ? [3] : [1, 2, 3, this.nodes.length]
+    this.copies = this.mayWipe ? [3] : [1, 2, 3, this.storing]
   }
 
   async run() {
@@ -76,7 +94,8 @@ class JournalSimulation {
         name: "n",
         version: "1",
         addresses: [],
-        roles: ["broker"],
+        roles: nodeId <= this.storing && nodes.length > this.storing ? ["journal"] : ["broker"],
+        ...(nodeId > this.storing ? { isStoreless: true } : {}),
         rpcAddress: `node-${nodeId}:1`
       })
     }
@@ -86,7 +105,14 @@ class JournalSimulation {
     metadata.isRough = true
     for (let step = 0; step < 50 && this.faults.length === 0; step++) {
       if (random.chance(0.4)) this.aimedAt = random.pick(moments)
-      else this.strike(random.chance(0.4) ? this.group.owner : random.pick(nodes).nodeId)
+      else
+        this.strike(
+          random.chance(0.4)
+            ? this.group.primary === this.group.owner || random.chance(0.5)
+              ? this.group.primary
+              : this.group.owner
+            : random.pick(nodes).nodeId
+        )
       await world.sleep(random.pick([5, 30, 200, 600]))
     }
     this.aimedAt = undefined
@@ -98,9 +124,9 @@ class JournalSimulation {
     ledger.isWriting = false
     let untilMs = 0
     await this.until("the group comes to rest at its target", () => {
-      const { inSync, isOpen, owner, replicas, target } = this.group
+      const { inSync, isOpen, primary, replicas, target } = this.group
       const isThere =
-        isOpen && owner === target[0] && replicas.length === target.length && target.every((one) => inSync.includes(one))
+        isOpen && primary === target[0] && replicas.length === target.length && target.every((one) => inSync.includes(one))
       if (!isThere || untilMs === 0) untilMs = world.nowMs + 8000
       return world.nowMs > untilMs
     })
@@ -136,6 +162,11 @@ class JournalSimulation {
     this.metadata.decide({ _tag: "ChangeGroups", groups: [changed(this.group, changes)], locations: [] })
   }
 
+  private elect(primary: number): void {
+    const brokers = this.nodes.slice(this.storing)
+    this.change(nextEpoch(this.group, primary, brokers.length === 0 ? primary : this.random.pick(brokers).nodeId))
+  }
+
   private strike(nodeId: number): void {
     const { group, nodes, random } = this
     const node = nodes[nodeId - 1] as JournalNode
@@ -169,14 +200,14 @@ class JournalSimulation {
         () => this.network.heal()
       )
     else if (kind === "breakLinks") this.links.breakLinks(node.process, other.process)
-    else if (kind === "elect") this.change(nextEpoch(group, random.pick(group.replicas)))
+    else if (kind === "elect") this.elect(random.pick(group.replicas))
     else if (kind === "retarget") {
       const copies = random.pick(this.copies)
-      this.change({ copies, target: Array.from({ length: copies }, (_, at) => ((nodeId + at) % nodes.length) + 1) })
+      this.change({ copies, target: Array.from({ length: copies }, (_, at) => ((nodeId + at) % this.storing) + 1) })
     } else if (this.mayWipe) {
       this.mayWipe = false
       // Its records are then on one other node only, which is away when the replica that missed them is elected.
-      const [owner, behind, wiped] = [...new Set([group.owner, ...group.replicas])].map((id) => nodes[id - 1]) as [
+      const [owner, behind, wiped] = [...new Set([group.primary, ...group.replicas])].map((id) => nodes[id - 1]) as [
         JournalNode,
         JournalNode,
         JournalNode
@@ -195,7 +226,7 @@ class JournalSimulation {
           () => owner.start(),
           3000
         )
-        this.change(nextEpoch(this.group, behind.nodeId))
+        this.elect(behind.nodeId)
       }, 400)
     }
   }

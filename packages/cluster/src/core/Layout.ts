@@ -1,38 +1,57 @@
 /**
  * The nodes and groups of an image while changes to them are planned: each decision sees those before it.
  */
-import { changed, groupsOf, isAlive, isImplicit } from "@effectmq/metadata/core/Groups"
+import {
+  canServe,
+  changed,
+  groupsOf,
+  isAlive,
+  isImplicit,
+  nextEpoch,
+  preferredOwnerOf,
+  storageNodesOf,
+  usualCopiesOf
+} from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { servesKafka } from "@effectmq/metadata/core/Placement"
+import { availableNodesOf } from "@effectmq/metadata/core/TopicReplicas"
 import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 
 export const isSameSet = (one: ReadonlyArray<number>, other: ReadonlyArray<number>): boolean =>
   one.length === other.length && one.every((nodeId) => other.includes(nodeId))
 
 /** It is where it is to be. */
-export const isSettled = ({ isOpen, owner, replicas, target }: ShardGroup): boolean =>
-  isOpen && owner === target[0] && isSameSet(replicas, target)
+export const isSettled = (group: ShardGroup): boolean =>
+  group.isOpen &&
+  group.primary === group.target[0] &&
+  group.owner === preferredOwnerOf(group) &&
+  isSameSet(group.replicas, group.target)
 
-/** The first with the lowest costs, which are compared in their order. */
-export const cheapest = <A>(
-  choices: ReadonlyArray<A>,
-  costsOf: (choice: A) => ReadonlyArray<number | boolean>
-): A | undefined => {
-  const priced = choices.map((choice) => ({ choice, costs: costsOf(choice).map(Number) }))
-  return priced.sort((left, right) => left.costs.map((cost, at) => cost - (right.costs[at] ?? 0)).find((by) => by !== 0) ?? 0)[0]
-    ?.choice
-}
+type Costs<A> = (choice: A) => ReadonlyArray<number | boolean>
+
+/** Costs are compared in their order. */
+const byCost = <A>(choices: ReadonlyArray<A>, costsOf: Costs<A>): ReadonlyArray<A> =>
+  choices
+    .map((choice) => ({ choice, costs: costsOf(choice).map(Number) }))
+    .sort((left, right) => left.costs.map((cost, at) => cost - (right.costs[at] ?? 0)).find((by) => by !== 0) ?? 0)
+    .map(({ choice }) => choice)
+
+/** The first with the lowest costs. */
+export const cheapest = <A>(choices: ReadonlyArray<A>, costsOf: Costs<A>): A | undefined => byCost(choices, costsOf)[0]
 
 export class Layout {
   private readonly groupsById: Map<number, ShardGroup>
   private readonly changedIds = new Set<number>()
   /** The nodes that may be given replicas now. */
   readonly available: ReadonlyArray<number>
+  /** The nodes that may be given groups to own now. */
+  readonly brokers: ReadonlyArray<number>
 
   constructor(readonly image: Image) {
     this.groupsById = new Map(groupsOf(image).flatMap((group) => (isImplicit(group) ? [] : [[group.groupId, group]])))
-    this.available = [...image.locationsByNode.values()]
-      .filter(({ isDraining, nodeId, processOf }) => processOf === undefined && !isDraining && isAlive(image, nodeId))
+    this.available = availableNodesOf(image)
+    this.brokers = [...image.locationsByNode.values()]
+      .filter(({ isDraining, nodeId, processOf }) => processOf === undefined && !isDraining && canServe(image, nodeId))
       .map(({ nodeId }) => nodeId)
       .sort((left, right) => left - right)
   }
@@ -46,17 +65,24 @@ export class Layout {
     return this.groups.filter(({ groupId }) => this.changedIds.has(groupId)).map((group) => changed(group, {}))
   }
 
-  /** How many groups the nodes ask for together. */
+  get generalGroups(): ReadonlyArray<ShardGroup> {
+    return this.groups.filter(({ isDedicated }) => !isDedicated)
+  }
+
+  /** How many general groups the nodes ask for together. A lost broker without storage may never return. */
   get groupsWanted(): number {
-    return [...this.image.locationsByNode.values()].reduce(
-      (sum, { groups, nodeId }) => sum + (this.isDraining(nodeId) ? 0 : groups),
-      0
-    )
+    const counts = (nodeId: number) => !this.isDraining(nodeId) && (isAlive(this.image, nodeId) || !this.isStoreless(nodeId))
+    return [...this.image.locationsByNode.values()].reduce((sum, { groups, nodeId }) => sum + (counts(nodeId) ? groups : 0), 0)
+  }
+
+  /** How many a group can get now, counting nodes that are about to say where they are. */
+  get expectedReplicas(): number {
+    return storageNodesOf(this.image).filter((nodeId) => isAlive(this.image, nodeId) && !this.isDraining(nodeId)).length
   }
 
   /** The replicas that a new group is to have; undefined before the first group. */
   get copies(): number | undefined {
-    return this.groupsById.size === 0 ? undefined : Math.max(...this.groups.map(({ copies }) => copies))
+    return usualCopiesOf(this.image)
   }
 
   put(group: ShardGroup): void {
@@ -77,10 +103,18 @@ export class Layout {
     return this.locationOf(this.diskOf(nodeId))?.isDraining === true
   }
 
+  isStoreless(nodeId: number): boolean {
+    return this.image.nodesById.get(String(nodeId))?.isStoreless === true
+  }
+
+  isBroker(nodeId: number): boolean {
+    return this.image.nodesById.get(String(nodeId))?.roles.includes("broker") === true
+  }
+
   /** Kafka's clients reach other nodes and not this one, so they could not use the partitions that it owns. */
   lacksKafka(nodeId: number): boolean {
     const serving = [...this.image.nodesById.values()].filter(servesKafka)
-    return serving.length > 0 && !serving.some((node) => node.nodeId === nodeId)
+    return this.isBroker(nodeId) && serving.length > 0 && !serving.some((node) => node.nodeId === nodeId)
   }
 
   /** How many of the others are on the node's host, and in its rack. */
@@ -94,6 +128,38 @@ export class Layout {
 
   preferredOn(nodeId: number): ReadonlyArray<ShardGroup> {
     return this.groups.filter(({ target }) => target[0] === nodeId)
+  }
+
+  /** The groups that the node is to own. */
+  servedBy(nodeId: number): ReadonlyArray<ShardGroup> {
+    return this.groups.filter((group) => preferredOwnerOf(group) === nodeId)
+  }
+
+  /** The live brokers, best first, as owners of a group whose primary is to be this one. */
+  ownersFor(group: ShardGroup, primary: number): ReadonlyArray<number> {
+    const candidates = [...new Set([group.broker, primary, group.owner, ...this.brokers])].filter((nodeId) =>
+      canServe(this.image, nodeId)
+    )
+    return byCost(candidates, (nodeId) => [
+      nodeId !== group.broker,
+      this.isDraining(nodeId),
+      nodeId !== primary,
+      nodeId !== group.owner,
+      this.lacksKafka(nodeId),
+      this.groups.filter(({ owner }) => owner === nodeId).length
+    ])
+  }
+
+  /** The changes that begin a new epoch under this primary. Without a live broker the owner stays. */
+  passedTo(group: ShardGroup, primary: number): Partial<ShardGroup> {
+    return nextEpoch(group, primary, this.ownersFor(group, primary)[0] ?? group.owner)
+  }
+
+  /** The group with this preferred owner, which is also to be its primary if it is to store the group. */
+  servedAt(group: ShardGroup, nodeId: number): ShardGroup {
+    return group.target.includes(nodeId)
+      ? { ...group, broker: 0, target: withPreferred(group.target, nodeId) }
+      : { ...group, broker: nodeId }
   }
 
   storedOn(nodeId: number): ReadonlyArray<ShardGroup> {

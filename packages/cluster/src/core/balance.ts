@@ -1,5 +1,5 @@
 /**
- * Evens out owners, then replicas. A group weighs as much as it has partitions and slots. Each move narrows the gap between two nodes, so it ends.
+ * Evens out owners, then primaries, then replicas. A group weighs as much as it has partitions and slots. Each move narrows the gap between two nodes, so it ends.
  */
 import { isOffline } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
@@ -13,18 +13,18 @@ export const balance = (image: Image): ReadonlyArray<ShardGroup> => {
   const weightOf = ({ groupId }: ShardGroup) => 1 + (counts.get(groupId) ?? 0)
 
   /** undefined if the replicas would be spread less. */
-  const replaced = ({ target }: ShardGroup, from: number, to: number): ReadonlyArray<number> | undefined => {
-    const others = target.filter((nodeId) => nodeId !== from)
+  const replaced = (group: ShardGroup, from: number, to: number): ShardGroup | undefined => {
+    const others = group.target.filter((nodeId) => nodeId !== from)
     if (others.some((nodeId) => layout.diskOf(nodeId) === to)) return undefined
     return cheapest([to, from], (nodeId) => layout.overlap(nodeId, others)) === to
-      ? target.map((one) => (one === from ? to : one))
+      ? { ...group, target: group.target.map((one) => (one === from ? to : one)) }
       : undefined
   }
 
   const even = (
     nodeIds: ReadonlyArray<number>,
     groupsOn: (nodeId: number) => ReadonlyArray<ShardGroup>,
-    moved: typeof replaced
+    moved: (group: ShardGroup, from: number, to: number) => ShardGroup | undefined
   ): void => {
     for (;;) {
       const nodes = nodeIds.map((nodeId) => {
@@ -37,8 +37,8 @@ export const balance = (image: Image): ReadonlyArray<ShardGroup> => {
             const left = from.load - to.load - weightOf(group)
             // A move interrupts clients: it is not made for a small difference, nor for a group without partitions.
             const isWorth = left >= weightOf(group) / 4 && counts.has(group.groupId) && !isOffline(image, group)
-            const target = isWorth ? moved(group, from.nodeId, to.nodeId) : undefined
-            return target === undefined ? [] : [{ group: { ...group, target }, gain: weightOf(group) * left }]
+            const after = isWorth ? moved(group, from.nodeId, to.nodeId) : undefined
+            return after === undefined ? [] : [{ group: after, gain: weightOf(group) * left }]
           })
         )
       )
@@ -48,10 +48,21 @@ export const balance = (image: Image): ReadonlyArray<ShardGroup> => {
     }
   }
 
+  const withPrimary = (group: ShardGroup, from: number, to: number) =>
+    group.target.includes(to) ? { ...group, target: withPreferred(group.target, to) } : replaced(group, from, to)
+
   even(
-    layout.available.filter((nodeId) => !layout.lacksKafka(nodeId)),
+    layout.brokers.filter((nodeId) => !layout.lacksKafka(nodeId)),
+    (nodeId) => layout.servedBy(nodeId),
+    (group, _, to) => {
+      const stored = layout.isStoreless(to) ? group : withPrimary(group, group.target[0] as number, to)
+      return stored && layout.servedAt(stored, to)
+    }
+  )
+  even(
+    layout.available.filter((nodeId) => !layout.isBroker(nodeId)),
     (nodeId) => layout.preferredOn(nodeId),
-    (group, from, to) => (group.target.includes(to) ? withPreferred(group.target, to) : replaced(group, from, to))
+    withPrimary
   )
   even(
     layout.available,

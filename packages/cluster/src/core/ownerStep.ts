@@ -1,5 +1,5 @@
 /**
- * What the owner of an open, replicated group does next to bring it to its target.
+ * What the primary of an open, replicated group does next to bring it to its target.
  */
 import type { ReplicaProgress } from "@effectmq/journal/Owner"
 import { quorumOf } from "@effectmq/metadata/core/Groups"
@@ -24,9 +24,9 @@ export const ownerStep = (
   progressOf: (nodeId: number) => ReplicaProgress,
   mustLeave: boolean
 ): OwnerStep | undefined => {
-  const { owner, replicas, target } = group
+  const { primary, replicas, target } = group
   const isClose = (nodeId: number) => progressOf(nodeId).isInSync && (progressOf(nodeId).lagBytes ?? 0) < lagBytesMax
-  const canTake = (nodeId: number) => nodeId !== owner && isClose(nodeId) && progressOf(nodeId).canOwn
+  const canTake = (nodeId: number) => nodeId !== primary && isClose(nodeId) && progressOf(nodeId).canOwn
   if (mustLeave) {
     const able = [...new Set([...target, ...replicas])].filter((nodeId) => replicas.includes(nodeId) && canTake(nodeId))
     return able.length < quorumOf(replicas) ? undefined : { is: "handOver", to: able[0] as number, replicas }
@@ -35,10 +35,10 @@ export const ownerStep = (
   const isTargetReady =
     target.filter(isClose).length >= quorumOf(target) && target.every((nodeId) => replicas.includes(nodeId) || isClose(nodeId))
   if (isTargetReady) {
-    const to = (target.includes(owner) ? [preferred] : target).find(canTake)
+    const to = (target.includes(primary) ? [preferred] : target).find(canTake)
     if (to !== undefined) return { is: "handOver", to, replicas: target }
-    if (target.includes(owner) && !isSameSet(replicas, target)) return { is: "changeReplicas", replicas: target }
+    if (target.includes(primary) && !isSameSet(replicas, target)) return { is: "changeReplicas", replicas: target }
   }
   const inSync = replicas.filter((nodeId) => progressOf(nodeId).isInSync)
-  return group.isOpen && isSameSet(inSync, group.inSync) ? undefined : { is: "report", inSync }
+  return isSameSet(inSync, group.inSync) ? undefined : { is: "report", inSync }
 }

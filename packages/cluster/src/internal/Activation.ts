@@ -2,6 +2,7 @@
  * The controllers of one group while this node owns it, with the services that they see.
  */
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
+import { groupOf } from "@effectmq/metadata/core/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
@@ -35,6 +36,8 @@ export interface ActivationHost {
   /** The first group first. */
   readonly active: Array<Activation>
   readonly nodeId: number
+  /** Lets one activation of the group run at a time. */
+  turnOf(groupId: number): Effect.Semaphore
 }
 
 const lost = new MetadataUnavailable({ reason: "closed", message: "the shard group has moved to another node" })
@@ -50,6 +53,7 @@ export class Activation implements ActiveGroup, LinkOwner {
   isLeaving = false
   /** Lost, or closed. */
   isOver = false
+  readonly isDedicated: boolean
   private services = Context.empty()
   private readonly leaveListeners: Array<() => void> = []
   private readonly deferred: Array<Effect.Effect<void, never, Scope.Scope>> = []
@@ -58,7 +62,9 @@ export class Activation implements ActiveGroup, LinkOwner {
     readonly groupId: number,
     readonly epoch: number,
     private readonly host: ActivationHost
-  ) {}
+  ) {
+    this.isDedicated = groupOf(host.metadata.image(), groupId)?.isDedicated === true
+  }
 
   isLost(): boolean {
     return this.isOver
@@ -98,11 +104,13 @@ export class Activation implements ActiveGroup, LinkOwner {
       for (const one of host.registrations) {
         this.values.set(one, yield* Effect.provide(one.controller(this), Context.merge(one.context, this.services)))
       }
-      if (!this.isLeaving) host.active.splice(groupId === host.nodeId ? 0 : host.active.length, 0, this)
+      if (!this.isLeaving) host.active.push(this)
+      const rankOf = (one: Activation) => (one.groupId === host.nodeId ? 0 : one.isDedicated ? 2 : 1)
+      host.active.sort((left, right) => rankOf(left) - rankOf(right))
       for (const effect of this.deferred.splice(0)) yield* effect
       this.isServing = true
       return yield* Effect.never
-    }).pipe(Effect.ensuring(Effect.sync(() => this.leave())), Effect.scoped)
+    }).pipe(Effect.ensuring(Effect.sync(() => this.leave())), Effect.scoped, host.turnOf(groupId).withPermits(1))
   }
 
   /** At once: no client, peer or engine hears of this activation again. */

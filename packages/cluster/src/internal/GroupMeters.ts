@@ -45,7 +45,7 @@ export const groupMeters = (meters: MetersService): Effect.Effect<MetersService,
 
 const totalOf = (sum: Sum) => () => [...sum.readers.values()].reduce((total, read) => total + read(), sum.past)
 
-/** Of the groups that this node owns, and the number that nobody can serve. */
+/** Of the groups whose primary this node is, and the number that nobody can serve. */
 export const registerGroupMeters = (
   meters: MetersService,
   image: () => Image,
@@ -58,7 +58,7 @@ export const registerGroupMeters = (
         return group === undefined ? [] : [{ labels: { group: String(one.groupId) }, value: read(group, one) }]
       })
     )
-  each("epoch", "Epoch of each shard group that this node owns", ({ epoch }) => epoch)
+  each("epoch", "Epoch of each shard group whose primary this node is", ({ epoch }) => epoch)
   each("replicas", "Its replicas", ({ replicas }) => replicas.length)
   each("replicas_in_sync", "Its replicas that keep up", ({ inSync }) => inSync.length)
   each("lag_bytes", "What its slowest connected replica has not synced", (_, { followers }) =>

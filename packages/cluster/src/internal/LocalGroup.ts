@@ -1,5 +1,5 @@
 /**
- * This node's part in one group, as the metadata say: its owner, a replica that waits for the owner's call, or none, in which case its copy is removed.
+ * This node's part in one group, as the metadata say: its primary, a replica that waits for the primary's call, or none, in which case its copy is removed.
  */
 import type { Replica } from "@effectmq/journal/Replica"
 import { groupOf } from "@effectmq/metadata/core/Groups"
@@ -13,7 +13,7 @@ import { Wakeup } from "./Wakeup.js"
 
 const idleMs = 5_000
 /** After a failure the group is not handed to this node, nor by it, for so long: each try interrupts its clients. */
-const restMs = 15_000
+export const restMs = 15_000
 const retryMs = 1_000
 
 export const storesOn = ({ replicas, target }: ShardGroup, nodeId: number): boolean =>
@@ -33,9 +33,9 @@ export class LocalGroup {
     private readonly incarnation: string
   ) {}
 
-  /** undefined unless this node is the owner. */
+  /** undefined unless this node is the primary. */
   get progress(): GroupProgress | undefined {
-    if (this.group?.owner !== this.host.nodeId) return undefined
+    if (this.group?.primary !== this.host.nodeId) return undefined
     if (this.tenure?.activation.isServing === true) this.problem = undefined
     const progress = this.tenure?.progress ?? { groupId: this.groupId, followers: [] }
     return { ...progress, problem: progress.problem ?? this.problem }
@@ -56,7 +56,7 @@ export class LocalGroup {
     while (!this.host.isStopping()) {
       const { group } = this
       const turn =
-        group?.owner === this.host.nodeId ? this.own(group) : Effect.zipRight(this.tidy(group), this.wakeup.sleep(idleMs))
+        group?.primary === this.host.nodeId ? this.own(group) : Effect.zipRight(this.tidy(group), this.wakeup.sleep(idleMs))
       yield* Effect.catchAllCause(turn, (cause) => this.failed(cause))
     }
   })
@@ -69,11 +69,11 @@ export class LocalGroup {
   private own(found: ShardGroup): Effect.Effect<void, unknown> {
     return Effect.gen(this, function* () {
       const { host, incarnation } = this
-      if (!isDirect(found) || !found.isOpen) {
+      if (!isDirect(found) || !found.isOpen || found.owner !== host.nodeId) {
         const epoch = found.epoch + (found.incarnation === "" ? 0 : 1)
         const isClaimed = yield* Effect.isSuccess(changeGroup(host, found, { epoch, incarnation, isOpen: false }))
         if (!isClaimed || this.group?.epoch !== epoch) return yield* this.wakeup.sleep(retryMs / 10)
-        // It may have changed since, but not its replicas: only its owner does that within an epoch.
+        // It may have changed since, but not its replicas: only its primary does that within an epoch.
         this.tenure = new Tenure(this.group, this.replica, host, this.wakeup, this.hasFailed)
       } else this.tenure = new Tenure(found, this.replica, host, this.wakeup, this.hasFailed)
       yield* this.tenure.run

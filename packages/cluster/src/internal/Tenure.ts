@@ -1,5 +1,5 @@
 /**
- * One epoch in which this node owns a group: recovers it, activates it, brings its replicas to their target, and hands it over.
+ * One epoch in which this node is a group's primary: recovers it, activates it here or on its owner, brings its replicas to their target, and hands it over.
  *
  * Invariant: `replicas` changes in the metadata only after a new entry was committed by the old and the new set together. Both sets go on
  * counting until the metadata show a later revision, since a command that timed out may still be applied.
@@ -10,15 +10,20 @@ import { stamp } from "@effectmq/metadata/Controller"
 import { changed, groupOf, isAlive, isOffline, nextEpoch } from "@effectmq/metadata/core/Groups"
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import type { GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
+import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
+import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import { Layout } from "../core/Layout.js"
 import { isDirect, type OwnerStep, ownerStep } from "../core/ownerStep.js"
 import { Activation, type ActivationHost } from "./Activation.js"
+import { OwnerSearch } from "./OwnerSearch.js"
+import { RemoteActivation } from "./RemoteActivation.js"
 import type { Wakeup } from "./Wakeup.js"
 
 export interface TenureHost extends ActivationHost {
-  readonly connect: (nodeId: number, acceptor: NodeLinkAcceptor) => Promise<unknown>
+  readonly connect: (channel: string) => (nodeId: number, acceptor: NodeLinkAcceptor) => Promise<unknown>
   isStopping(): boolean
 }
 
@@ -39,8 +44,12 @@ export const changeGroup = (
 const attempt = <A>(task: () => Promise<A>): Effect.Effect<A, unknown> =>
   Effect.tryPromise({ try: task, catch: (cause) => cause })
 
+const isJournalNode = ({ metadata, nodeId }: TenureHost): boolean =>
+  metadata.image().nodesById.get(String(nodeId))?.roles.includes("broker") === false
+
 export class Tenure {
-  readonly activation: Activation
+  readonly activation: Activation | RemoteActivation
+  private readonly search: OwnerSearch
   /** Absent while the group is written directly. */
   private owner: Owner | undefined
   private serving: Fiber.RuntimeFiber<never, unknown> | undefined
@@ -53,18 +62,27 @@ export class Tenure {
     private readonly wakeup: Wakeup,
     private readonly hasFailed: () => boolean
   ) {
-    this.activation = new Activation(first.groupId, first.epoch, host)
+    const { epoch, groupId, owner } = first
+    const connect = host.connect(remoteShardsChannel)
+    this.search = new OwnerSearch(connect, wakeup.wake)
+    this.activation =
+      owner === host.nodeId && !isJournalNode(host)
+        ? new Activation(groupId, epoch, host)
+        : new RemoteActivation({ groupId, epoch, run: replica.options.run, changed: wakeup.wake }, (acceptor) =>
+            connect(owner, acceptor)
+          )
   }
 
   /** Its controllers are reading their state. */
   get isLoading(): boolean {
-    return this.serving !== undefined && !this.activation.isServing && !this.activation.isLeaving
+    const { activation, serving } = this
+    return serving !== undefined && activation instanceof Activation && !activation.isServing && !activation.isLeaving
   }
 
   get progress(): GroupProgress {
     const { group = this.first, owner, replica } = this
     if (owner === undefined) return { groupId: group.groupId, followers: [] }
-    const others = [...new Set([...group.replicas, ...group.target])].filter((nodeId) => nodeId !== group.owner)
+    const others = [...new Set([...group.replicas, ...group.target])].filter((nodeId) => nodeId !== group.primary)
     return {
       groupId: group.groupId,
       sizeBytes: [...replica.shards.held.values()].reduce((sum, { shard }) => sum + shard.sizeBytes(), 0),
@@ -95,10 +113,7 @@ export class Tenure {
     if (!isDirect(first) && !(yield* this.recover())) return
     if (replica.volatileEpoch < first.epoch) yield* attempt(() => replica.volatile.clear())
     replica.volatileEpoch = first.epoch + 1
-    const { engines, volatileEngines } = replica.options
-    this.serving = yield* Effect.fork(this.activation.run([...(this.owner?.engines ?? engines), ...volatileEngines]))
-    yield* Effect.logInfo("this node owns a shard group").pipe(Effect.annotateLogs({ epoch: first.epoch }))
-    while (yield* this.step(this.serving)) yield* this.wakeup.sleep(lookMs)
+    while (yield* this.step()) yield* this.wakeup.sleep(lookMs)
     yield* this.deactivate()
   }).pipe(Effect.ensuring(Effect.suspend(() => this.close())))
 
@@ -117,7 +132,13 @@ export class Tenure {
         if (this.owner?.failure?.reason === "not-owner") this.activation.end()
         wakeup.wake()
       }
-      const owner = (this.owner = new Owner({ ...first, nodeId: host.nodeId, connect: host.connect, replica, changed }))
+      const owner = (this.owner = new Owner({
+        ...first,
+        nodeId: host.nodeId,
+        connect: host.connect(journalChannel),
+        replica,
+        changed
+      }))
       this.follow()
       const untilMs = performance.now() + recoveryMsMax
       while (!owner.isOpen) {
@@ -127,7 +148,7 @@ export class Tenure {
         const isStuck = performance.now() > untilMs && (recovery.is === "waiting" || replica.fault !== undefined)
         const next =
           recovery.is === "behind" ? recovery.nodeId : isStuck || failure !== undefined ? this.successor(group) : undefined
-        if (next !== undefined) yield* Effect.ignore(changeGroup(host, group, nextEpoch(group, next)))
+        if (next !== undefined) yield* Effect.ignore(changeGroup(host, group, this.passedTo(group, next)))
         if (failure !== undefined) return failure.reason === "not-owner" ? false : yield* Effect.fail(failure)
         yield* wakeup.sleep(lookMs)
       }
@@ -140,46 +161,98 @@ export class Tenure {
     const image = this.host.metadata.image()
     if (isOffline(image, group) || this.host.metadata.isStale()) return undefined
     const alive = group.replicas.filter((nodeId) => isAlive(image, nodeId))
-    return alive[(alive.indexOf(group.owner) + 1) % alive.length]
+    return alive[(alive.indexOf(group.primary) + 1) % alive.length]
   }
 
   private passOn(group: ShardGroup): Effect.Effect<void> {
     const next = this.successor(group)
-    return next === undefined ? Effect.void : Effect.ignore(changeGroup(this.host, group, nextEpoch(group, next)))
+    return next === undefined ? Effect.void : Effect.ignore(changeGroup(this.host, group, this.passedTo(group, next)))
+  }
+
+  private passedTo(group: ShardGroup, primary: number): Partial<ShardGroup> {
+    return new Layout(this.host.metadata.image()).passedTo(group, primary)
   }
 
   /** Returns whether the tenure goes on. */
-  private step(serving: Fiber.RuntimeFiber<never, unknown>): Effect.Effect<boolean, unknown> {
+  private step(): Effect.Effect<boolean, unknown> {
     return Effect.gen(this, function* () {
-      const { activation, group, host, owner, replica } = this
+      const { activation, group, host, owner, serving } = this
       if (group === undefined || (activation.isOver && owner?.failure !== undefined)) return false
-      if (serving.unsafePoll() !== null) {
+      if (serving !== undefined && serving.unsafePoll() !== null) {
         // A controller has failed, perhaps for a reason that another replica does not have.
         if (group.replicas.length > 1) yield* this.passOn(group)
         return yield* Fiber.join(serving)
       }
       if (isDirect(group) !== (owner === undefined)) return false
+      if (serving === undefined && !group.isNew) yield* this.activate()
       const isStopping = host.isStopping()
-      if (owner === undefined) {
-        if (!group.isOpen) yield* Effect.ignore(changeGroup(host, group, { isOpen: true }))
-      } else if (owner.failure !== undefined) {
-        // Clients go on reading until a new epoch can begin.
-        yield* this.passOn(group)
-      } else if (!host.metadata.isStale()) {
-        const progressOf = (nodeId: number) => {
-          const { canOwn, isInSync, ...rest } = owner.progressOf(nodeId)
-          return {
-            ...rest,
-            isInSync: isInSync && isAlive(host.metadata.image(), nodeId),
-            canOwn: canOwn && (isStopping || !this.hasFailed())
-          }
-        }
-        const step = ownerStep(group, progressOf, isStopping || replica.options.logEngine.fenced() !== undefined)
-        if (step?.is === "handOver") return yield* Effect.as(this.handOver(owner, group, step), false)
-        if (step?.is === "changeReplicas") yield* this.propose(owner, group, step.replicas, {})
-        if (step?.is === "report") yield* Effect.ignore(changeGroup(host, group, { isOpen: true, inSync: step.inSync }))
+      // Clients go on reading until a new epoch can begin.
+      if (owner?.failure !== undefined) yield* this.passOn(group)
+      else if (!host.metadata.isStale()) {
+        if (!isStopping && (yield* this.changeOwner(group))) return false
+        const step = owner && this.nextStep(owner, group)
+        if (owner && step?.is === "handOver") return yield* Effect.as(this.handOver(owner, group, step), false)
+        if (owner && step?.is === "changeReplicas") yield* this.propose(owner, group, step.replicas, {})
+        else yield* this.report(group, step?.is === "report" ? step.inSync : group.inSync)
       }
       return !isStopping
+    })
+  }
+
+  private activate(): Effect.Effect<void> {
+    return Effect.gen(this, function* () {
+      const { activation, first, owner, replica } = this
+      const { engines, volatileEngines } = replica.options
+      this.serving = yield* Effect.fork<never, unknown, never>(
+        activation.run([...(owner?.engines ?? engines), ...volatileEngines])
+      )
+      const line =
+        activation instanceof Activation
+          ? "this node owns a shard group"
+          : `this node stores a shard group for node ${first.owner}`
+      yield* Effect.annotateLogs(Effect.logInfo(line), { epoch: first.epoch })
+    })
+  }
+
+  private nextStep(owner: Owner, group: ShardGroup): OwnerStep | undefined {
+    const { host, replica } = this
+    const isStopping = host.isStopping()
+    const progressOf = (nodeId: number) => {
+      const { canOwn, isInSync, ...rest } = owner.progressOf(nodeId)
+      return {
+        ...rest,
+        isInSync: isInSync && isAlive(host.metadata.image(), nodeId),
+        canOwn: canOwn && (isStopping || !this.hasFailed())
+      }
+    }
+    return ownerStep(group, progressOf, isStopping || replica.options.logEngine.fenced() !== undefined)
+  }
+
+  private report(group: ShardGroup, inSync: ReadonlyArray<number>): Effect.Effect<void> {
+    const { activation, host } = this
+    const isNew =
+      group.isNew && group.replicas.length < Math.min(group.copies, new Layout(host.metadata.image()).expectedReplicas)
+    const isOpen = group.isOpen || (!isNew && (activation instanceof Activation || activation.isServing))
+    const isSame = isNew === group.isNew && isOpen === group.isOpen && inSync === group.inSync
+    return isSame ? Effect.void : Effect.ignore(changeGroup(host, group, { isNew, isOpen, inSync }))
+  }
+
+  /** Returns whether the group has gone to another owner, or to the same in a new epoch. */
+  private changeOwner(group: ShardGroup): Effect.Effect<boolean, Error> {
+    return Effect.gen(this, function* () {
+      const { activation, host, search } = this
+      const image = host.metadata.image()
+      const sinceMs = activation instanceof Activation ? undefined : activation.abandonedAtMs
+      const next =
+        sinceMs === undefined ? search.preferred(image, group) : search.replacement(image, group, performance.now() - sinceMs)
+      if (next === undefined || (next === "cut-off" && group.replicas.length === 1)) return false
+      if (next === "cut-off")
+        return yield* Effect.zipRight(this.passOn(group), Effect.fail(new Error("no broker can be reached")))
+      yield* Effect.logInfo(`a shard group goes to broker ${next}`)
+      yield* this.deactivate()
+      const now = this.group
+      if (now !== undefined) yield* Effect.ignore(changeGroup(host, now, nextEpoch(now, now.primary, next)))
+      return true
     })
   }
 
@@ -191,10 +264,10 @@ export class Tenure {
     return Effect.gen(this, function* () {
       yield* Effect.logInfo(`a shard group moves to node ${to}`)
       if (this.replica.options.logEngine.fenced() !== undefined)
-        return yield* Effect.asVoid(changeGroup(this.host, group, nextEpoch(group, to)))
+        return yield* Effect.asVoid(changeGroup(this.host, group, this.passedTo(group, to)))
       yield* this.deactivate()
       yield* attempt(() => owner.sendVolatile(to))
-      yield* this.propose(owner, group, replicas, nextEpoch(group, to))
+      yield* this.propose(owner, group, replicas, this.passedTo(group, to))
     })
   }
 
@@ -213,10 +286,10 @@ export class Tenure {
       const isCommitted = yield* this.barrier(owner)
       if (isCommitted) {
         // A successor that lacks the last entry would pass the group on.
-        const lacks = () => changes.owner !== undefined && !owner.progressOf(changes.owner).hasAll
+        const lacks = () => changes.primary !== undefined && !owner.progressOf(changes.primary).hasAll
         for (let tries = 0; tries < 200 && lacks(); tries++) yield* Effect.sleep(5)
         const inSync = replicas.filter((nodeId) => owner.progressOf(nodeId).isInSync)
-        yield* Effect.ignore(changeGroup(this.host, group, { isOpen: true, replicas, inSync, ...changes }))
+        yield* Effect.ignore(changeGroup(this.host, group, { replicas, inSync, ...changes }))
       } else this.proposed = undefined
       this.follow()
     })

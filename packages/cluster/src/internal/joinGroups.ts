@@ -13,20 +13,19 @@ import { Layout } from "../core/Layout.js"
 export interface Joining {
   readonly location: Omit<NodeLocation, "isDraining">
   readonly incarnation: string
-  /** Of the groups of a new cluster. */
-  readonly replicas: number
   /** Its group has shards, or is in use. */
   readonly hasData: boolean
 }
 
-const ownGroup = (image: Image, { hasData, incarnation, location, replicas }: Joining): ReadonlyArray<ShardGroup> => {
-  const { groups, nodeId } = location
+const ownGroup = (image: Image, { hasData, incarnation, location }: Joining): ReadonlyArray<ShardGroup> => {
+  const { groups, nodeId, replicas = 1 } = location
   const layout = new Layout(image)
   const known = image.groupsById.get(String(nodeId))
   const copies = layout.copies ?? (hasData ? 1 : replicas)
-  const fresh = { ...implicitGroup(nodeId, image.nodesById.get(String(nodeId))?.storeId), copies, incarnation }
+  const fresh = { ...implicitGroup(nodeId, image.nodesById.get(String(nodeId))?.storeId), copies, incarnation, isNew: !hasData }
   // A node that replaces another takes over existing groups: else their number would only grow.
-  const isWanted = hasData || layout.groups.length < layout.groupsWanted + groups
+  const isWanted = hasData || (layout.isBroker(nodeId) && layout.generalGroups.length < layout.groupsWanted + groups)
+  if (layout.isStoreless(nodeId)) return []
   if (known === undefined) return [isWanted ? changed(fresh, {}) : reducedTo(fresh, () => false)]
   const isAddedAgain = known.replicas.length === 0 && layout.locationOf(nodeId) === undefined
   return isAddedAgain && isWanted ? [changed(known, { ...fresh, ...nextEpoch(known, nodeId) })] : []

@@ -1,9 +1,9 @@
 /**
- * A replicated shard, as the owner uses it: writes go through the journal, reads to the local copy.
+ * A replicated shard, as the owner uses it: writes go through the journal, reads to the primary's copy.
  */
 import type { Operation } from "@effectmq/schemas/journal/JournalEntry"
 import { batchBaseOffset, batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
-import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import type { ShardId } from "@effectmq/schemas/ShardId"
 import { giveBack } from "@effectmq/storage/LentBatch"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -21,84 +21,107 @@ export interface JournalWriter {
   submit(operation: Operation, done: Done): void
   /** Runs the task once, after the callbacks of all operations that were committed together. */
   afterCallbacks(task: () => void): void
-  damaged(key: string): void
+  /** Absent where the copy is another node's. */
+  damaged?(key: string): void
 }
+
+export type ShardCopy = Pick<
+  Shard,
+  "startOffset" | "committedOffset" | "localStartOffset" | "tieredEndOffset" | "sizeBytes" | "read" | "offsetForTimestamp"
+>
 
 export const submitted = (writer: JournalWriter, operation: Operation): Effect.Effect<void, StorageError> =>
   Effect.async((resume) => writer.submit(operation, (error) => resume(error === undefined ? Effect.void : Effect.fail(error))))
 
-export class JournalShard extends ForwardingShard {
+export class JournalShard implements Shard {
+  readonly id: ShardId
   isRemoved = false
   private start = 0
-  /** The local copy is ahead of it until the callbacks have run. */
+  /** The copy is ahead of it until the callbacks have run. */
   private committed: number
   private end: number
+  /** Counts the times that offsets were taken back. */
+  private run = 0
   private listeners: ReadonlyArray<(committedOffset: number) => void> = []
 
   constructor(
     private readonly key: string,
-    local: Shard,
+    private readonly copy: ShardCopy,
     private readonly writer: JournalWriter,
     private readonly batchBytesMax: number
   ) {
-    super(local, placeOf(key).id)
-    this.committed = this.end = local.committedOffset()
+    this.id = placeOf(key).id
+    this.committed = this.end = copy.committedOffset()
   }
 
-  override startOffset(): number {
-    return Math.min(Math.max(this.start, super.startOffset()), this.committed)
+  startOffset(): number {
+    return Math.min(Math.max(this.start, this.copy.startOffset()), this.committed)
   }
 
-  override committedOffset(): number {
+  committedOffset(): number {
     return this.committed
   }
 
-  override endOffset(): number {
+  endOffset(): number {
     return this.end
   }
 
-  override isCongested(): boolean {
+  localStartOffset(): number {
+    return this.copy.localStartOffset?.() ?? this.copy.startOffset()
+  }
+
+  tieredEndOffset(): number {
+    return this.copy.tieredEndOffset?.() ?? 0
+  }
+
+  sizeBytes(): number {
+    return this.copy.sizeBytes()
+  }
+
+  isCongested(): boolean {
     return this.writer.isCongested()
   }
 
-  override append(batch: Uint8Array, done: AppendCallback): number {
+  append(batch: Uint8Array, done: AppendCallback): number {
     return this.take(batch, done, "fresh")
   }
 
-  override appendStored(batch: Uint8Array, done: AppendCallback): number {
+  appendStored(batch: Uint8Array, done: AppendCallback): number {
     return this.take(batch, done, "stored")
   }
 
-  override read(offset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+  read(offset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     return Effect.suspend(() => {
       if (offset < this.start || offset > this.committed) {
         return Effect.fail(new OffsetOutOfRange({ offset, startOffset: this.startOffset(), committedOffset: this.committed }))
       }
-      return Effect.mapBoth(super.read(offset, options), {
+      return Effect.mapBoth(this.copy.read(offset, options), {
         onSuccess: (result) =>
           result.nextOffset <= this.committed
             ? result
             : { batches: result.batches.filter((batch) => batchBaseOffset(batch) < this.committed), nextOffset: this.committed },
         onFailure: (error) => {
-          if (error._tag === "StorageError" && error.reason === "corrupt") this.writer.damaged(this.key)
+          if (error._tag === "StorageError" && error.reason === "corrupt") this.writer.damaged?.(this.key)
           return error
         }
       })
     })
   }
 
-  override offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
-    return Effect.map(super.offsetForTimestamp(timestampMs), (offset) => Math.min(Math.max(offset, this.start), this.committed))
+  offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
+    return Effect.map(this.copy.offsetForTimestamp(timestampMs), (offset) =>
+      Math.min(Math.max(offset, this.start), this.committed)
+    )
   }
 
-  override onCommitted(listener: (committedOffset: number) => void): () => void {
+  onCommitted(listener: (committedOffset: number) => void): () => void {
     this.listeners = [...this.listeners, listener]
     return () => {
       this.listeners = this.listeners.filter((one) => one !== listener)
     }
   }
 
-  override trim(offset: number): Effect.Effect<void, StorageError> {
+  trim(offset: number): Effect.Effect<void, StorageError> {
     return Effect.suspend(() => {
       const to = Math.min(offset, this.committed)
       if (this.isRemoved || to <= this.start) return Effect.void
@@ -107,7 +130,7 @@ export class JournalShard extends ForwardingShard {
     })
   }
 
-  override drop(from: number, to: number): void {
+  drop(from: number, to: number): void {
     if (!this.isRemoved) this.writer.submit({ kind: "drop", key: this.key, payload: toJson([from, to]) }, () => {})
   }
 
@@ -117,12 +140,16 @@ export class JournalShard extends ForwardingShard {
       queueMicrotask(() => done(refusal, -1))
       return -1
     }
-    const baseOffset = this.end
+    const { end: baseOffset, run } = this
     setBaseOffset(batch, baseOffset)
     const endOffset = (this.end = batchEndOffset(batch))
     this.writer.submit({ kind: "append", key: this.key, payload: batch }, (error) => {
       if (error !== undefined) {
-        this.end = this.committed
+        // All appends behind it fail too. One that their callbacks make gets the first free offset.
+        if (run === this.run) {
+          this.run++
+          this.end = this.committed
+        }
         return done(error, -1)
       }
       this.committed = endOffset

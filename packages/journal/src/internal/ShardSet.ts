@@ -89,8 +89,12 @@ export class ShardSet {
     await this.removeAll([...new Set([...this.held.keys(), ...(await this.storedKeys())])])
   }
 
+  async copyOf(key: string, options: ShardOptions): Promise<{ readonly shard: Shard; readonly options?: ShardOptions }> {
+    return this.held.get(key) ?? { shard: await this.create(key, options) }
+  }
+
   /** An empty shard. A crash during a removal may have left one of that name. */
-  async create(key: string, options: ShardOptions): Promise<Shard> {
+  private async create(key: string, options: ShardOptions): Promise<Shard> {
     const shard = await this.open(key, options)
     if (shard.endOffset() === 0) return shard
     await this.run(this.engineOf(key).remove(placeOf(key).id))

@@ -1,9 +1,10 @@
 /**
  * How the journal calls storage. It works in promises, one for each round of entries.
  */
+import type { Failure } from "@effectmq/schemas/journal/RemoteShards"
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
-import { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
 
 /** Rejects with the effect's own error. */
@@ -11,6 +12,14 @@ export type Run = <A, E>(effect: Effect.Effect<A, E>) => Promise<A>
 
 export const asStorageError = (cause: unknown): StorageError =>
   cause instanceof StorageError ? cause : new StorageError({ reason: "io", message: String(cause), cause })
+
+export const toFailure = (cause: unknown): Failure => {
+  const { message, reason } = asStorageError(cause)
+  return { reason, message }
+}
+
+export const fromFailure = ({ message, reason }: Failure): StorageError =>
+  new StorageError({ reason: reason as StorageErrorReason, message })
 
 export const keyOf = (engine: string, id: ShardId): string => `${engine}/${shardIdToString(id)}`
 

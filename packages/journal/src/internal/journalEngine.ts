@@ -1,17 +1,27 @@
 /**
- * A local engine behind a journal: shards are created, configured and removed on all replicas.
+ * An engine behind a journal: shards are created, configured and removed on all replicas.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import { asStorageError, keyOf, placeOf, toJson } from "./calls.js"
-import { JournalShard, type JournalWriter } from "./JournalShard.js"
-import type { ShardSet } from "./ShardSet.js"
+import { JournalShard, type JournalWriter, type ShardCopy } from "./JournalShard.js"
+
+/** The primary's shards, by key. */
+export interface ShardCopies {
+  readonly held: { has(key: string): boolean; keys(): Iterable<string> }
+  /** Creates it if it is not held. `options`: those that the replicas have for it. */
+  copyOf(key: string, options: ShardOptions): Promise<{ readonly shard: ShardCopy; readonly options?: ShardOptions }>
+}
 
 const usualBatchBytesMax = 16 * 1024 * 1024
 
-export const journalEngine = (engine: ShardEngineService, shards: ShardSet, writer: JournalWriter): ShardEngineService => {
+export const journalEngine = (
+  engine: Omit<ShardEngineService, "open" | "remove" | "list">,
+  shards: ShardCopies,
+  writer: JournalWriter
+): ShardEngineService => {
   const opened = new Map<string, { readonly shard: JournalShard; options: Buffer | undefined }>()
   const turns = new Map<string, Promise<unknown>>()
 
@@ -29,16 +39,15 @@ export const journalEngine = (engine: ShardEngineService, shards: ShardSet, writ
     })
 
   const open = async (key: string, given: ShardOptions): Promise<JournalShard> => {
-    // The journal syncs every entry, whatever the shard asks for.
-    const options = toJson({ ...given, durability: "fsync", formerEngines: undefined })
+    const wanted = { ...given, formerEngines: undefined }
+    const options = toJson(wanted)
     let known = opened.get(key)
     if (known === undefined) {
       if (writer.failure !== undefined) throw writer.failure
-      const held = shards.held.get(key)
-      const local = held?.shard ?? (await shards.create(key, given))
+      const copy = await shards.copyOf(key, wanted)
       known = {
-        shard: new JournalShard(key, local, writer, engine.batchBytesMax ?? usualBatchBytesMax),
-        options: held && toJson(held.options)
+        shard: new JournalShard(key, copy.shard, writer, engine.batchBytesMax ?? usualBatchBytesMax),
+        options: copy.options && toJson(copy.options)
       }
       opened.set(key, known)
     }

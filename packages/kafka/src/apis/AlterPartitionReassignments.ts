@@ -1,13 +1,17 @@
 /**
- * AlterPartitionReassignments: a partition moves only with its shard group.
+ * AlterPartitionReassignments: moves partitions to other replicas, each with its shard group.
  */
+import type { Controller } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { answerList } from "../internal/answerList.js"
+import { ReassignmentPlan } from "../internal/reassignments.js"
+import { errorCodeOf } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
   key: 45,
@@ -41,35 +45,39 @@ const table = new ApiTable({
   }
 })
 
-const notMoved = "a partition moves with its shard group: use effectmq cluster drain, balance or replicate"
+const entriesMax = 10_000
 
 export const alterPartitionReassignments = api(
   table,
-  Effect.map(Broker, ({ leaders }): Handler<typeof table> => {
-    const judge = (replicas: ReadonlyArray<number> | null, current: ReadonlyArray<number> | undefined): number => {
-      if (current === undefined) return ErrorCode.unknownTopicOrPartition
-      if (replicas === null) return ErrorCode.noReassignmentInProgress
-      return String(replicas) === String(current) ? ErrorCode.none : ErrorCode.invalidReplicaAssignment
-    }
-    return ({ allowReplicationFactorChange, topics }, call) => {
-      const { client, session } = call
-      if (!client.isManager()) {
-        return { allowReplicationFactorChange, errorCode: ErrorCode.clusterAuthorizationFailed, responses: [] }
-      }
-      return answerList(call, table, {
-        field: "responses",
-        rest: { allowReplicationFactorChange, errorCode: ErrorCode.none },
-        items: topics,
-        each: ({ name, partitions }) => {
-          const topic = client.topics.get(name)
-          const now = topic === undefined ? [] : leaders(topic, session.connection)
-          const answers = partitions.map(({ partitionIndex, replicas }) => {
-            const errorCode = judge(replicas, now[partitionIndex]?.replicaNodes)
-            return { partitionIndex, errorCode, errorMessage: errorCode === ErrorCode.invalidReplicaAssignment ? notMoved : null }
-          })
-          return { name, partitions: answers }
-        }
+  Effect.gen(function* () {
+    const { nodeId } = yield* Broker
+    const metadata = yield* Metadata
+    const services = yield* Effect.context<Metadata | Controller>()
+    const handler: Handler<typeof table> = ({ allowReplicationFactorChange, topics }, call) => {
+      const { client } = call
+      const refused = (errorCode: number, errorMessage: string) => ({
+        allowReplicationFactorChange,
+        errorCode,
+        errorMessage,
+        responses: []
+      })
+      if (!client.isManager() || client.principal.tenant !== defaultTenant)
+        return refused(ErrorCode.clusterAuthorizationFailed, "shard groups are moved by administrators of the default tenant")
+      if (topics.reduce((sum, { partitions }) => sum + partitions.length, topics.length) > entriesMax)
+        return refused(ErrorCode.invalidRequest, `a request names at most ${entriesMax} topics and partitions`)
+      const plan = new ReassignmentPlan(metadata.image(), nodeId, allowReplicationFactorChange)
+      const responses = topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex, replicas }) => ({
+          partitionIndex,
+          ...plan.add(client.topics.get(name), partitionIndex, replicas)
+        }))
+      }))
+      return Effect.match(Effect.provide(plan.carryOut, services), {
+        onSuccess: () => ({ allowReplicationFactorChange, errorCode: ErrorCode.none, responses }),
+        onFailure: (error) => refused(errorCodeOf(error), error.message)
       })
     }
+    return handler
   })
 )

@@ -1,10 +1,8 @@
 /**
  * CreatePartitions: gives topics more partitions; there are never fewer.
  */
-import { noGroupThere } from "../topics/assignment.js"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
-import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string } from "../codec/Field.js"
@@ -47,11 +45,10 @@ type Result = ResponseOf<typeof table>["results"][number]
 export const createPartitions = api(
   table,
   Effect.gen(function* () {
-    const { brokers, groupOn } = yield* Broker
     const maker = yield* TopicMaker
 
     const grow = ({ assignments, count, name }: Wanted, validateOnly: boolean, call: Call): Effect.Effect<Result> => {
-      const { client, session } = call
+      const { client } = call
       const answer = (errorCode: number, errorMessage: string | null = null): Result => ({ name, errorCode, errorMessage })
       const refuse = (errorCode: number, message: string | null = null) => Effect.succeed(answer(errorCode, message))
       const topic = client.topics.get(name)
@@ -61,16 +58,11 @@ export const createPartitions = api(
         const message = `topic ${name} has ${topic.partitions} partitions: there can be more, up to ${partitionsMax}`
         return refuse(ErrorCode.invalidPartitions, message)
       }
-      const nodeIds = brokers(session.connection).map(({ nodeId }) => nodeId)
-      const owners = assignments?.map(({ brokerIds }, index) => groupOn(brokerIds, index)) ?? []
-      if (assignments !== null && owners.length !== count - topic.partitions) {
+      const assignment = assignments?.map(({ brokerIds }) => brokerIds)
+      if (assignment !== undefined && assignment.length !== count - topic.partitions) {
         return refuse(ErrorCode.invalidReplicaAssignment, "there is one assignment for every new partition")
       }
-      if (!owners.every((owner) => owner !== undefined)) {
-        return refuse(ErrorCode.invalidReplicaAssignment, noGroupThere)
-      }
-      if (validateOnly) return refuse(ErrorCode.none)
-      return Effect.match(maker.addPartitions(topic, count, owners.length > 0 && nodeIds.length > 1 ? owners : undefined), {
+      return Effect.match(maker.addPartitions(topic, count, undefined, { assignment, validateOnly }), {
         onSuccess: () => answer(ErrorCode.none),
         onFailure: (error) => answer(errorCodeOf(error), error.message)
       })

@@ -1,8 +1,6 @@
 /**
  * CreateTopics: makes topics with partitions and configs, or says whether they could be made.
  */
-import { noGroupThere, tooFewReplicas } from "../topics/assignment.js"
-import type { BrokerService } from "../Broker.js"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
@@ -91,11 +89,7 @@ const refusal = (errorCode: number, message: string): Refusal => ({ errorCode, m
 const wrongCount = refusal(ErrorCode.invalidPartitions, `a topic has 1 to ${partitionsMax} partitions`)
 
 /** What is wrong with the partitions that are asked for; else how many there are to be, and on which nodes where that is said. */
-const partitionsOf = (
-  { assignments, numPartitions, replicationFactor }: Wanted,
-  nodeIds: ReadonlyArray<number>,
-  broker: BrokerService
-): Pick<TopicWish, "partitions" | "owners"> | Refusal => {
+const partitionsOf = ({ assignments, numPartitions, replicationFactor }: Wanted): TopicWish | Refusal => {
   if (assignments.length > 0) {
     if (numPartitions !== byDefault || replicationFactor !== byDefault) {
       return refusal(ErrorCode.invalidRequest, "a manual assignment leaves partitions and replication factor at -1")
@@ -103,28 +97,22 @@ const partitionsOf = (
     if (assignments.length > partitionsMax) return wrongCount
     const indexes = new Set(assignments.map(({ partitionIndex }) => partitionIndex))
     const isDense = indexes.size === assignments.length && [...indexes].every((index) => index >= 0 && index < indexes.size)
-    const owners = [...assignments]
-      .sort((left, right) => left.partitionIndex - right.partitionIndex)
-      .map(({ brokerIds }, index) => broker.groupOn(brokerIds, index))
-    return isDense && owners.every((owner) => owner !== undefined)
-      ? { partitions: owners.length, owners: nodeIds.length > 1 ? owners : undefined }
-      : refusal(
-          ErrorCode.invalidReplicaAssignment,
-          isDense ? noGroupThere : "an assignment names every partition from 0 on, once"
-        )
+    if (!isDense) return refusal(ErrorCode.invalidReplicaAssignment, "an assignment names every partition from 0 on, once")
+    const sorted = [...assignments].sort((left, right) => left.partitionIndex - right.partitionIndex)
+    return { partitions: sorted.length, assignment: sorted.map(({ brokerIds }) => brokerIds) }
   }
-  if (replicationFactor !== byDefault && (replicationFactor < 1 || replicationFactor > broker.replicationFactor())) {
-    return refusal(ErrorCode.invalidReplicationFactor, tooFewReplicas(broker.replicationFactor()))
-  }
-  if (numPartitions === byDefault) return {}
-  return numPartitions >= 1 && numPartitions <= partitionsMax ? { partitions: numPartitions } : wrongCount
+  if (replicationFactor !== byDefault && replicationFactor < 1)
+    return refusal(ErrorCode.invalidReplicationFactor, "a topic has at least one replica")
+  const replicas = replicationFactor === byDefault ? undefined : replicationFactor
+  if (numPartitions === byDefault) return { replicas }
+  return numPartitions >= 1 && numPartitions <= partitionsMax ? { partitions: numPartitions, replicas } : wrongCount
 }
 
 export const createTopics = api(
   table,
   Effect.gen(function* () {
     const broker = yield* Broker
-    const { brokers, options } = broker
+    const { options } = broker
     const maker = yield* TopicMaker
 
     const made = (name: string, { client }: Call): TopicAnswer => {
@@ -135,7 +123,7 @@ export const createTopics = api(
         topicId: client.topics.uuidOf(topic),
         errorCode: ErrorCode.none,
         numPartitions: topic.partitions,
-        replicationFactor: broker.replicationFactor(),
+        replicationFactor: topic.replicas ?? (topic.engine === "memory" ? 1 : broker.replicationFactor()),
         configs: showTopicConfigs(topic, options.current)
       }
     }
@@ -150,28 +138,21 @@ export const createTopics = api(
       if (client.topics.get(name) !== undefined) return refuse(ErrorCode.topicAlreadyExists, `topic ${name} exists`)
       const texts = withConfigs(new Map(), configs)
       if (typeof texts === "string") return refuse(ErrorCode.invalidConfig, texts)
-      const nodeIds = brokers(call.session.connection).map(({ nodeId }) => nodeId)
-      const wish = partitionsOf(wanted, nodeIds, broker)
+      const wish = partitionsOf(wanted)
       if ("errorCode" in wish) return refuse(wish.errorCode, wish.message)
-      if (wanted.replicationFactor > 1 && (fieldsOf(texts, options.current).engine ?? options.current.engine) === "memory") {
-        return refuse(ErrorCode.invalidReplicationFactor, "topics of engine memory are not replicated")
-      }
       const filter = texts.get(mqttFilterName)
       if (!mayCreate(client, name, filter === "" ? undefined : filter)) {
         return refuse(ErrorCode.topicAuthorizationFailed, "the client may not make this topic")
       }
-      if (validateOnly) {
-        const numPartitions = wish.partitions ?? options.current.partitions
-        return Effect.succeed({
-          ...refused(name, ErrorCode.none, ""),
-          errorMessage: null,
-          numPartitions,
-          replicationFactor: broker.replicationFactor(),
-          configs: showTopicConfigs(fieldsOf(texts, options.current), options.current)
-        })
-      }
-      return Effect.match(maker.create(client.principal.tenant, name, { ...wish, configs: texts }), {
-        onSuccess: () => made(name, call),
+      const validated = (): TopicAnswer => ({
+        ...refused(name, ErrorCode.none, ""),
+        errorMessage: null,
+        numPartitions: wish.partitions ?? options.current.partitions,
+        replicationFactor: wish.replicas ?? wish.assignment?.[0]?.length ?? broker.replicationFactor(),
+        configs: showTopicConfigs(fieldsOf(texts, options.current), options.current)
+      })
+      return Effect.match(maker.create(client.principal.tenant, name, { ...wish, configs: texts, validateOnly }), {
+        onSuccess: () => (validateOnly ? validated() : made(name, call)),
         onFailure: (error: MetadataError) => refused(name, errorCodeOf(error), error.message)
       })
     }

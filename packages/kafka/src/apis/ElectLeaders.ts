@@ -42,7 +42,8 @@ const preferredElection = 0
 
 const outcomeOf = (leader: PartitionLeader | undefined, electionType: number): number => {
   if (leader === undefined) return ErrorCode.unknownTopicOrPartition
-  const isAsWanted = electionType !== preferredElection || leader.leaderId === leader.replicaNodes[0]
+  const isAsWanted =
+    electionType !== preferredElection || leader.leaderId === (leader.preferredLeaderId ?? leader.replicaNodes[0])
   if (leader.errorCode === ErrorCode.none && isAsWanted) return ErrorCode.electionNotNeeded
   return electionType === preferredElection ? ErrorCode.preferredLeaderNotAvailable : ErrorCode.eligibleLeadersNotAvailable
 }

@@ -1,10 +1,14 @@
 /**
- * ListPartitionReassignments: partitions that move to other brokers: none.
+ * ListPartitionReassignments: the partitions whose shard groups are being copied to other nodes.
  */
-import { plainApi } from "../Api.js"
+import { groupOf, groupsOf } from "@effectmq/metadata/core/Groups"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, string } from "../codec/Field.js"
+import { isReassigned } from "../internal/reassignments.js"
 
 const table = new ApiTable({
   key: 46,
@@ -39,4 +43,32 @@ const table = new ApiTable({
   }
 })
 
-export const listPartitionReassignments = plainApi(table, () => ({ errorCode: ErrorCode.none, topics: [] }))
+export const listPartitionReassignments = api(
+  table,
+  Effect.map(
+    Metadata,
+    (metadata): Handler<typeof table> =>
+      ({ topics: asked }, { client }) => {
+        if (!client.isManager()) return { errorCode: ErrorCode.clusterAuthorizationFailed, topics: [] }
+        const image = metadata.image()
+        if (!groupsOf(image).some(isReassigned)) return { errorCode: ErrorCode.none, topics: [] }
+        const wanted = asked && new Map(asked.map(({ name, partitionIndexes }) => [name, new Set(partitionIndexes)]))
+        const topics = client.topics.list().flatMap(({ name, owners = [] }) => {
+          const partitions = owners.flatMap((groupId, partitionIndex) => {
+            const group = groupOf(image, groupId)
+            if (
+              group === undefined ||
+              !isReassigned(group) ||
+              (wanted !== null && wanted.get(name)?.has(partitionIndex) !== true)
+            )
+              return []
+            const addingReplicas = group.target.filter((nodeId) => !group.replicas.includes(nodeId))
+            const removingReplicas = group.replicas.filter((nodeId) => !group.target.includes(nodeId))
+            return [{ partitionIndex, replicas: [...group.target, ...removingReplicas], addingReplicas, removingReplicas }]
+          })
+          return partitions.length === 0 ? [] : [{ name, partitions }]
+        })
+        return { errorCode: ErrorCode.none, topics }
+      }
+  )
+)

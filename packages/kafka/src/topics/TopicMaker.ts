@@ -2,6 +2,12 @@
  * Makes and changes topics for Kafka clients, with this server's defaults where they do not say.
  */
 import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
+import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
+import { decide } from "@effectmq/metadata/core/decide"
+import { groupsOf, usualCopiesOf } from "@effectmq/metadata/core/Groups"
+import { sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { InvalidField, type MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -16,7 +22,16 @@ import { isOwn } from "./TenantTopics.js"
 import type { ConfigFields } from "./ConfigDefinition.js"
 import { fieldsOf } from "./topicConfigs.js"
 
-export interface TopicWish {
+export interface PartitionsWish {
+  /** The nodes that are to store each new partition, its leader first. */
+  readonly assignment?: ReadonlyArray<ReadonlyArray<number>> | undefined
+  /** Only says whether it could be done. */
+  readonly validateOnly?: boolean | undefined
+}
+
+export interface TopicWish extends PartitionsWish {
+  /** undefined: as many as the cluster keeps. */
+  readonly replicas?: number | undefined
   /** undefined: as many as the server's default. */
   readonly partitions?: number | undefined
   /** The node of each partition; undefined: the cluster says. */
@@ -30,7 +45,12 @@ export interface TopicMakerService {
   /** All configs of a topic anew. */
   configure(topic: Topic, configs: ReadonlyMap<string, string>): Effect.Effect<void, MetadataError>
   /** `owners`: of those that are new. */
-  addPartitions(topic: Topic, partitions: number, owners?: ReadonlyArray<number>): Effect.Effect<void, MetadataError>
+  addPartitions(
+    topic: Topic,
+    partitions: number,
+    owners?: ReadonlyArray<number>,
+    wish?: PartitionsWish
+  ): Effect.Effect<void, MetadataError>
   delete(topic: Topic): Effect.Effect<void, MetadataError>
 }
 
@@ -49,15 +69,19 @@ export const topicNameProblem = (name: string): string | undefined =>
 const defined = <A extends object>(fields: A): { [K in keyof A]: Exclude<A[K], undefined> } =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never
 
-export const layer: Layer.Layer<TopicMaker, never, Controller | Broker | ShardEngines.ShardEngines> = Layer.effect(
+export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broker | ShardEngines.ShardEngines> = Layer.effect(
   TopicMaker,
   Effect.gen(function* () {
     const controller = yield* Controller
-    const { options, replicationFactor } = yield* Broker
+    const metadata = yield* Metadata
+    const { nodeId, options, replicationFactor } = yield* Broker
     const engines = yield* ShardEngines.ShardEngines
     /** The engine must be here, and able to promise the rest. */
-    const checked = (engine: string, fields: ConfigFields): Effect.Effect<void, MetadataError> => {
-      const most = acknowledgingOf(engine, replicationFactor())
+    const checked = (
+      { engine, replicas = replicationFactor() }: TopicStorage,
+      fields: ConfigFields
+    ): Effect.Effect<void, MetadataError> => {
+      const most = acknowledgingOf(engine, replicas)
       if (inSyncMinOf(fields) > most) {
         const reason = `a record is acknowledged by ${most} of the replicas here`
         return Effect.fail(new InvalidField({ field: "min.insync.replicas", value: String(inSyncMinOf(fields)), reason }))
@@ -67,34 +91,56 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Broker | ShardEn
         ? Effect.void
         : Effect.fail(new InvalidField({ field: "engine", value: engine, reason: problem.message }))
     }
+    /** Until shard groups can move, a partition has one replica: in the group of its node. */
+    const assigned = ({ assignment }: PartitionsWish) => {
+      const image = metadata.image()
+      if (assignment === undefined || usualCopiesOf(image) !== undefined) return Effect.succeed(defined({ assignment }))
+      const nodeIds = sharesPartitions(image) ? groupsOf(image).map(({ groupId }) => groupId) : [nodeId]
+      const wrong = assignment.find((ids) => ids.length !== 1 || !nodeIds.includes(ids[0] as number))
+      if (wrong === undefined) return Effect.succeed(sharesPartitions(image) ? { owners: assignment.flat() } : {})
+      return Effect.fail(
+        new InvalidField({ field: "assignment", value: String(wrong.slice(0, 10)), reason: `one of the brokers ${nodeIds}` })
+      )
+    }
+    const submit = (
+      command: CommandOf<"CreateTopic" | "ConfigureTopic">,
+      { validateOnly }: PartitionsWish
+    ): Effect.Effect<void, MetadataError> =>
+      validateOnly === true ? Effect.asVoid(decide(metadata.image(), command)) : Effect.asVoid(controller.submit(command))
     return {
-      create: (tenant, name, { configs = new Map(), owners, partitions } = {}) =>
-        Effect.flatMap(stamp, (stamped) => {
+      create: (tenant, name, wish = {}) =>
+        Effect.gen(function* () {
           const { current } = options
+          const { configs = new Map(), owners, partitions = current.partitions } = wish
           const fields = fieldsOf(configs, current)
-          const { engine = current.engine } = fields
-          const made = defined({ ...fields, engine, owners, partitions: partitions ?? current.partitions })
-          return Effect.zipRight(
-            checked(engine, fields),
-            controller.submit({ _tag: "CreateTopic", ...stamped, tenant, name, ...made })
-          )
+          const placed = yield* assigned(wish)
+          const replicas = wish.replicas ?? wish.assignment?.[0]?.length
+          const storage = yield* storageOfTopic(metadata.image(), engines, { engine: fields.engine ?? current.engine, replicas })
+          yield* checked(storage, fields)
+          const made = { ...defined({ ...fields, ...storage, owners, partitions }), ...placed }
+          yield* submit({ _tag: "CreateTopic", ...(yield* stamp), tenant, name, ...made }, wish)
         }),
-      configure: ({ engine: engineBefore, name, settings, tenant }, configs) =>
-        Effect.flatMap(stamp, (stamped) => {
-          const fields = fieldsOf(configs, options.current, settings)
-          const { mqttFilter = null, retentionBytes = null, retentionMs = null } = fields
-          const { cleanup, durability, engine = engineBefore } = fields
-          const changed = { cleanup, durability, mqttFilter, retentionBytes, retentionMs, settings: fields.settings ?? [] }
-          const moved = engine === engineBefore ? {} : { engine }
-          return Effect.zipRight(
-            checked(engine, fields),
-            controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, ...moved, ...changed })
+      configure: (topic, configs) =>
+        Effect.gen(function* () {
+          const { name, tenant } = topic
+          const fields = fieldsOf(configs, options.current, topic.settings)
+          const { cleanup, durability, mqttFilter = null, retentionBytes = null, retentionMs = null, settings = [] } = fields
+          const { engine, replicas } = yield* storageOfTopic(
+            metadata.image(),
+            engines,
+            { engine: fields.engine ?? topic.engine },
+            topic
           )
+          yield* checked({ engine, replicas: replicas ?? topic.replicas }, fields)
+          const changed = { cleanup, durability, mqttFilter, retentionBytes, retentionMs, settings }
+          const moved = defined({ engine: engine === topic.engine ? undefined : engine, replicas })
+          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...moved, ...changed }, {})
         }),
-      addPartitions: ({ name, tenant }, partitions, owners) =>
-        Effect.flatMap(stamp, (stamped) =>
-          controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, ...defined({ partitions, owners }) })
-        ),
+      addPartitions: ({ name, tenant }, partitions, owners, wish = {}) =>
+        Effect.gen(function* () {
+          const added = { ...defined({ partitions, owners }), ...(yield* assigned(wish)) }
+          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...added }, wish)
+        }),
       delete: ({ name, tenant }) =>
         Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "DeleteTopic", ...stamped, tenant, name }))
     }
@@ -123,5 +169,7 @@ export const errorCodeOf = (error: MetadataError): number => {
 
 const codeByField: Readonly<Record<string, number>> = {
   name: ErrorCode.invalidTopic,
-  partitions: ErrorCode.invalidPartitions
+  partitions: ErrorCode.invalidPartitions,
+  replicas: ErrorCode.invalidReplicationFactor,
+  assignment: ErrorCode.invalidReplicaAssignment
 }

@@ -13,11 +13,15 @@ export const implicitGroup = (nodeId: number, storeId = ""): ShardGroup => ({
   revision: 0,
   epoch: 0,
   owner: nodeId,
+  primary: nodeId,
   incarnation: "",
   isOpen: true,
+  isNew: false,
+  isDedicated: false,
   replicas: [nodeId],
   inSync: [nodeId],
   target: [nodeId],
+  broker: 0,
   copies: 1,
   history: storeId
 })
@@ -30,7 +34,9 @@ const indexOf = ({ groupsById, nodesById }: GroupTables): ReadonlyMap<number, Sh
   const known = indexes.get(nodesById)
   if (known?.of === groupsById) return known.groups
   const all = [...groupsById.values()].filter(({ replicas }) => replicas.length > 0)
-  for (const [key, node] of nodesById) if (!groupsById.has(key)) all.push(implicitGroup(node.nodeId, node.storeId))
+  for (const [key, { isStoreless, nodeId, storeId }] of nodesById) {
+    if (!groupsById.has(key) && isStoreless !== true) all.push(implicitGroup(nodeId, storeId))
+  }
   const groups = new Map(all.sort((left, right) => left.groupId - right.groupId).map((group) => [group.groupId, group]))
   indexes.set(nodesById, { of: groupsById, groups })
   return groups
@@ -38,6 +44,10 @@ const indexOf = ({ groupsById, nodesById }: GroupTables): ReadonlyMap<number, Sh
 
 /** By rising number, without retired ones. */
 export const groupsOf = (image: GroupTables): ReadonlyArray<ShardGroup> => [...indexOf(image).values()]
+
+/** Those that take sessions, queues, coordinators, and topics that do not choose their replicas. */
+export const generalGroupsOf = (image: GroupTables): ReadonlyArray<ShardGroup> =>
+  groupsOf(image).filter(({ isDedicated }) => !isDedicated)
 
 export const groupOf = (image: GroupTables, groupId: number | undefined): ShardGroup | undefined =>
   indexOf(image).get(groupId ?? 0)
@@ -50,6 +60,23 @@ export const isAlive = ({ nodesById }: Pick<Image, "nodesById">, nodeId: number)
   const node = nodesById.get(String(nodeId))
   return node !== undefined && node.fencedAtMs === undefined
 }
+
+/** Whether the node can own a group now. */
+export const canServe = (image: Pick<Image, "nodesById">, nodeId: number): boolean =>
+  isAlive(image, nodeId) && image.nodesById.get(String(nodeId))?.roles.includes("broker") === true
+
+export const preferredOwnerOf = ({ broker, owner, target }: ShardGroup): number => broker || (target[0] ?? owner)
+
+/** The nodes with a disk of their own for replicas, alive or not, by rising number. */
+export const storageNodesOf = ({
+  locationsByNode,
+  nodesById
+}: Pick<Image, "nodesById" | "locationsByNode">): ReadonlyArray<number> =>
+  [...nodesById]
+    .flatMap(([key, { isStoreless, nodeId }]) =>
+      isStoreless === true || locationsByNode.get(key)?.processOf !== undefined ? [] : [nodeId]
+    )
+    .sort((left, right) => left - right)
 
 export const quorumOf = (replicas: ReadonlyArray<number>): number => Math.floor(replicas.length / 2) + 1
 
@@ -71,9 +98,10 @@ export const changed = (group: ShardGroup, changes: Partial<ShardGroup>): ShardG
   revision: group.revision + 1
 })
 
-/** The changes that begin a new epoch under an owner. */
-export const nextEpoch = ({ epoch }: ShardGroup, owner: number): Partial<ShardGroup> => ({
+/** The changes that begin a new epoch. */
+export const nextEpoch = ({ epoch }: ShardGroup, primary: number, owner = primary): Partial<ShardGroup> => ({
   owner,
+  primary,
   epoch: epoch + 1,
   incarnation: "",
   isOpen: false
@@ -81,14 +109,26 @@ export const nextEpoch = ({ epoch }: ShardGroup, owner: number): Partial<ShardGr
 
 /** The group goes on with what its best remaining replica has, whatever the others had. Without one it is retired. */
 export const reducedTo = (group: ShardGroup, remains: (nodeId: number) => boolean): ShardGroup => {
-  const replicas = [group.owner, ...group.inSync, ...group.replicas]
+  const replicas = [group.primary, ...group.inSync, ...group.replicas]
     .filter((nodeId) => group.replicas.includes(nodeId) && remains(nodeId))
     .slice(0, 1)
   return changed(group, { ...nextEpoch(group, replicas[0] ?? 0), replicas, inSync: replicas, target: replicas })
 }
 
-/** The replicas that new data gets, in whichever group it is placed. */
-export const replicationOf = (image: GroupTables): number => {
-  const counts = groupsOf(image).flatMap((group) => (isImplicit(group) ? [] : [group.replicas.length]))
-  return counts.length === 0 ? 1 : Math.min(...counts)
+/** The replicas that the cluster keeps of data that do not choose; undefined before its first group. */
+export const usualCopiesOf = (image: GroupTables): number | undefined => {
+  const counts = generalGroupsOf(image).flatMap((group) => (isImplicit(group) ? [] : [group.copies]))
+  return counts.length === 0 ? undefined : Math.min(...counts)
+}
+
+/** Above the numbers that nodes usually have. */
+const firstGroupId = 1001
+
+/** An empty group on one node, to which the leader adds the other replicas. `planned`: groups that the image does not have yet. */
+export const newGroup = (image: GroupTables, planned: ReadonlyArray<ShardGroup>, nodeId: number, copies: number): ShardGroup => {
+  const isTaken = (id: number) =>
+    image.groupsById.has(String(id)) || image.nodesById.has(String(id)) || planned.some(({ groupId }) => groupId === id)
+  let groupId = firstGroupId
+  while (isTaken(groupId)) groupId++
+  return { ...implicitGroup(nodeId), groupId, epoch: 1, isOpen: false, isNew: true, copies }
 }

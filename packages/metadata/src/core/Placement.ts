@@ -5,11 +5,12 @@
  * its own is retired. One in a store that all nodes share goes to another group as soon as its own is offline. A node alone has all partitions, and nothing
  * is written down.
  */
-import { type GroupTables, groupOf, groupsOf, isImplicit, isOffline, ownerNodeOf } from "./Groups.js"
+import { type GroupTables, generalGroupsOf, groupOf, isImplicit, isOffline, ownerNodeOf, preferredOwnerOf } from "./Groups.js"
 import { topicOf } from "./Image.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Image } from "./Image.js"
 
@@ -97,15 +98,22 @@ export const hostGroupOf = (image: Image, tenant: string): number | undefined =>
 }
 
 /** A group for each of `count` partitions from `first` on. Nodes take turns, and so do the groups of each. Nodes that serve Kafka are preferred. */
-export const spread = (image: GroupTables, name: string, first: number, count: number): ReadonlyArray<number> => {
-  const online = groupsOf(image).flatMap((group) => {
-    const node = image.nodesById.get(String(group.target[0])) ?? ownerNodeOf(image, group.groupId)
-    return node?.roles.includes("broker") === true && !isOffline(image, group) ? [{ group, node }] : []
+export const spread = (
+  image: GroupTables,
+  name: string,
+  first: number,
+  count: number,
+  among: ReadonlyArray<ShardGroup> = generalGroupsOf(image)
+): ReadonlyArray<number> => {
+  const online = among.flatMap((group) => {
+    const node = image.nodesById.get(String(preferredOwnerOf(group))) ?? ownerNodeOf(image, group.groupId)
+    const isUsable = node !== undefined && (node.roles.includes("broker") || !isImplicit(group))
+    return isUsable && !isOffline(image, group) ? [{ group, node }] : []
   })
   // The implicit group of a node that is just joining has one replica.
   const recorded = online.filter(({ group }) => !isImplicit(group))
   const usable = recorded.length > 0 ? recorded : online
-  const reached = usable.filter(({ node }) => servesKafka(node))
+  const reached = usable.filter(({ node }) => servesKafka(node) || !node.roles.includes("broker"))
   const byNode = new Map<number, Array<number>>()
   for (const { group, node } of reached.length > 0 ? reached : usable) {
     byNode.set(node.nodeId, [...(byNode.get(node.nodeId) ?? []), group.groupId])

@@ -10,13 +10,13 @@ import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { checkInt, checkText, invalid } from "./validate.js"
 
-const checkGroup = (image: Image, { copies, epoch, groupId, owner, replicas, revision }: ShardGroup) => {
+const checkGroup = (image: Image, { copies, epoch, groupId, owner, primary, replicas, revision }: ShardGroup) => {
   const known = image.groupsById.get(String(groupId))
   if (revision !== (known?.revision ?? 0) + 1) return invalid("revision", revision, `group ${groupId} has changed meanwhile`)
-  if (replicas.length > 0 && !replicas.includes(owner)) return invalid("owner", owner, "one of the replicas")
+  if (replicas.length > 0 && !replicas.includes(primary)) return invalid("primary", primary, "one of the replicas")
   const stranger = replicas.find((nodeId) => !image.nodesById.has(String(nodeId)) && known?.replicas.includes(nodeId) !== true)
   if (stranger !== undefined) return new UnknownNode({ nodeId: stranger })
-  const epochMin = known === undefined ? 0 : known.epoch + (known.owner === owner ? 0 : 1)
+  const epochMin = known === undefined ? 0 : known.epoch + (known.owner === owner && known.primary === primary ? 0 : 1)
   return checkInt("epoch", epoch, epochMin) ?? checkInt("copies", copies, 1, limits.replicasMax)
 }
 

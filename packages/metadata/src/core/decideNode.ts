@@ -2,7 +2,8 @@
  * Commands on the nodes of the cluster.
  */
 import { groupsReducedWithout } from "./decideGroups.js"
-import { UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
+import { groupsOf } from "./Groups.js"
+import { InvalidMembership, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
 import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import { LimitReached, NodeIdTaken, UnknownNode } from "@effectmq/schemas/errors/MetadataError"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
@@ -55,6 +56,10 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
   }
   if (image.groupsById.size > 0 && !isAtLeast(command.version, shardGroupsSince)) {
     return refuse(new UpgradeNeeded({ release: shardGroupsSince, nodeId, version: command.version }))
+  }
+  if (command.isStoreless === true && groupsOf(image).some(({ replicas }) => replicas.includes(nodeId))) {
+    const reason = "it stores data, so it needs the role journal: drain it first, or start an empty node under a new number"
+    return refuse(new InvalidMembership({ nodeId, reason }))
   }
   const node: Node = { ...fieldsOf(command), registeredAtMs: command.atMs }
   if (known === undefined) return put(true, { _tag: "NodeRegistered", ...node })

@@ -3,14 +3,32 @@
  */
 import { groupOf } from "./Groups.js"
 import { firstEpochOf } from "./Placement.js"
-import { InvalidTopic, LimitReached, TopicExists, UnknownTenant, UnknownTopic } from "@effectmq/schemas/errors/MetadataError"
+import {
+  InvalidTopic,
+  LimitReached,
+  type MetadataRefusal,
+  TopicExists,
+  UnknownTenant,
+  UnknownTopic
+} from "@effectmq/schemas/errors/MetadataError"
 import { leaderEpochsSince } from "@effectmq/schemas/metadata/Forms"
+import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
 import { type Image, isEveryNodeAtLeast, topicOf } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { isOnLostNode, leaderEpochOf, ownerOf, sharesPartitions, spread } from "./Placement.js"
+import {
+  checkAssignment,
+  checkReplicas,
+  groupsFor,
+  type Placed,
+  placeAsAssigned,
+  placeOnReplicas,
+  resized
+} from "./TopicReplicas.js"
 import { checkFilter, checkInt, checkText, checkTopicName, invalid } from "./validate.js"
 
 const checkSettings = (settings: TopicConfig["settings"] = []) => {
@@ -44,6 +62,21 @@ const checkOwners = (image: Image, owners: ReadonlyArray<number> | undefined, pa
   return unknown === undefined ? undefined : invalid("owners", unknown, "shard groups of the cluster")
 }
 
+/** The groups of `count` new partitions from `first` on. */
+const place = (
+  image: Image,
+  { assignment, name, owners }: CommandOf<"CreateTopic" | "ConfigureTopic">,
+  { count, first, replicas }: { readonly first: number; readonly count: number; readonly replicas: number | undefined }
+): Placed | MetadataRefusal => {
+  const wrong =
+    checkOwners(image, owners, count) ?? checkAssignment(image, assignment, count, replicas ?? assignment?.[0]?.length)
+  if (wrong !== undefined) return wrong
+  if (owners !== undefined || count === 0) return { owners: owners ?? [], groups: [] }
+  return assignment === undefined ? placeOnReplicas(image, name, first, count, replicas) : placeAsAssigned(image, assignment)
+}
+
+const groupPut = (group: ShardGroup) => ({ _tag: "GroupPut", ...group }) as const
+
 /** The topic's id is the sequence of the event that makes it. */
 export const createTopic: DecideOne<"CreateTopic"> = (image, command) => {
   const { tenant, name } = command
@@ -54,19 +87,22 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command) => {
     cleanup: command.cleanup ?? "delete",
     durability: command.durability ?? "fsync",
     mqttFilter: command.mqttFilter,
-    settings: inOrder(command.settings)
+    settings: inOrder(command.settings),
+    replicas: command.replicas ?? command.assignment?.[0]?.length
   })
-  const { partitions } = config
-  const wrong = checkTopicName(name) ?? checkConfig(config) ?? checkOwners(image, command.owners, partitions)
+  const { partitions, replicas } = config
+  const wrong = checkTopicName(name) ?? checkConfig(config) ?? checkReplicas(image, replicas)
   if (wrong !== undefined) return refuse(wrong)
-  const owners = sharesPartitions(image) ? (command.owners ?? spread(image, name, 0, partitions)) : undefined
+  const placed = place(image, command, { first: 0, count: partitions, replicas })
+  if ("_tag" in placed) return refuse(placed)
+  const owners = sharesPartitions(image) ? placed.owners : undefined
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (topicOf(image, tenant, name) !== undefined) return refuse(new TopicExists({ tenant, name }))
   if (image.topicsByName.size >= limits.topicsMax) return refuse(new LimitReached({ what: "topics", max: limits.topicsMax }))
-  const topicId = image.version + 1
+  const topicId = image.version + placed.groups.length + 1
   const engine = command.engine ?? "file"
   const made = defined({ tenant, name, topicId, engine, ...config, owners, createdAtMs: command.atMs })
-  return Either.right({ events: [{ _tag: "TopicCreated", ...made }], reply: { topicId } })
+  return Either.right({ events: [...placed.groups.map(groupPut), { _tag: "TopicCreated", ...made }], reply: { topicId } })
 }
 
 /** null takes away, undefined leaves. */
@@ -96,9 +132,10 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
     durability: command.durability ?? topic.durability,
     mqttFilter: patched(command.mqttFilter, topic.mqttFilter),
     settings: command.settings === undefined ? topic.settings : inOrder(command.settings),
+    replicas: command.replicas ?? topic.replicas,
     leaderEpochs: topic.leaderEpochs
   })
-  const wrong = checkConfig(config)
+  const wrong = checkConfig(config) ?? checkReplicas(image, command.replicas)
   if (wrong !== undefined) return refuse(wrong)
   if (config.partitions < topic.partitions) {
     return refuse(
@@ -106,10 +143,12 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
     )
   }
   const added = config.partitions - topic.partitions
-  const wrongOwners = checkOwners(image, command.owners, added)
-  if (wrongOwners !== undefined) return refuse(wrongOwners)
-  const owners = topic.owners && [...topic.owners, ...(command.owners ?? spread(image, name, topic.partitions, added))]
-  return done({ _tag: "TopicConfigured", tenant, name, ...defined({ ...config, owners }), ...movedTo(command.engine, topic) })
+  const placed = place(image, command, { first: topic.partitions, count: added, replicas: config.replicas })
+  if ("_tag" in placed) return refuse(placed)
+  const owners = topic.owners && [...topic.owners, ...placed.owners]
+  const groups = [...placed.groups, ...(command.replicas === undefined ? [] : resized(image, topic, command.replicas))]
+  const configured = { tenant, name, ...defined({ ...config, owners }), ...movedTo(command.engine, topic) }
+  return done(...groups.map(groupPut), { _tag: "TopicConfigured", ...configured })
 }
 
 /** While an older node is registered, partitions move within their epoch: it could not read the event. */
@@ -129,9 +168,10 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeI
   const wrong = nodeId === undefined ? undefined : checkOwners(image, [nodeId], 1)
   if (wrong !== undefined) return refuse(wrong)
   if (!sharesPartitions(image)) return done()
+  const fitting = groupsFor(image, topic.replicas)
   const wished =
     nodeId === undefined
-      ? spread(image, name, 0, topic.partitions)
+      ? spread(image, name, 0, topic.partitions, fitting?.length === 0 ? undefined : fitting)
       : Array.from({ length: topic.partitions }, (_, index) => (partitions?.includes(index) === true ? nodeId : 0))
   const movable = new Set(sharedEngine === topic.engine ? partitions : [])
   const owners = wished.map((wish, index) =>

@@ -4,6 +4,8 @@
 export const limits = {
   nodesMax: 1_000,
   groupsMax: 10_000,
+  /** For topics that choose their replicas. Each costs its owner memory. */
+  dedicatedGroupsPerNodeMax: 16,
   replicasMax: 7,
   tenantsMax: 10_000,
   topicsMax: 100_000,

@@ -50,7 +50,7 @@ const once = (
     }
     // What listens is told once it does: until then the others go by what they know.
     const known = image.nodesById.get(String(node.nodeId))
-    const addresses = node.addresses.length === 0 ? (known?.addresses ?? []) : node.addresses
+    const addresses = node.addresses.length === 0 && node.roles.includes("broker") ? (known?.addresses ?? []) : node.addresses
     yield* controller.submit({ _tag: "RegisterNode", ...stamped, ...node, addresses })
   })
 

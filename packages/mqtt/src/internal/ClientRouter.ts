@@ -16,6 +16,7 @@ export interface RoutedGroup {
   readonly claims: ClientClaims | undefined
   /** It knows the routes of the other groups, and its wills are published. */
   readonly isServing: boolean
+  readonly takesClients: boolean
 }
 
 /** Longer than a failover or a restart takes. */
@@ -61,7 +62,7 @@ export const clientRouter = (
         if (group === undefined) return refuse("the session has just moved")
         return group.isServing ? enter(group) : again("the session is being restored")
       }
-      const first = local.all().find(({ isServing }) => isServing)
+      const first = local.all().find(({ isServing, takesClients }) => isServing && takesClients)
       if (first === undefined) {
         const home = relayed === undefined ? groups.standIn(clientId) : undefined
         return home === undefined

@@ -2,7 +2,7 @@
  * MQTT's controller: restores the sessions of a shard group, and saves them when the group leaves.
  */
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
-import { peerGroups } from "@effectmq/messaging/BrokerNodes"
+import { sessionGroups } from "@effectmq/messaging/BrokerNodes"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime, type Time } from "@effectmq/messaging/Time"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
@@ -57,14 +57,14 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
     const stopReviews = rights.onChange((change) => review.changed(change))
     yield* Effect.addFinalizer(() => Effect.sync(stopReviews))
 
-    const nodes = yield* peerGroups
+    const nodes = group.isDedicated ? undefined : yield* sessionGroups
     const registries = () => Array.from(tenants.values(), ({ registry, tenant }) => [tenant, registry] as const)
     const claims =
       nodes &&
       time &&
       (yield* ClientClaims.make({ nodes, time, log, registries, registry: (tenant) => tenants.get(tenant)?.registry }))
 
-    const active = { tenants, review, claims, isServing: false }
+    const active = { tenants, review, claims, isServing: false, takesClients: !group.isDedicated }
     group.onLeave(() => tenants.close())
     yield* Effect.addFinalizer(() =>
       group.isLost() || !active.isServing ? Effect.void : Effect.zipRight(tenants.willsPublished, tenants.saveAll)

@@ -17,15 +17,28 @@ const mebibytes = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} Mi
 const idsOf = (groups: ReadonlyArray<GroupStatus>): string => groups.map(({ groupId }) => groupId).join(", ")
 
 export const groupsText = (groups: ReadonlyArray<GroupStatus>): string => {
-  const rows = groups.map(({ epoch, followers, groupId, inSync, owner, partitions, replicas, state }) => {
+  const rows = groups.map(({ epoch, followers, groupId, inSync, owner, partitions, primary, replicas, state }) => {
     const lag = followers.map(({ lagBytes = "?", nodeId }) => `${nodeId}:${lagBytes}`).join(" ")
-    return [groupId, state, owner, epoch, replicas.join(","), inSync.join(","), partitions, lag]
+    return [
+      groupId,
+      state,
+      owner === primary ? owner : `${owner} via ${primary}`,
+      epoch,
+      replicas.join(","),
+      inSync.join(","),
+      partitions,
+      lag
+    ]
   })
   const remark = (which: (group: GroupStatus) => boolean, text: string) =>
     groups.some(which) ? [`groups ${idsOf(groups.filter(which))}: ${text}`] : []
   return [
     table(["group", "state", "owner", "epoch", "replicas", "in sync", "partitions", "lag bytes"], rows),
-    ...remark(({ replicas }) => replicas.length === 1, "one copy only, see effectmq cluster replicate"),
+    ...remark(({ isDedicated }) => isDedicated, "only topics that chose their replicas"),
+    ...remark(
+      ({ isDedicated, replicas }) => replicas.length === 1 && !isDedicated,
+      "one copy only, see effectmq cluster replicate"
+    ),
     ...remark(({ sharesHost }) => sharesHost, "replicas share a host"),
     ...groups.flatMap(({ groupId, problem }) =>
       problem === undefined ? [] : [`group ${groupId}: ${problem.replace(/\s+/g, " ")}`]
@@ -71,7 +84,11 @@ const follow = (target: AdminTarget & { readonly json: boolean }, isPending: (gr
 
 const begin = (target: AdminTarget & { readonly json: boolean }, command: string, body: object) =>
   Effect.tap(call(target, { method: "POST", path: ["cluster", command], body }, GroupMoves), ({ moves }) => {
-    const rows = moves.map(({ from, groupId, to }) => [groupId, `${from[0]} -> ${to[0]}`, `${from} -> ${to}`])
+    const rows = moves.map(({ from, fromOwner, groupId, to, toOwner }) => [
+      groupId,
+      `${fromOwner} -> ${toOwner}`,
+      `${from} -> ${to}`
+    ])
     return target.json || rows.length === 0 ? Effect.void : line(table(["group", "owner", "replicas"], rows))
   })
 
@@ -89,7 +106,9 @@ export const drain = Command.make(
       const moves = yield* begin(target, "drain", { nodeId, cancel })
       if (cancel)
         return yield* done(target.json, `Node ${nodeId} takes groups again. effectmq cluster balance gives it its share.`, moves)
-      const kept = (yield* follow(target, ({ owner }) => owner === nodeId)).filter(({ replicas }) => replicas.includes(nodeId))
+      const kept = (yield* follow(target, ({ owner, primary }) => owner === nodeId || primary === nodeId)).filter(
+        ({ replicas }) => replicas.includes(nodeId)
+      )
       const rest =
         kept.length === 0
           ? "is empty"
@@ -116,6 +135,10 @@ export const replicate = Command.make(
     Effect.gen(function* () {
       const moves = yield* begin(target, "replicate", { replicas })
       yield* follow(target, (group) => group.replicas.length !== group.copies)
-      yield* done(target.json, `Every shard group has ${replicas === 1 ? "one replica" : `${replicas} replicas`}.`, moves)
+      yield* done(
+        target.json,
+        `Data that did not choose otherwise have ${replicas === 1 ? "one replica" : `${replicas} replicas`}.`,
+        moves
+      )
     })
 ).pipe(Command.withDescription("change how many nodes keep a copy of the data, under load"))

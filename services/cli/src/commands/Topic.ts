@@ -26,6 +26,10 @@ const changeable = {
     Options.withDescription("number of partitions; can only grow"),
     Options.optional
   ),
+  replicas: Options.integer("replicas").pipe(
+    Options.withDescription("nodes that keep a copy of each partition; by default as many as for the cluster's other data"),
+    Options.optional
+  ),
   retentionMs: limit("retention-ms", "oldest age kept, ms; none keeps all"),
   retentionBytes: limit("retention-bytes", "bytes kept per partition; none keeps all"),
   cleanup: Options.choice("cleanup", TopicCleanup.literals).pipe(
@@ -58,6 +62,7 @@ const changeable = {
 
 interface Changes {
   readonly partitions: Option.Option<number>
+  readonly replicas: Option.Option<number>
   readonly retentionMs: Option.Option<string>
   readonly retentionBytes: Option.Option<string>
   readonly cleanup: Option.Option<string>
@@ -105,6 +110,7 @@ const bodyOf = (changes: Changes) =>
     const filter = Option.getOrUndefined(changes.mqttFilter)
     return {
       partitions: Option.getOrUndefined(changes.partitions),
+      replicas: Option.getOrUndefined(changes.replicas),
       retentionMs: yield* limitOf("retention-ms", changes.retentionMs),
       retentionBytes: yield* limitOf("retention-bytes", changes.retentionBytes),
       cleanup: Option.getOrUndefined(changes.cleanup),
@@ -122,6 +128,7 @@ const show = (asJson: boolean, topic: Topic) =>
     ["tenant", topic.tenant],
     ["engine", topic.engine],
     ["partitions", topic.partitions],
+    ...(topic.replicas === undefined ? [] : [["replicas", topic.replicas] as const]),
     ["retention, ms", topic.retentionMs ?? "all"],
     ["retention, bytes", topic.retentionBytes ?? "all"],
     ["cleanup", topic.cleanup],
@@ -152,7 +159,7 @@ const create = Command.make(
       const topic = yield* call(options, { method: "PUT", path: ["topics", options.name], body }, Topic)
       yield* done(
         options.json,
-        `Topic ${topic.name} is made: ${topic.partitions} ${topic.partitions === 1 ? "partition" : "partitions"}, engine ${topic.engine}.`,
+        `Topic ${topic.name} is made: ${topic.partitions} ${topic.partitions === 1 ? "partition" : "partitions"}, engine ${topic.engine}${topic.replicas === undefined ? "" : `, replicas: ${topic.replicas}`}.`,
         topic
       )
     })

@@ -78,7 +78,7 @@ const GroupTable = () => (
     columns={[
       { head: "Shard group", cell: ({ groupId }) => String(groupId) },
       { head: "State", cell: ({ problem, state }) => (problem === undefined ? state : `${state}: ${visible(problem)}`) },
-      { head: "Owner", cell: ({ owner }) => `node ${owner}` },
+      { head: "Owner", cell: ({ owner, primary }) => `node ${owner}${owner === primary ? "" : `, via node ${primary}`}` },
       { head: "Epoch", cell: ({ epoch }) => number(epoch), right: true },
       { head: "Replicas", cell: ({ replicas, sharesHost }) => `${replicas.join(", ")}${sharesHost ? " (share a host)" : ""}` },
       { head: "In sync", cell: ({ inSync }) => inSync.join(", ") },

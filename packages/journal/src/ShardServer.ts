@@ -1,0 +1,240 @@
+/**
+ * The primary's side of `shards/1`: lends a group's engines to an owner on another node.
+ *
+ * Invariant: the owner gives the offsets, and an append is stored only at the offset that it was given. So after one has failed, all that were sent
+ * behind it fail too.
+ */
+import type { NodeLink, NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
+import { encodeEntry, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
+import type {
+  Call,
+  PrimaryMessage,
+  Progress,
+  Readiness,
+  RemoteOwnerMessage,
+  RemoteShardState
+} from "@effectmq/schemas/journal/RemoteShards"
+import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { fromJson, keyOf, placeOf, type Run, toFailure } from "./internal/calls.js"
+import { MessageLink } from "./internal/MessageLink.js"
+
+export interface ShardServerOptions {
+  readonly groupId: number
+  readonly epoch: number
+  readonly engines: ReadonlyArray<ShardEngineService>
+  readonly run: Run
+  /** `isServing` or `isClosed` has changed. */
+  readonly changed: () => void
+}
+
+interface Lent {
+  readonly key: string
+  readonly shard: Shard
+  /** Appends that the engine has not answered. */
+  open: number
+  /** Outcomes that wait for them. */
+  readonly later: Array<Progress["outcomes"][number]>
+  reported: RemoteShardState | undefined
+}
+
+type Message = RemoteOwnerMessage<ShardOptions> | Buffer
+
+const tickMs = 100
+/** Retention and tiering are noticed within so many. */
+const ticksPerScan = 10
+const outOfTurn = new StorageError({ reason: "io", message: "an earlier append to the shard has failed" })
+
+const stateOf = ({ key, shard }: Lent): RemoteShardState => ({
+  key,
+  start: shard.startOffset(),
+  committed: shard.committedOffset(),
+  localStart: shard.localStartOffset?.() ?? shard.startOffset(),
+  tieredEnd: shard.tieredEndOffset?.() ?? 0,
+  sizeBytes: shard.sizeBytes()
+})
+
+const hasChanged = (lent: Lent): boolean => {
+  const { localStart, sizeBytes, start, tieredEnd } = stateOf(lent)
+  const { reported } = lent
+  return (
+    reported?.start !== start ||
+    reported.sizeBytes !== sizeBytes ||
+    reported.localStart !== localStart ||
+    reported.tieredEnd !== tieredEnd
+  )
+}
+
+/** Asks once, and ends the link. */
+export const probe =
+  (groupId: number, done: (readiness: Readiness | undefined) => void): NodeLinkAcceptor =>
+  (nodeLink) => {
+    let readiness: Readiness | undefined
+    const link: MessageLink<PrimaryMessage, Message> = new MessageLink(
+      nodeLink,
+      (message) => {
+        if (!Buffer.isBuffer(message) && message.is === "probed") readiness = message.readiness
+        link.close("the probe is answered")
+      },
+      () => done(readiness)
+    )
+    link.send({ is: "probe", groupId })
+    return link
+  }
+
+export class ShardServer {
+  /** The owner has activated the group. */
+  isServing = false
+  readonly link: MessageLink<PrimaryMessage, Message>
+  private readonly lent = new Map<string, Lent>()
+  private readonly touched = new Set<Lent>()
+  private readonly congested = new Set<Lent>()
+  private outcomes: Array<Progress["outcomes"][number]> = []
+  private operations = 0
+  private ticks = 0
+  private standing = ""
+  private readonly timer = setInterval(() => this.tick(), tickMs)
+
+  constructor(
+    nodeLink: NodeLink,
+    private readonly options: ShardServerOptions
+  ) {
+    const closed = () => {
+      clearInterval(this.timer)
+      options.changed()
+    }
+    this.link = new MessageLink(nodeLink, (message) => this.received(message), closed)
+  }
+
+  async offer(): Promise<void> {
+    const { epoch, groupId, run } = this.options
+    const keys: Array<string> = []
+    for (const { list, name } of this.options.engines) for (const id of await run(list)) keys.push(keyOf(name, id))
+    const engines = this.options.engines.map(({ batchBytesMax, hasTier = false, name }) => ({ name, batchBytesMax, hasTier }))
+    this.link.send({ is: "offer", groupId, epoch, engines, keys })
+  }
+
+  private received(message: Message): void {
+    if (Buffer.isBuffer(message)) {
+      for (const operation of entryOperations(message)) this.apply(operation, ++this.operations)
+    } else if (message.is === "call") {
+      const { call, id } = message
+      this.answer(call, id).catch((cause) => this.link.send({ is: "answer", id, failure: toFailure(cause) }))
+    } else {
+      this.isServing = true
+      this.options.changed()
+    }
+  }
+
+  private apply(operation: Operation, number: number): void {
+    const lent = this.lent.get(operation.key)
+    const done = (error?: unknown) => this.finished(lent, error === undefined ? number : { number, ...toFailure(error) })
+    if (operation.kind !== "append") return void this.change(operation).then(() => done(), done)
+    const { payload } = operation
+    if (lent === undefined || batchBaseOffset(payload) !== lent.shard.endOffset()) return done(outOfTurn)
+    const stored = (error: StorageError | undefined) => {
+      if (!isTaken) return done(error)
+      this.finished(undefined, error === undefined ? number : { number, ...toFailure(error) })
+      this.touched.add(lent)
+      if (--lent.open === 0) this.outcomes.push(...lent.later.splice(0))
+    }
+    const { shard } = lent
+    const isTaken: boolean =
+      (shard.appendStored === undefined ? shard.append(payload, stored) : shard.appendStored(payload, stored)) >= 0
+    if (isTaken) lent.open++
+  }
+
+  /** `behind`: the shard whose open appends it waits for. Only a failure has to: the owner then gives those offsets again. */
+  private finished(behind: Lent | undefined, outcome: Progress["outcomes"][number]): void {
+    if (behind !== undefined && behind.open > 0 && (typeof outcome !== "number" || this.lent.get(behind.key) !== behind))
+      behind.later.push(outcome)
+    else if (this.outcomes.push(outcome) === 1) setImmediate(this.report)
+  }
+
+  private async change({ key, kind, payload }: Operation): Promise<void> {
+    const { run } = this.options
+    if (kind === "open") await this.open(key, fromJson(payload))
+    else if (kind === "trim") await run(this.shardOf(key).shard.trim(fromJson(payload)))
+    else if (kind === "drop") this.shardOf(key).shard.drop?.(...fromJson<[number, number]>(payload))
+    else {
+      this.lent.delete(key)
+      const { engine, id } = placeOf(key)
+      await run(this.engineOf(engine).remove(id))
+    }
+  }
+
+  private async answer(call: Call<ShardOptions>, id: number): Promise<void> {
+    const { run } = this.options
+    const send = (value: unknown) => this.link.send({ is: "answer", id, value })
+    if (call.of === "clean") return send(await run(this.engineOf(call.engine).clean))
+    if (call.of === "open") return send(stateOf(await this.open(call.key, call.options)))
+    const lent = this.shardOf(call.key)
+    if (call.of === "find") return send(await run(lent.shard.offsetForTimestamp(call.timestampMs)))
+    try {
+      const { batches, nextOffset } = await run(
+        lent.shard.read(call.offset, { bytesMax: call.bytesMax, keyPatterns: call.keyPatterns })
+      )
+      this.link.send(
+        encodeEntry(
+          0,
+          0,
+          batches.map((payload) => ({ kind: "append", key: "", payload }))
+        )
+      )
+      send(nextOffset)
+    } catch (error) {
+      if (!(error instanceof OffsetOutOfRange)) throw error
+      send(stateOf(lent))
+    }
+  }
+
+  private async open(key: string, options: ShardOptions): Promise<Lent> {
+    const { engine, id } = placeOf(key)
+    const known = this.lent.get(key)
+    const shard = await this.options.run(this.engineOf(engine).open(id, options))
+    if (known !== undefined) return known
+    const lent = { key, shard, open: 0, later: [], reported: undefined }
+    this.lent.set(key, lent)
+    return lent
+  }
+
+  private shardOf(key: string): Lent {
+    const lent = this.lent.get(key)
+    if (lent === undefined) throw new StorageError({ reason: "closed", message: `shard ${key} is not open` })
+    return lent
+  }
+
+  private engineOf(name: string): ShardEngineService {
+    const engine = this.options.engines.find((one) => one.name === name)
+    if (engine === undefined) throw new StorageError({ reason: "no-engine", message: `the primary has no engine ${name}` })
+    return engine
+  }
+
+  private tick(): void {
+    if (!this.isServing) return
+    if (++this.ticks % ticksPerScan === 0) for (const lent of this.lent.values()) if (hasChanged(lent)) this.touched.add(lent)
+    this.report()
+  }
+
+  private readonly report = (): void => {
+    const { congested, outcomes, touched } = this
+    for (const lent of touched) congested.add(lent)
+    for (const lent of congested) if (lent.shard.isCongested?.() !== true) congested.delete(lent)
+    const faults = Object.fromEntries(
+      this.options.engines.flatMap((engine) => {
+        const fault = engine.fenced()
+        return fault === undefined ? [] : [[engine.name, toFailure(fault)]]
+      })
+    )
+    const isCongested = congested.size > 0
+    const standing = `${isCongested} ${Object.keys(faults)}`
+    if (outcomes.length === 0 && touched.size === 0 && standing === this.standing) return
+    this.standing = standing
+    this.outcomes = []
+    const shards = [...touched].flatMap((lent) => (this.lent.get(lent.key) === lent ? [(lent.reported = stateOf(lent))] : []))
+    touched.clear()
+    this.link.send({ is: "progress", outcomes, shards, faults, isCongested })
+  }
+}

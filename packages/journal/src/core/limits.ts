@@ -1,0 +1,11 @@
+/**
+ * What an owner lets gather for one group.
+ */
+const mebibyte = 1024 * 1024
+
+/** An entry of this size is sent before its tick ends. */
+export const entryBytes = mebibyte
+/** Of unanswered writes: publishers are slowed down. */
+export const congestedBytes = 16 * mebibyte
+/** Of unanswered writes: further ones are refused. */
+export const pendingBytesMax = 64 * mebibyte

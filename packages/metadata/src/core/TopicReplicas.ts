@@ -1,0 +1,120 @@
+/**
+ * Topics that choose their replicas. Replicas belong to shard groups, so such a topic is placed in groups that have as many. Where those are not the
+ * cluster's usual ones they are dedicated groups, which are created with the first topic that needs them.
+ */
+import { LimitReached, type MetadataRefusal } from "@effectmq/schemas/errors/MetadataError"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { changed, groupsOf, isAlive, isImplicit, isOffline, newGroup, storageNodesOf, usualCopiesOf } from "./Groups.js"
+import type { Image } from "./Image.js"
+import { limits } from "./limits.js"
+import { spread } from "./Placement.js"
+import { checkInt, invalid } from "./validate.js"
+
+type Assignment = ReadonlyArray<ReadonlyArray<number>>
+
+export interface Placed {
+  readonly owners: ReadonlyArray<number>
+  /** To be created. */
+  readonly groups: ReadonlyArray<ShardGroup>
+}
+
+/** Those that may be given replicas now. */
+export const availableNodesOf = (image: Image): ReadonlyArray<number> =>
+  storageNodesOf(image).filter(
+    (nodeId) => isAlive(image, nodeId) && image.locationsByNode.get(String(nodeId))?.isDraining === false
+  )
+
+export const checkReplicas = (image: Image, replicas: number | undefined): MetadataRefusal | undefined => {
+  const nodes = usualCopiesOf(image) === undefined ? 1 : storageNodesOf(image).length
+  if (replicas === undefined || replicas <= nodes) return checkInt("replicas", replicas, 1, limits.replicasMax)
+  return invalid(
+    "replicas",
+    replicas,
+    nodes === 1 ? "1, since one node stores the data" : `at most ${nodes}, the nodes that store data`
+  )
+}
+
+/** The replicas of one partition. */
+export const checkNodes = (image: Image, nodeIds: ReadonlyArray<number>): MetadataRefusal | undefined => {
+  const available = availableNodesOf(image)
+  const isRight = nodeIds.length > 0 && nodeIds.length <= limits.replicasMax && new Set(nodeIds).size === nodeIds.length
+  return isRight && nodeIds.every((nodeId) => available.includes(nodeId))
+    ? undefined
+    : invalid(
+        "assignment",
+        String(nodeIds.slice(0, 10)),
+        `different nodes that store data, are alive and not draining: ${available.join(", ")}`
+      )
+}
+
+export const checkAssignment = (
+  image: Image,
+  assignment: Assignment | undefined,
+  count: number,
+  replicas: number | undefined
+) => {
+  if (assignment === undefined) return undefined
+  if (assignment.length !== count || assignment.some(({ length }) => length !== replicas))
+    return invalid("assignment", assignment.length, `${replicas} nodes for each of ${count} partitions`)
+  return assignment.map((nodeIds) => checkNodes(image, nodeIds)).find((problem) => problem !== undefined)
+}
+
+/** The online groups for partitions with so many replicas; undefined: the general ones. */
+export const groupsFor = (image: Image, replicas: number | undefined): ReadonlyArray<ShardGroup> | undefined =>
+  replicas === undefined || replicas === (usualCopiesOf(image) ?? 1)
+    ? undefined
+    : groupsOf(image).filter((group) => group.isDedicated && group.copies === replicas && !isOffline(image, group))
+
+const dedicated = (image: Image, planned: ReadonlyArray<ShardGroup>, target: ReadonlyArray<number>, copies: number) =>
+  changed(newGroup(image, planned, target[0] as number, copies), { isDedicated: true, target })
+
+const withinLimit = (image: Image, placed: Placed): Placed | MetadataRefusal => {
+  const max = limits.dedicatedGroupsPerNodeMax * storageNodesOf(image).length
+  const count = groupsOf(image).filter(({ isDedicated }) => isDedicated).length + placed.groups.length
+  return placed.groups.length > 0 && count > max ? new LimitReached({ what: "shard groups for chosen replicas", max }) : placed
+}
+
+/** Spreads `count` partitions from `first` on. */
+export const placeOnReplicas = (image: Image, name: string, first: number, count: number, replicas: number | undefined) => {
+  const existing = groupsFor(image, replicas)
+  if (existing === undefined || replicas === undefined) return { owners: spread(image, name, first, count), groups: [] }
+  const available = availableNodesOf(image)
+  const groups: Array<ShardGroup> = []
+  for (const nodeId of available) {
+    if (existing.length + groups.length < available.length && existing.every(({ target }) => target[0] !== nodeId))
+      groups.push(dedicated(image, groups, [nodeId], replicas))
+  }
+  return withinLimit(image, { owners: spread(image, name, first, count, [...existing, ...groups]), groups })
+}
+
+/** Each partition in a group with exactly its replicas. */
+export const placeAsAssigned = (image: Image, assignment: Assignment): Placed | MetadataRefusal => {
+  const existing = groupsOf(image).filter((group) => !isImplicit(group) && !isOffline(image, group))
+  const groups: Array<ShardGroup> = []
+  const owners = assignment.map((nodeIds) => {
+    const fits = ({ copies, target }: ShardGroup) => copies === nodeIds.length && String(target) === String(nodeIds)
+    if (!existing.some(fits) && !groups.some(fits)) groups.push(dedicated(image, groups, nodeIds, nodeIds.length))
+    return ((existing.find(fits) ?? groups.find(fits)) as ShardGroup).groupId
+  })
+  return withinLimit(image, { owners, groups })
+}
+
+/** By group: the most replicas that one of its topics has chosen. */
+export const chosenReplicas = (topics: Iterable<Pick<Topic, "owners" | "replicas">>): ReadonlyMap<number, number> => {
+  const most = new Map<number, number>()
+  for (const { owners = [], replicas } of topics) {
+    if (replicas !== undefined) for (const groupId of owners) most.set(groupId, Math.max(most.get(groupId) ?? 0, replicas))
+  }
+  return most
+}
+
+/** The groups of a topic once it has chosen anew. None gets fewer replicas than anything else in it needs. */
+export const resized = (image: Image, topic: Topic, replicas: number): ReadonlyArray<ShardGroup> => {
+  const others = chosenReplicas([...image.topicsByName.values()].filter(({ topicId }) => topicId !== topic.topicId))
+  return groupsOf(image).flatMap((group) => {
+    if (isImplicit(group) || topic.owners?.includes(group.groupId) !== true) return []
+    const copies = Math.max(replicas, others.get(group.groupId) ?? 1, group.isDedicated ? 1 : (usualCopiesOf(image) ?? 1))
+    return copies === group.copies ? [] : [changed(group, { copies })]
+  })
+}
