@@ -163,6 +163,17 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
       expect([await asked(5000), await asked(20_000)]).toEqual([ErrorCode.none, ErrorCode.invalidSessionTimeout])
     })
 
+    shows(["kafka.groups.heartbeatIntervalMs", "kafka.groups.memberTimeoutMs"], "the times of the next heartbeat", async () => {
+      const client = await open()
+      const groupId = unique()
+      const request = { groupId, memberId: "m", rebalanceTimeoutMs: 1000, subscribedTopicNames: [], topicPartitions: [] }
+      await set("kafka.groups.heartbeatIntervalMs", 20)
+      await set("kafka.groups.memberTimeoutMs", 100)
+      expect(await client.call("ConsumerGroupHeartbeat", 1, request)).toMatchObject({ errorCode: 0, heartbeatIntervalMs: 20 })
+      const state = async () => (await client.call("ConsumerGroupDescribe", 1, { groupIds: [groupId] })).groups[0].groupState
+      await until(async () => (await state()) === "Empty", "the member is removed")
+    })
+
     shows("kafka.groups.bytesMax", "what groups may hold", async () => {
       await set("kafka.groups.initialDelayMs", 0)
       const protocols = [{ name: "range", metadata: Buffer.alloc(1024 * 1024) }]

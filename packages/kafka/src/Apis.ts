@@ -5,6 +5,8 @@ import type { Api } from "./Api.js"
 import { alterConfigs } from "./apis/AlterConfigs.js"
 import { alterPartitionReassignments } from "./apis/AlterPartitionReassignments.js"
 import { apiVersions } from "./apis/ApiVersions.js"
+import { consumerGroupDescribe } from "./apis/ConsumerGroupDescribe.js"
+import { consumerGroupHeartbeat } from "./apis/ConsumerGroupHeartbeat.js"
 import { createPartitions } from "./apis/CreatePartitions.js"
 import { createTopics } from "./apis/CreateTopics.js"
 import { deleteGroups } from "./apis/DeleteGroups.js"
@@ -43,6 +45,8 @@ const all = [
   alterConfigs,
   alterPartitionReassignments,
   apiVersions,
+  consumerGroupDescribe,
+  consumerGroupHeartbeat,
   createPartitions,
   createTopics,
   deleteGroups,

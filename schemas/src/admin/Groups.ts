@@ -14,6 +14,8 @@ export type UnavailablePartition = typeof UnavailablePartition.Type
 export const GroupSummary = Schema.Struct({
   tenant: Schema.String,
   group: Schema.String,
+  /** `consumer`: the protocol of KIP-848. Absent in the answers of releases before 0.6.0, which have only `classic`. */
+  type: Schema.optional(Schema.Literal("classic", "consumer", "share")),
   state: GroupStanding,
   members: Schema.Int,
   /** Records that it has not read, of all partitions that it has committed something of. */

@@ -45,6 +45,20 @@ export const kafkaGroupKeys = {
     unit: "ms",
     doc: "Longest session timeout that a member may ask for [group.max.session.timeout.ms]."
   }),
+  "kafka.groups.heartbeatIntervalMs": integer({
+    fallback: 5000,
+    min: 1,
+    max: 2_147_483_647,
+    unit: "ms",
+    doc: "How often members with group.protocol=consumer, and share consumers, send a heartbeat; at most a third of their timeout [group.consumer.heartbeat.interval.ms]."
+  }),
+  "kafka.groups.memberTimeoutMs": integer({
+    fallback: 45_000,
+    min: 100,
+    max: 2_147_483_647,
+    unit: "ms",
+    doc: "Such a member is removed when it was silent for so long [group.consumer.session.timeout.ms]."
+  }),
   "kafka.groups.offsetRetentionSeconds": integer({
     fallback: 7 * 86_400,
     min: 1,

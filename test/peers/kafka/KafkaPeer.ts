@@ -40,6 +40,11 @@ export const startKafka = async () => {
       "log.cleaner.dedupe.buffer.size=4194304",
       "offsets.topic.replication.factor=1",
       "offsets.topic.num.partitions=1",
+      "share.coordinator.state.topic.replication.factor=1",
+      "share.coordinator.state.topic.min.isr=1",
+      "share.coordinator.state.topic.num.partitions=1",
+      "group.consumer.assignment.interval.ms=0",
+      "group.consumer.assignor.offload.enable=false",
       "group.initial.rebalance.delay.ms=0"
     ]
     writeFileSync(file, properties.join("\n"))

@@ -4,6 +4,7 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"
 import type { Group } from "../groups/GroupCoordinator.js"
+import { overviewOf } from "../internal/groups/GroupOverview.js"
 import { type GroupSummary, type GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import * as Effect from "effect/Effect"
 import {
@@ -47,27 +48,27 @@ const groupsOf = (tenantId: string) =>
     })
   )
 
-const summaryOf = (tenantId: string, { classic }: Group, { lag, unavailable }: GroupProgress): GroupSummary => ({
-  tenant: tenantId,
-  group: classic.groupId,
-  state: classic.state,
-  members: classic.members.size,
-  lag,
-  ...(unavailable.length === 0 ? {} : { unavailable })
-})
+const summaryOf = (tenantId: string, group: Group, { lag, unavailable }: GroupProgress): GroupSummary => {
+  const { members, state, type } = overviewOf(group)
+  const missing = unavailable.length === 0 ? {} : { unavailable }
+  return { tenant: tenantId, group: group.classic.groupId, type, state, members: members.length, lag, ...missing }
+}
 
-const viewOf = (tenantId: string, group: Group, progress: GroupProgress): GroupView => ({
-  ...summaryOf(tenantId, group, progress),
-  generation: group.classic.generation,
-  protocol: group.classic.protocolName ?? null,
-  memberList: [...group.classic.members.all()].map(({ clientHost, clientId, instanceId = null, memberId }) => ({
-    memberId,
-    instanceId,
-    clientId,
-    address: clientHost.replace(/^\//, "")
-  })),
-  partitions: progress.partitions.map(({ committedMs, ...rest }) => ({ ...rest, committedAtMs: committedMs }))
-})
+const viewOf = (tenantId: string, group: Group, progress: GroupProgress): GroupView => {
+  const { generation, members, protocol = null } = overviewOf(group)
+  return {
+    ...summaryOf(tenantId, group, progress),
+    generation,
+    protocol,
+    memberList: members.map(({ clientHost, clientId, instanceId = null, memberId }) => ({
+      memberId,
+      instanceId,
+      clientId,
+      address: clientHost.replace(/^\//, "")
+    })),
+    partitions: progress.partitions.map(({ committedMs, ...rest }) => ({ ...rest, committedAtMs: committedMs }))
+  }
+}
 
 const listGroups = Effect.gen(function* () {
   const wished = yield* query(NamesQuery)

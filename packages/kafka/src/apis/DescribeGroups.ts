@@ -47,14 +47,15 @@ const nothing = { groupState: "", protocolType: "", protocolData: "", members: [
 const describe = (groupId: string, { client, version }: Call): GroupAnswer => {
   const problem = groupProblem(client, groupId)
   if (problem !== undefined) return { errorCode: problem, groupId, ...nothing }
-  const group = client.groups.group(groupId)?.classic
+  const found = client.groups.group(groupId)
+  const group = found?.modern === undefined ? found?.classic : undefined
   if (group === undefined) {
     // Older clients know a group that is not there by its state.
     return version < 6
       ? { errorCode: ErrorCode.none, groupId, ...nothing, groupState: "Dead" }
       : {
           errorCode: ErrorCode.groupIdNotFound,
-          errorMessage: `there is no group ${groupId}`,
+          errorMessage: "there is no classic group of that id",
           groupId,
           ...nothing,
           groupState: "Dead"

@@ -9,6 +9,7 @@ import { mayUseGroup } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
 import { quietly } from "../topics/rights.js"
 import { groupStateName } from "../groups/groupStateName.js"
+import { modernStateName } from "../internal/groups/describeModern.js"
 
 const table = new ApiTable({
   key: 16,
@@ -28,8 +29,6 @@ const table = new ApiTable({
   }
 })
 
-const groupType = "classic"
-
 /** No filter lets everything pass. */
 const filterOf = (words: ReadonlyArray<string>): ((value: string) => boolean) => {
   const wanted = new Set(words.map((word) => word.toLowerCase()))
@@ -39,14 +38,16 @@ const filterOf = (words: ReadonlyArray<string>): ((value: string) => boolean) =>
 export const listGroups = plainApi(table, ({ statesFilter, typesFilter }, call) => {
   const looking = quietly(call.client)
   const wantsState = filterOf(statesFilter)
+  const wantsType = filterOf(typesFilter)
   return answerList(call, table, {
     field: "groups",
     rest: { errorCode: ErrorCode.none },
-    items: filterOf(typesFilter)(groupType) ? [...call.client.groups.groups()] : [],
-    each: ({ classic: { groupId, protocolType = "", state } }) => {
-      const groupState = groupStateName(state)
-      return wantsState(groupState) && mayUseGroup(looking, groupId)
-        ? { groupId, protocolType, groupState, groupType }
+    items: [...call.client.groups.groups()],
+    each: ({ classic: { groupId, protocolType = "", state }, modern }) => {
+      const groupType = modern?.type ?? "classic"
+      const groupState = modern === undefined ? groupStateName(state) : modernStateName(modern.standing())
+      return wantsType(groupType) && wantsState(groupState) && mayUseGroup(looking, groupId)
+        ? { groupId, protocolType: modern?.type ?? protocolType, groupState, groupType }
         : undefined
     }
   })

@@ -30,9 +30,9 @@ const handler: Handler<typeof table> = ({ groupId, topics }, { client }) => {
   const refusal = groupProblem(client, groupId)
   if (refusal !== undefined) return refused(refusal)
   const group = client.groups.group(groupId)
-  if (group === undefined) return refused(ErrorCode.groupIdNotFound)
+  if (group === undefined || group.modern?.type === "share") return refused(ErrorCode.groupIdNotFound)
   // What members of another kind read cannot be told.
-  const read = group.classic.state === "empty" ? new Set<string>() : group.classic.topics()
+  const read = group.modern?.topicNames() ?? (group.classic.state === "empty" ? new Set<string>() : group.classic.topics())
   if (read === undefined) return refused(ErrorCode.nonEmptyGroup)
   const places: Array<OffsetPlace> = []
   const told = topics.map(({ name, partitions }) => {

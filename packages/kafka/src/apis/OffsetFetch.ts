@@ -137,8 +137,11 @@ const merged = (topics: ReadonlyArray<Wanted>): ReadonlyArray<Wanted> => {
   return Array.from(byTopic.values(), ({ indexes, topic }) => ({ ...topic, partitionIndexes: [...indexes] }))
 }
 
-const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call: Call): GroupAnswer => {
-  const errorCode = groupProblem(call.client, groupId)
+const noMember: { readonly memberId: string | null; readonly memberEpoch: number } = { memberId: null, memberEpoch: -1 }
+
+const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call: Call, member = noMember): GroupAnswer => {
+  const problem = call.client.groups.group(groupId)?.modern?.fetchProblem(member.memberId ?? undefined, member.memberEpoch)
+  const errorCode = groupProblem(call.client, groupId) ?? (problem && ErrorCode[problem])
   const offsets = call.client.groups.group(groupId)?.offsets
   return errorCode === undefined
     ? {
@@ -154,7 +157,7 @@ const handler: Handler<typeof table> = ({ groupId, groups, topics }, call) => {
       field: "groups",
       rest: {},
       items: groups,
-      each: (one) => fetchGroup(one.groupId, one.topics, call)
+      each: (one) => fetchGroup(one.groupId, one.topics, call, one)
     })
   }
   const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null

@@ -7,13 +7,25 @@
  * - One timer a group, and none for a group that waits for nothing.
  * - Groups are bounded in number. One that nobody is in goes when its offsets are too old, or were deleted.
  */
-import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { CoordinatorLog, type KeyedRecord } from "../internal/CoordinatorLog.js"
-import { type CountedGroup, GroupMemory } from "../internal/GroupMemory.js"
+import { GroupMemory } from "../internal/GroupMemory.js"
+import { heartbeatClassic, leaveClassic } from "../internal/groups/core/classicMembers.js"
+import {
+  type HeartbeatRequest,
+  type HeartbeatResult,
+  heartbeatProblem,
+  type Refusal,
+  refusal
+} from "../internal/groups/core/Heartbeat.js"
+import { ModernGroup } from "../internal/groups/core/ModernGroup.js"
+import { type GroupTopics, noTopics, partitionKey } from "../internal/groups/core/PartitionKey.js"
+import { expiredOffsets, isDeserted } from "../internal/groups/expiry.js"
+import { GroupReplay } from "../internal/groups/GroupReplay.js"
+import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,
@@ -29,18 +41,7 @@ import {
   syncRefused
 } from "./core/GroupMessages.js"
 import { GroupOffsets, type OffsetPlace } from "./core/GroupOffsets.js"
-import {
-  type CommittedOffset,
-  decodeGroup,
-  decodeOffset,
-  encodeGroup,
-  encodeOffset,
-  groupKey,
-  isStorable,
-  offsetKey,
-  readGroupKey,
-  type StoredGroup
-} from "./core/GroupRecords.js"
+import { type CommittedOffset, encodeGroup, encodeOffset, groupKey, isStorable, offsetKey } from "./core/GroupRecords.js"
 
 export interface GroupCoordinatorLimits extends GroupLimits {
   /** What a member may ask for as its session timeout. */
@@ -51,6 +52,9 @@ export interface GroupCoordinatorLimits extends GroupLimits {
   readonly bytesMax?: number | undefined
   /** How long offsets are kept that no member stands for. */
   readonly offsetRetentionMs: number
+  /** Of members of consumer groups (KIP-848) and share groups, unless their group says otherwise; 5 s and 45 s. */
+  readonly heartbeatIntervalMs?: number | undefined
+  readonly memberTimeoutMs?: number | undefined
 }
 
 export const defaultGroupLimits: GroupCoordinatorLimits = {
@@ -68,15 +72,14 @@ export interface OffsetCommit extends OffsetPlace {
 
 /** A group, with what is known of it beside its members. */
 export interface Group {
+  /** Empty while there is `modern`. */
   readonly classic: ClassicGroup
+  /** Set where the broker assigns the partitions. */
+  readonly modern?: ModernGroup | undefined
   readonly offsets: GroupOffsets
 }
 
-interface Kept extends CountedGroup {
-  /** Wall clock: when it was last stored as it is. */
-  sinceMs: number
-  /** Its record is in the log. */
-  isStored: boolean
+interface Kept extends ConvertibleGroup {
   /** Records on their way. */
   writes: number
   /** Those who wait for the newest of them. */
@@ -95,29 +98,42 @@ export class GroupCoordinator {
   private readonly log: CoordinatorLog
   private readonly limits: GroupCoordinatorLimits
   private readonly memory: GroupMemory
+  private readonly modern: ModernGroups<Kept>
   private sweptMs = 0
   private isClosed = false
 
   private constructor(
     shard: Shard,
     private readonly time: Time,
-    limits: GroupCoordinatorLimits
+    limits: GroupCoordinatorLimits,
+    private readonly topics: GroupTopics
   ) {
     this.limits = { ...limits }
     this.memory = new GroupMemory(this.limits)
     this.log = new CoordinatorLog(shard, time)
+    this.modern = new ModernGroups<Kept>({
+      time,
+      topics,
+      limits: this.limits,
+      memory: this.memory,
+      uptimeMs: () => this.uptimeMs(),
+      write: (...written) => this.write(...written),
+      whenWritten: (groupId, callback) => this.whenWritten(groupId, callback),
+      settle: (group) => this.settle(group)
+    })
   }
 
   static open(
     shard: Shard,
     time: Time,
-    limits: GroupCoordinatorLimits = defaultGroupLimits
+    limits: GroupCoordinatorLimits = defaultGroupLimits,
+    topics: GroupTopics = noTopics
   ): Effect.Effect<GroupCoordinator, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const coordinator = new GroupCoordinator(shard, time, limits)
-      const storedById = new Map<string, StoredGroup & { readonly sinceMs: number }>()
-      yield* coordinator.log.replay("consumer groups", (record) => coordinator.take(record, storedById))
-      coordinator.restore(storedById)
+      const coordinator = new GroupCoordinator(shard, time, limits, topics)
+      const replay = new GroupReplay()
+      yield* coordinator.log.replay("consumer groups", (record) => replay.take(record))
+      coordinator.restore(replay)
       return coordinator
     })
   }
@@ -157,6 +173,7 @@ export class GroupCoordinator {
     if (group === undefined) {
       return answer(joinRefused(request.memberId === "" ? "coordinatorNotAvailable" : "unknownMemberId", request.memberId))
     }
+    if (this.modern.join(group, request, answer)) return
     if (this.memory.allowsJoin(group, request)) group.classic.join(request, answer, this.uptimeMs())
     else answer(joinRefused("groupMaxSizeReached", memberId))
     this.settle(group)
@@ -165,6 +182,7 @@ export class GroupCoordinator {
   sync(groupId: string, request: SyncRequest, answer: Answer<SyncResult>): void {
     const group = this.groupsById.get(groupId)
     if (group === undefined) return answer(syncRefused("unknownMemberId"))
+    if (group.modern !== undefined) return this.modern.sync(group, group.modern, request, answer)
     if (!this.memory.allowsSync(group, request)) return answer(syncRefused("groupMaxSizeReached"))
     group.classic.sync(request, answer, this.uptimeMs())
     this.settle(group)
@@ -172,14 +190,32 @@ export class GroupCoordinator {
 
   heartbeat(groupId: string, request: MemberIdentity & { readonly generation: number }): GroupError | undefined {
     const group = this.groupsById.get(groupId)
-    return group === undefined ? "unknownMemberId" : group.classic.heartbeat(request, this.uptimeMs())
+    if (group === undefined) return "unknownMemberId"
+    if (group.modern === undefined) return group.classic.heartbeat(request, this.uptimeMs())
+    const error = heartbeatClassic(group.modern, request, this.uptimeMs())
+    this.arm(group)
+    return error
+  }
+
+  /** Of a member of a consumer group (KIP-848) or a share group. */
+  modernHeartbeat(groupId: string, request: HeartbeatRequest, answer: Answer<HeartbeatResult | Refusal>): void {
+    const problem = heartbeatProblem(groupId, request)
+    if (problem !== undefined) return answer(problem)
+    const known = this.groupsById.get(groupId)
+    if (known === undefined && request.epoch !== 0) return answer(refusal("groupIdNotFound", "there is no such group"))
+    const group = known ?? this.beginWithin(groupId)
+    if (group === undefined) return answer(refusal("coordinatorNotAvailable", "the tenant has no room for another group"))
+    this.modern.heartbeat(group, request, answer)
+    if (known === undefined) this.endIfUnused(group)
   }
 
   /** What became of each of them. */
   leave(groupId: string, members: ReadonlyArray<MemberIdentity>): ReadonlyArray<GroupError | undefined> {
     const group = this.groupsById.get(groupId)
     if (group === undefined) return members.map(() => "unknownMemberId")
-    const errors = members.map((member) => group.classic.leave(member, this.uptimeMs()))
+    const errors = members.map((one) =>
+      group.modern ? leaveClassic(group.modern, one) : group.classic.leave(one, this.uptimeMs())
+    )
     this.settle(group)
     return errors
   }
@@ -211,7 +247,10 @@ export class GroupCoordinator {
     if (known === undefined && request.generation >= 0) return "illegalGeneration"
     const group = known ?? this.beginWithin(groupId)
     if (group === undefined) return "coordinatorNotAvailable"
-    const problem = group.classic.commitProblem(request, this.uptimeMs())
+    const keys = () => commits.map(({ partition, topic }) => partitionKey(this.topics.get(topic)?.topicId ?? -1, partition))
+    const problem = group.modern
+      ? group.modern.commitProblem(request.memberId, request.generation, keys)
+      : group.classic.commitProblem(request, this.uptimeMs())
     if (problem !== undefined) return problem
     if (!this.memory.allowsCommit(group, commits)) {
       if (known === undefined) this.endIfUnused(group)
@@ -239,8 +278,9 @@ export class GroupCoordinator {
   remove(groupId: string, done: Done): "groupIdNotFound" | "nonEmptyGroup" | undefined {
     const group = this.groupsById.get(groupId)
     if (group === undefined) return "groupIdNotFound"
-    if (group.classic.state !== "empty") return "nonEmptyGroup"
+    if (group.classic.state !== "empty" || (group.modern?.size ?? 0) > 0) return "nonEmptyGroup"
     group.classic.revokePromisedIds()
+    this.dissolve(group)
     this.removeOffsets(group, group.offsets.places(), (error) => {
       if (error === undefined) this.endIfUnused(group)
       done(error)
@@ -285,7 +325,11 @@ export class GroupCoordinator {
     this.sweptMs = nowMs
     for (const group of [...this.groupsById.values()]) {
       if (group.writes > 0) continue
-      const places = this.expired(group, nowMs)
+      if (group.unstored !== undefined) this.settle(group)
+      const places = expiredOffsets(group, nowMs - this.limits.offsetRetentionMs)
+      // A share group has no offsets here, and stays until it is deleted.
+      const isOver = group.modern?.type === "consumer" && isDeserted(group) && places.length === group.offsets.places().length
+      if (isOver) this.dissolve(group)
       if (places.length > 0 || group.offsets.isEmpty) this.removeOffsets(group, places, () => this.endIfUnused(group))
     }
   }
@@ -297,19 +341,15 @@ export class GroupCoordinator {
     this.log.flush()
   }
 
-  private expired({ classic, offsets, sinceMs }: Kept, nowMs: number): ReadonlyArray<OffsetPlace> {
-    const isOld = (fromMs: number) => nowMs - fromMs >= this.limits.offsetRetentionMs
-    if (classic.protocolType === undefined) return offsets.places((_, { committedMs }) => isOld(committedMs))
-    if (classic.isDeserted && classic.state === "empty") {
-      return offsets.places((_, { committedMs }) => isOld(Math.max(sinceMs, committedMs)))
-    }
-    const topics = classic.state === "stable" ? classic.topics() : undefined
-    return topics === undefined ? [] : offsets.places((topic, { committedMs }) => !topics.has(topic) && isOld(committedMs))
+  /** The classic key is removed last, so whoever waits for that waits for all. */
+  private dissolve(group: Kept): void {
+    group.isStored ||= group.modern !== undefined
+    this.modern.dissolve(group)
   }
 
   private endIfUnused(group: Kept): void {
-    const { classic, offsets, writes } = group
-    if (writes > 0 || !offsets.isEmpty || !classic.isDeserted || classic.state !== "empty") return
+    const { classic, modern, offsets, unstored, writes } = group
+    if (writes > 0 || !offsets.isEmpty || !isDeserted(group) || modern !== undefined || unstored !== undefined) return
     group.disarm?.()
     this.memory.countMembers(group, 0)
     if (this.groupsById.get(classic.groupId) === group) this.groupsById.delete(classic.groupId)
@@ -324,10 +364,12 @@ export class GroupCoordinator {
     return this.groupsById.size >= this.limits.groupsMax || this.memory.isFull ? undefined : this.begin(groupId)
   }
 
-  private begin(groupId: string, classic = new ClassicGroup(groupId, this.limits)): Kept {
+  private begin(groupId: string, offsets = new GroupOffsets(Buffer.byteLength(groupId))): Kept {
     const group: Kept = {
-      classic,
-      offsets: new GroupOffsets(Buffer.byteLength(groupId)),
+      classic: new ClassicGroup(groupId, this.limits),
+      modern: undefined,
+      unstored: undefined,
+      offsets,
       memberBytes: 0,
       offsetBytes: 0,
       sinceMs: this.time.nowMs(),
@@ -344,6 +386,7 @@ export class GroupCoordinator {
 
   /** Does what the group said. */
   private settle(group: Kept): void {
+    this.modern.settle(group)
     for (const output of group.classic.takeOutputs()) this.carryOut(group, output)
     this.arm(group)
     this.memory.countMembers(group)
@@ -382,47 +425,30 @@ export class GroupCoordinator {
   }
 
   private arm(group: Kept): void {
-    const { wakeMs } = group.classic
+    const { wakeMs } = group.modern ?? group.classic
     if (this.isClosed || wakeMs >= group.armedMs) return
     group.disarm?.()
     group.armedMs = wakeMs
     group.disarm = this.time.after(Math.ceil(wakeMs - this.uptimeMs()), () => {
       group.armedMs = Number.POSITIVE_INFINITY
+      group.modern?.tick(this.uptimeMs())
       group.classic.tick(this.uptimeMs())
       this.settle(group)
     })
   }
 
-  private take({ key, value }: RecordCursor, storedById: Map<string, StoredGroup & { readonly sinceMs: number }>): void {
-    const about = key === undefined ? undefined : readGroupKey(key)
-    if (about === undefined) return
-    if (about.kind === "group") {
-      const stored = value === undefined ? undefined : decodeGroup(value)
-      if (stored === undefined) storedById.delete(about.group)
-      else storedById.set(about.group, stored)
-      return
-    }
-    const committed = value === undefined ? undefined : decodeOffset(value)
-    if (committed === undefined) this.groupsById.get(about.group)?.offsets.delete(about.topic, about.partition)
-    else (this.groupsById.get(about.group) ?? this.begin(about.group)).offsets.set(about.topic, about.partition, committed)
-  }
-
-  private restore(storedById: ReadonlyMap<string, StoredGroup & { readonly sinceMs: number }>): void {
-    for (const [groupId, stored] of storedById) {
-      const classic = ClassicGroup.restore(groupId, this.limits, stored, this.uptimeMs())
-      const replayed = this.groupsById.get(groupId)
-      if (replayed !== undefined) this.memory.countMembers(replayed, 0)
-      const offsets = replayed?.offsets
-      this.groupsById.delete(groupId)
-      const group = this.begin(groupId, classic)
-      for (const { partition, topic } of offsets?.places() ?? []) {
-        group.offsets.set(topic, partition, offsets?.get(topic, partition) as CommittedOffset)
+  private restore({ groupsById }: GroupReplay): void {
+    for (const [groupId, { classic, modern, modernSinceMs, offsets }] of groupsById) {
+      const group = this.begin(groupId, offsets)
+      group.isStored = classic !== undefined
+      if (modern?.epochs !== undefined) {
+        group.modern = new ModernGroup(groupId, modern, this.limits, this.topics, this.uptimeMs())
+        group.sinceMs = modernSinceMs
+      } else if (classic !== undefined) {
+        group.classic = ClassicGroup.restore(groupId, this.limits, classic, this.uptimeMs())
+        group.sinceMs = classic.sinceMs
       }
-      group.isStored = true
-      group.sinceMs = stored.sinceMs
-      this.arm(group)
-    }
-    for (const group of [...this.groupsById.values()]) {
+      this.settle(group)
       this.memory.countOffsets(group)
       this.endIfUnused(group)
     }

@@ -115,7 +115,7 @@ export class GroupOperations {
     return Effect.gen(this, function* () {
       const group = this.coordinator.group(groupId)
       if (group === undefined && topicName === undefined) yield* this.find(groupId)
-      if (group?.classic.isDeserted === false) return yield* Effect.fail(inUse(groupId))
+      if (group?.classic.isDeserted === false || (group?.modern?.size ?? 0) > 0) return yield* Effect.fail(inUse(groupId))
       const names = topicName === undefined ? [...(group?.offsets.topics().keys() ?? [])] : [topicName]
       const commits: Array<OffsetCommit> = []
       for (const name of names) {

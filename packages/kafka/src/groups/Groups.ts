@@ -18,7 +18,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
-import { Topics } from "../topics/Topics.js"
+import { Topics, type TopicsService } from "../topics/Topics.js"
 import { GroupCoordinator, type GroupCoordinatorLimits } from "./GroupCoordinator.js"
 import { tellLag } from "./GroupLag.js"
 import { coordinatorOf, offsetsTopic } from "./GroupSlots.js"
@@ -41,7 +41,7 @@ export interface GroupsService {
 export class Groups extends Context.Tag("@effectmq/kafka/Groups")<Groups, GroupsService>() {}
 
 /** The coordinators of one shard group. `tenants`: those that are in use on this node. */
-const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: ReadonlySet<string>) =>
+const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: ReadonlySet<string>, topics: TopicsService) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const engines = yield* ShardEngines
@@ -65,7 +65,7 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
         const engine = yield* engines.engine(options.current.engine)
         const id = { tenant, topic: offsetsTopic, partition: 0 }
         const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
-        const coordinator = yield* GroupCoordinator.open(shard, systemTime, options.current.groups)
+        const coordinator = yield* GroupCoordinator.open(shard, systemTime, options.current.groups, yield* topics.of(tenant))
         // A topic may have been deleted, and made again, while nobody looked.
         forgetTopics(tenant, coordinator)
         groupsByTenant.set(tenant, { coordinator, waiting: new Set() })
@@ -112,7 +112,7 @@ const make = (options: Live<GroupsOptions>) =>
     const topics = yield* Topics
     const run = yield* FiberSet.makeRuntime<never>()
     const tenants = new Set<string>()
-    const local = yield* register((group) => activate(group, options, tenants), options.current.nodeId)
+    const local = yield* register((group) => activate(group, options, tenants, topics), options.current.nodeId)
 
     const coordinatorsOf = (tenant: string) =>
       new Coordinators(

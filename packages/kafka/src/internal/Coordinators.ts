@@ -13,7 +13,7 @@ export interface HostedCoordinator {
 
 const gone = "coordinatorNotAvailable"
 
-const awaited = <Result>({ waiting }: HostedCoordinator, answer: Answer<Result>, refusal: Result): Answer<Result> => {
+const awaited = <Result>({ waiting }: HostedCoordinator, answer: Answer<Result>, refusal: NoInfer<Result>): Answer<Result> => {
   const once: Answer<Result> = (result) => {
     if (waiting.delete(refuse)) answer(result)
   }
@@ -56,6 +56,12 @@ export class Coordinators {
   }
 
   readonly heartbeat: GroupCoordinator["heartbeat"] = (id, request) => (this.has(id) ? this.of(id)?.heartbeat(id, request) : gone)
+
+  readonly modernHeartbeat: GroupCoordinator["modernHeartbeat"] = (id, request, answer) => {
+    const host = this.hostOf(id)
+    const refusal = { error: gone, message: "the group has moved to another node" } as const
+    return host === undefined ? answer(refusal) : host.coordinator.modernHeartbeat(id, request, awaited(host, answer, refusal))
+  }
 
   readonly leave: GroupCoordinator["leave"] = (id, members) => this.of(id)?.leave(id, members) ?? members.map(() => gone)
 

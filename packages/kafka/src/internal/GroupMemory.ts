@@ -8,10 +8,12 @@ import { memberBytes } from "../groups/core/groupBytes.js"
 import type { JoinRequest, SyncRequest } from "../groups/core/GroupMessages.js"
 import type { GroupOffsets, OffsetPlace } from "../groups/core/GroupOffsets.js"
 import type { CommittedOffset } from "../groups/core/GroupRecords.js"
+import type { ModernGroup } from "./groups/core/ModernGroup.js"
 import { limits } from "./limits.js"
 
 export interface CountedGroup {
   readonly classic: ClassicGroup
+  readonly modern: ModernGroup | undefined
   readonly offsets: GroupOffsets
   /** As last counted. */
   memberBytes: number
@@ -29,7 +31,7 @@ export class GroupMemory {
     return !this.allows(0, 1)
   }
 
-  countMembers(group: CountedGroup, bytes = group.classic.measureBytes()): void {
+  countMembers(group: CountedGroup, bytes = group.classic.measureBytes() + (group.modern?.state.sizeBytes ?? 0)): void {
     this.bytes += bytes - group.memberBytes
     group.memberBytes = bytes
   }
@@ -37,6 +39,11 @@ export class GroupMemory {
   countOffsets(group: CountedGroup): void {
     this.bytes += group.offsets.sizeBytes - group.offsetBytes
     group.offsetBytes = group.offsets.sizeBytes
+  }
+
+  /** What the members of a group may still grow by. */
+  roomBytesOf({ memberBytes }: CountedGroup): number {
+    return Math.min(limits.groupBytesMax - memberBytes, (this.options.bytesMax ?? usualBytesMax) - this.bytes)
   }
 
   allowsJoin(group: CountedGroup, { clientId, instanceId, memberId, newMemberId, protocols }: JoinRequest): boolean {

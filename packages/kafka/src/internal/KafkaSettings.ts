@@ -36,6 +36,8 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
       initialRebalanceDelayMs: settings["kafka.groups.initialDelayMs"],
       sessionTimeoutMsMin: settings["kafka.groups.sessionTimeoutMinMs"],
       sessionTimeoutMsMax: settings["kafka.groups.sessionTimeoutMaxMs"],
+      heartbeatIntervalMs: settings["kafka.groups.heartbeatIntervalMs"],
+      memberTimeoutMs: settings["kafka.groups.memberTimeoutMs"],
       offsetRetentionMs: settings["kafka.groups.offsetRetentionSeconds"] * 1000
     }
   }

@@ -21,6 +21,9 @@ export const limits = {
   /** Of the offsets of one commit. Kafka takes 1 MiB of records. */
   commitBytesMax: 4 * mebibyte,
   protocolsPerMemberMax: 100,
+  /** Of a subscription's pattern, as written and as compiled. */
+  patternCharactersMax: 16_000,
+  patternInstructionsMax: 20_000,
   /** Of one group's members, and again of its offsets. */
   groupBytesMax: 32 * mebibyte
 } as const

@@ -64,7 +64,7 @@ export class TenantTopics {
     return topicId === undefined ? undefined : this.topicsById.get(topicId)
   }
 
-  uuidOf(topic: Topic): string {
+  uuidOf(topic: Pick<Topic, "topicId">): string {
     return topicUuid(this.uuidPrefix(), topic.topicId)
   }
 

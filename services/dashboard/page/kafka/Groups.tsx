@@ -87,6 +87,7 @@ const List = () => {
         none="There are no such groups."
         columns={[
           { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
+          { head: "Type", cell: (each) => each.type ?? "classic" },
           { head: "State", cell: (each) => each.state },
           { head: "Members", cell: (each) => each.members, right: true },
           { head: "Lag", cell: (each) => `${number(each.lag)}${each.unavailable ? " or more" : ""}`, right: true },

@@ -82,6 +82,8 @@ export class ClassicGroup {
     if (stored.leaderId !== undefined && group.members.get(stored.leaderId) !== undefined) {
       group.members.leaderId = stored.leaderId
     }
+    // It was a consumer group until its last member of that protocol left.
+    if (stored.leaderId === undefined && stored.members.length > 0) group.prepare(nowMs)
     return group
   }
 
@@ -99,6 +101,14 @@ export class ClassicGroup {
   /** The group is deleted: who was given an id and has not joined with it must ask again. */
   revokePromisedIds(): void {
     this.promisedIds.clear()
+  }
+
+  /** The group becomes one of another type: members that wait for an answer must ask again. */
+  interrupt(nowMs: number): void {
+    this.prepare(nowMs)
+    for (const { joining, memberId } of this.members.all()) {
+      if (joining !== undefined) this.joined(joining, joinRefused("rebalanceInProgress", memberId))
+    }
   }
 
   /** Walks all members. */

@@ -6,6 +6,8 @@ import type { StoredGroup } from "./GroupRecords.js"
 export type GroupError =
   | "coordinatorNotAvailable"
   | "fencedInstanceId"
+  | "fencedMemberEpoch"
+  | "groupIdNotFound"
   | "groupMaxSizeReached"
   | "illegalGeneration"
   | "inconsistentGroupProtocol"
@@ -15,7 +17,10 @@ export type GroupError =
   | "invalidSessionTimeout"
   | "memberIdRequired"
   | "rebalanceInProgress"
+  | "staleMemberEpoch"
   | "unknownMemberId"
+  | "unreleasedInstanceId"
+  | "unsupportedAssignor"
 
 /** Handed through: the group never calls one, its outputs name it. */
 export type Answer<Result> = (result: Result) => void

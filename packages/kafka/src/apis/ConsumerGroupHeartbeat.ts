@@ -1,0 +1,112 @@
+/**
+ * ConsumerGroupHeartbeat: a member joins, stays or leaves, says what it owns, and is told what it should own (KIP-848).
+ */
+import { randomUUID } from "node:crypto"
+import * as Effect from "effect/Effect"
+import { api, type Call, type Handler } from "../Api.js"
+import { Broker } from "../Broker.js"
+import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, int32, nullable, optional, since, string } from "../codec/Field.js"
+import { memberEpochs } from "../internal/groups/core/Heartbeat.js"
+import { isPartitionIndex, partitionKey } from "../internal/groups/core/PartitionKey.js"
+import { memberTimes } from "../internal/groups/groupConfigs.js"
+import {
+  accessRefusal,
+  answerHeartbeat,
+  heartbeatResponse,
+  refuseHeartbeat,
+  topicPartitions
+} from "../internal/groups/heartbeats.js"
+import { matchTopics } from "../internal/groups/TopicPatterns.js"
+import { mayRead, quietly } from "../topics/rights.js"
+
+const table = new ApiTable({
+  key: 68,
+  name: "ConsumerGroupHeartbeat",
+  versions: [0, 1],
+  flexibleSince: 0,
+  request: {
+    groupId: string,
+    memberId: string,
+    memberEpoch: int32,
+    instanceId: optional(nullable(string), null),
+    rackId: optional(nullable(string), null),
+    rebalanceTimeoutMs: optional(int32, -1),
+    subscribedTopicNames: optional(nullable(array(string)), null),
+    subscribedTopicRegex: since(1, optional(nullable(string), null)),
+    serverAssignor: optional(nullable(string), null),
+    topicPartitions: optional(nullable(topicPartitions), null)
+  },
+  response: heartbeatResponse
+})
+
+type Request = RequestOf<typeof table>
+
+/** Partitions of a deleted topic are left out: nobody waits for them. */
+const ownedOf = ({ topicPartitions }: Request, { client }: Call) =>
+  topicPartitions === null
+    ? undefined
+    : new Set(
+        topicPartitions.flatMap(({ partitions, topicId }) => {
+          const topic = client.topics.byUuid(topicId)
+          return topic === undefined ? [] : partitions.filter(isPartitionIndex).map((index) => partitionKey(topic.topicId, index))
+        })
+      )
+
+/** Matched again at each heartbeat, so that the member follows new topics and changes of its rights. */
+const matchedNamesOf = ({ groupId, memberEpoch, memberId, subscribedTopicRegex }: Request, call: Call) => {
+  const { groups, topics } = call.client
+  const pattern = subscribedTopicRegex ?? groups.group(groupId)?.modern?.state.subscriptionsById.get(memberId)?.pattern
+  if (!pattern || memberEpoch < 0) return Effect.succeed([])
+  return Effect.map(matchTopics(call, pattern), (names) => {
+    const looking = quietly(call.client)
+    return names.filter((name) => {
+      const topic = topics.get(name)
+      return topic !== undefined && mayRead(looking, topic)
+    })
+  })
+}
+
+export const consumerGroupHeartbeat = api(
+  table,
+  Effect.map(
+    Broker,
+    (broker): Handler<typeof table> =>
+      (request, call) => {
+        const { groupId, memberEpoch, rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex } = request
+        const refused = accessRefusal(call, groupId, subscribedTopicNames)
+        if (refused !== undefined) return refused
+        const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(broker, call.client, groupId, "consumer")
+        const needsId = call.version === 0 && request.memberId === "" && memberEpoch === memberEpochs.join
+        const hasSubscription = subscribedTopicNames !== null || subscribedTopicRegex !== null
+        return Effect.matchEffect(matchedNamesOf(request, call), {
+          onFailure: (problem) =>
+            Effect.succeed(
+              refuseHeartbeat(call, groupId, ErrorCode.invalidRegularExpression, `the pattern is refused: ${problem}`)
+            ),
+          onSuccess: (matchedNames) =>
+            answerHeartbeat(
+              call,
+              groupId,
+              {
+                type: "consumer",
+                memberId: needsId ? randomUUID() : request.memberId,
+                instanceId: request.instanceId ?? undefined,
+                epoch: memberEpoch,
+                sessionTimeoutMs,
+                isFull: rebalanceTimeoutMs !== -1 && hasSubscription && request.topicPartitions !== null,
+                rackId: request.rackId ?? undefined,
+                rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? undefined : rebalanceTimeoutMs,
+                topicNames: subscribedTopicNames ?? undefined,
+                pattern: subscribedTopicRegex ?? undefined,
+                matchedNames,
+                assignor: request.serverAssignor ?? undefined,
+                owned: ownedOf(request, call)
+              },
+              heartbeatIntervalMs
+            )
+        })
+      }
+  )
+)

@@ -1,0 +1,72 @@
+/**
+ * What classic consumers put into JoinGroup and get from SyncGroup. A newer version is read as the newest known: versions only add fields.
+ */
+import { BytesError } from "@effectmq/bytes/BytesError"
+import { array, bytes, type Fields, int32, nullable, type Received, since, string } from "../../../codec/Field.js"
+import { Struct } from "../../../codec/Struct.js"
+import { WireReader } from "../../../codec/WireReader.js"
+import { WireWriter } from "../../../codec/WireWriter.js"
+import { byTopic, type GroupTopics, isPartitionIndex, type PartitionKey, partitionKey } from "./PartitionKey.js"
+
+const newestVersion = 3
+const elementsMax = 100_000
+
+const topicPartitions = array({ topic: string, partitions: array(int32) })
+
+const subscriptionFields = {
+  topics: array(string),
+  userData: nullable(bytes),
+  ownedPartitions: since(1, topicPartitions),
+  generationId: since(2, int32),
+  rackId: since(3, nullable(string))
+}
+const assignmentFields = { assignedPartitions: topicPartitions, userData: nullable(bytes) }
+
+/** The function gives undefined for bytes that are something else. */
+const readerOf = <F extends Fields>(fields: F) => {
+  const struct = new Struct(fields)
+  return (encoded: Buffer): Received<F> | undefined => {
+    try {
+      const reader = new WireReader(encoded)
+      reader.elementsMax = elementsMax
+      const version = reader.int16()
+      return version < 0 ? undefined : (struct.read(reader.begin(Math.min(version, newestVersion), false)) as Received<F>)
+    } catch (error) {
+      if (error instanceof BytesError) return undefined
+      throw error
+    }
+  }
+}
+
+export const readSubscription = readerOf(subscriptionFields)
+export const readAssignment = readerOf(assignmentFields)
+
+export const keysOf = (
+  named: Received<typeof assignmentFields>["assignedPartitions"],
+  topics: GroupTopics
+): Array<PartitionKey> =>
+  named.flatMap(({ partitions, topic: name }) => {
+    const topic = topics.get(name)
+    return topic === undefined ? [] : partitions.filter(isPartitionIndex).map((index) => partitionKey(topic.topicId, index))
+  })
+
+const assignment = new Struct(assignmentFields)
+
+/** The partitions that belong to the topics named, in the version of the member's `subscription`. */
+export const encodeAssignment = (
+  keys: Iterable<PartitionKey>,
+  names: ReadonlyArray<string>,
+  topics: GroupTopics,
+  subscription: Buffer
+): Buffer => {
+  const indexesByTopic = byTopic(keys)
+  const assignedPartitions = names.flatMap((topic) => {
+    const partitions = indexesByTopic.get(topics.get(topic)?.topicId ?? -1)
+    return partitions === undefined ? [] : [{ topic, partitions }]
+  })
+  const version = Math.min(subscription.readInt16BE(0), newestVersion)
+  const writer = new WireWriter({ sizeBytes: 256 }).begin(version, false)
+  writer.uint16(version)
+  assignment.write(writer, { assignedPartitions, userData: null })
+  return writer.copy()
+}

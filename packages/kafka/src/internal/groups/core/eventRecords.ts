@@ -1,0 +1,125 @@
+/**
+ * The events of `GroupState` as records of `__consumer_offsets`. Their keys have numbers that Apache Kafka does not use, and earlier releases
+ * pass over them. Keys and values are flexible structs of the protocol, so a later release can add tagged fields.
+ *
+ * | key                        | value                                   |
+ * | -------------------------- | --------------------------------------- |
+ * | int16 1000, group, ""      | `epochsFields`                          |
+ * | int16 1001, group, member  | `subscriptionFields`                    |
+ * | int16 1002, group, member  | `assignmentFields`                      |
+ */
+import {
+  array,
+  bool,
+  bytes,
+  type Fields,
+  int32,
+  int64,
+  nullable,
+  type Received,
+  type Sent,
+  string
+} from "../../../codec/Field.js"
+import { Struct } from "../../../codec/Struct.js"
+import { WireReader } from "../../../codec/WireReader.js"
+import { WireWriter } from "../../../codec/WireWriter.js"
+import type { GroupEvent, Holdings } from "./GroupState.js"
+
+/** Reads and writes one flexible struct, behind an int16. */
+export const recordCodec = <F extends Fields>(fields: F) => {
+  const struct = new Struct(fields)
+  return {
+    encode: (value: Sent<F>, prefix = 0): Buffer => {
+      const writer = new WireWriter({ sizeBytes: 128 }).begin(0, true)
+      writer.uint16(prefix)
+      struct.write(writer, value as Record<string, unknown>)
+      return writer.copy()
+    },
+    decode: (encoded: Uint8Array): Received<F> => {
+      const reader = new WireReader(encoded).begin(0, true)
+      reader.int16()
+      return struct.read(reader) as Received<F>
+    }
+  }
+}
+
+const holdings = array({ key: int64, sinceEpoch: int32 })
+
+const epochsFields = { isShare: bool, epoch: int32, assignmentEpoch: int32, sinceMs: int64 }
+const subscriptionFields = {
+  instanceId: nullable(string),
+  rackId: nullable(string),
+  clientId: string,
+  clientHost: string,
+  rebalanceTimeoutMs: int32,
+  sessionTimeoutMs: int32,
+  topicNames: array(string),
+  pattern: nullable(string),
+  matchedNames: array(string),
+  assignor: nullable(string),
+  protocols: nullable(array({ name: string, metadata: bytes }))
+}
+const assignmentFields = { epoch: int32, previousEpoch: int32, assigned: holdings, revoking: holdings, target: array(int64) }
+
+const keys = recordCodec({ groupId: string, memberId: string })
+const epochs = recordCodec(epochsFields)
+const subscriptions = recordCodec(subscriptionFields)
+const assignments = recordCodec(assignmentFields)
+
+const firstKind = 1000
+const kinds = ["epochs", "subscription", "assignment"] as const
+
+const listOf = (held: Holdings) => Array.from(held, ([key, sinceEpoch]) => ({ key, sinceEpoch }))
+const mapOf = (list: ReadonlyArray<{ readonly key: number; readonly sinceEpoch: number }>): Holdings =>
+  new Map(list.map(({ key, sinceEpoch }) => [key, sinceEpoch]))
+
+const valueOf = (event: GroupEvent, sinceMs: number): Buffer | undefined => {
+  if (event.value === undefined) return undefined
+  if (event.kind === "epochs") return epochs.encode({ ...event.value, isShare: event.value.type === "share", sinceMs })
+  if (event.kind === "assignment") {
+    return assignments.encode({ ...event.value, assigned: listOf(event.value.assigned), revoking: listOf(event.value.revoking) })
+  }
+  const { assignor = null, instanceId = null, pattern = null, protocols = null, rackId = null } = event.value
+  return subscriptions.encode({ ...event.value, assignor, instanceId, pattern, protocols, rackId })
+}
+
+/** `sinceMs`: the wall clock, by which an empty group expires. */
+export const encodeEvent = (groupId: string, event: GroupEvent, sinceMs: number): readonly [Buffer, Buffer | undefined] => [
+  keys.encode({ groupId, memberId: event.kind === "epochs" ? "" : event.memberId }, firstKind + kinds.indexOf(event.kind)),
+  valueOf(event, sinceMs)
+]
+
+export interface StoredEvent {
+  readonly groupId: string
+  readonly event: GroupEvent
+  readonly sinceMs?: number
+}
+
+/** undefined for keys of other kinds. */
+export const decodeEvent = (key: Uint8Array, value: Uint8Array | undefined): StoredEvent | undefined => {
+  const kind = kinds[new WireReader(key).int16() - firstKind]
+  if (kind === undefined) return undefined
+  const { groupId, memberId } = keys.decode(key)
+  if (value === undefined) return { groupId, event: kind === "epochs" ? { kind, value } : { kind, memberId, value } }
+  if (kind === "epochs") {
+    const { isShare, sinceMs, ...rest } = epochs.decode(value)
+    return { groupId, sinceMs, event: { kind, value: { ...rest, type: isShare ? "share" : "consumer" } } }
+  }
+  if (kind === "assignment") {
+    const read = assignments.decode(value)
+    return {
+      groupId,
+      event: { kind, memberId, value: { ...read, assigned: mapOf(read.assigned), revoking: mapOf(read.revoking) } }
+    }
+  }
+  const read = subscriptions.decode(value)
+  const subscription = {
+    ...read,
+    instanceId: read.instanceId ?? undefined,
+    rackId: read.rackId ?? undefined,
+    pattern: read.pattern ?? undefined,
+    assignor: read.assignor ?? undefined,
+    protocols: read.protocols?.map(({ metadata, name }) => ({ name, metadata: Buffer.from(metadata) }))
+  }
+  return { groupId, event: { kind, memberId, value: subscription } }
+}

@@ -1,0 +1,43 @@
+/**
+ * Consumer groups of KIP-848 through the server: patterns and rights.
+ */
+import { afterEach, expect, it } from "vitest"
+import { ErrorCode } from "../src/codec/ErrorCode.js"
+import { type Fields, KafkaWorld } from "./support/KafkaWorld.js"
+
+let world: KafkaWorld
+afterEach(() => world.close())
+
+const join = { groupId: "g", memberId: "m", rebalanceTimeoutMs: 1000, topicPartitions: [] }
+
+it("a pattern follows new topics, and leaves out those that the member may not read", async () => {
+  const lines: Array<string> = []
+  const permissions = () => ({ publish: () => false, subscribe: (filter: string) => !filter.includes("secret") })
+  world = await KafkaWorld.make({ permissions, onLog: (line) => lines.push(line) })
+  for (const name of ["log-a", "log-secret", "other", "a-log-a"]) await world.createTopic(name)
+  const client = world.connect()
+  const beat = (fields: Fields) => client.call("ConsumerGroupHeartbeat", 1, { ...join, ...fields })
+  const names = async () => {
+    const { groups } = await client.call("ConsumerGroupDescribe", 1, { groupIds: ["g"] })
+    return groups[0].members[0].assignment.topicPartitions.map(({ topicName }: Fields) => topicName)
+  }
+  const { memberEpoch } = await beat({ subscribedTopicRegex: "log-.*" })
+  expect(await names()).toEqual(["log-a"])
+  await world.createTopic("log-b")
+  await beat({ memberEpoch, topicPartitions: null })
+  expect(await names()).toEqual(["log-a", "log-b"])
+  expect((await beat({ subscribedTopicNames: ["log-secret"] })).errorCode).toBe(ErrorCode.topicAuthorizationFailed)
+  expect((await beat({ groupId: "secret", subscribedTopicNames: [] })).errorCode).toBe(ErrorCode.groupAuthorizationFailed)
+  expect(lines).toContain("a heartbeat of a group member is refused")
+})
+
+it("a pattern that would backtrack is matched, and a malformed or huge one is refused", async () => {
+  world = await KafkaWorld.make()
+  await world.createTopic(`${"a".repeat(200)}b`)
+  const client = world.connect()
+  const beat = (subscribedTopicRegex: string) => client.call("ConsumerGroupHeartbeat", 1, { ...join, subscribedTopicRegex })
+  expect(await beat("(a+)+")).toMatchObject({ errorCode: 0, assignment: { topicPartitions: [] } })
+  for (const pattern of ["(", "(?=a)", "a".repeat(16_001), "[ab]{1000}".repeat(30)]) {
+    expect((await beat(pattern)).errorCode).toBe(ErrorCode.invalidRegularExpression)
+  }
+})

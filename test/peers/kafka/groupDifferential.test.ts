@@ -1,0 +1,142 @@
+/**
+ * The same seeded heartbeats, joins and commits go to Apache Kafka and to EffectMQ. Members use the range assignor, which leaves no choice.
+ */
+import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { afterAll, beforeAll, expect, it } from "vitest"
+import { below } from "../../../packages/kafka/test/support/randomMessage.js"
+import type { Fields, RawKafkaClient } from "../../conformance/RawKafkaClient.js"
+import { startEffectMq, startKafka } from "./KafkaPeer.js"
+import { mapFields, Runner } from "./Runner.js"
+
+const brokers: Array<{ readonly port: number; readonly stop: () => Promise<void> }> = []
+let clients: ReadonlyArray<RawKafkaClient> = []
+beforeAll(async () => {
+  brokers.push(...(await Promise.all([startKafka(), startEffectMq()])))
+  clients = await Promise.all(
+    brokers.map(async ({ port }) => {
+      const runner = await Runner.open(port)
+      const topics = ["a", "b"].map((name) => ({ name, numPartitions: 5, replicationFactor: 1 }))
+      await runner.client.call("CreateTopics", 7, { topics, timeoutMs: 30_000 })
+      await runner.settle()
+      return runner.client
+    })
+  )
+})
+afterAll(async () => {
+  for (const client of clients) client.socket.destroy()
+  for (const { stop } of brokers) await stop()
+})
+
+/** Calls one broker, and notes its answers with topic ids as names, lists in one order, and no messages. */
+const recorder = async (client: RawKafkaClient) => {
+  const { topics } = await client.call("Metadata", 12, { topics: null })
+  const nameById = new Map<string, string>(topics.map(({ name, topicId }: Fields) => [topicId, name]))
+  const plain = (answer: Fields): Fields =>
+    mapFields(answer, (name, field) => {
+      if (/rrorMessage$/.test(name)) return null
+      if (name === "topicId") return nameById.get(field) ?? field
+      return Array.isArray(field) ? field.map((one) => JSON.stringify(plain(one))).sort() : undefined
+    })
+  const lines: Array<string> = []
+  const call = async (api: string, version: number, request: Fields) => {
+    const answer = await client.call(api, version, request)
+    lines.push(`${api} ${JSON.stringify(plain(request))} -> ${JSON.stringify(plain(answer))}`.replaceAll(/[\\"]/g, ""))
+    return answer
+  }
+  return { call, lines, idOf: (name: string) => [...nameById].find(([, one]) => one === name)?.[0] }
+}
+
+const expectTheSame = async (script: (broker: Awaited<ReturnType<typeof recorder>>) => Promise<void>) => {
+  const [kafka = [], ours = []] = await Promise.all(
+    clients.map(async (client) => {
+      const broker = await recorder(client)
+      await script(broker)
+      return broker.lines
+    })
+  )
+  const first = kafka.findIndex((line, at) => line !== ours[at])
+  const upToFirst = (lines: ReadonlyArray<string>) => (first < 0 ? lines : lines.slice(Math.max(0, first - 5), first + 1))
+  expect(upToFirst(ours)).toEqual(upToFirst(kafka))
+}
+
+const full = { rebalanceTimeoutMs: 300_000, subscribedTopicNames: ["a"], serverAssignor: "range", topicPartitions: [] }
+
+it.each(Array.from({ length: 12 }, (_, seed) => seed))("consumer group, seed %i", (seed) =>
+  expectTheSame(async ({ call }) => {
+    const random = new SeededRandom(seed)
+    const groupId = `consumers-${seed}`
+    const members = [null, null, "i2", "i3"].map((instanceId, at) => ({
+      memberId: `m${at}`,
+      instanceId,
+      memberEpoch: 0,
+      owned: []
+    }))
+    for (let step = 0; step < 80; step++) {
+      const member = members[below(random, members.length)] as (typeof members)[number]
+      const { instanceId, memberEpoch, memberId, owned } = member
+      const choice = below(random, 14)
+      const beat = async (fields: Fields) => {
+        const request = { groupId, memberId, instanceId, memberEpoch, ...(memberEpoch === 0 ? full : {}), ...fields }
+        const answer = await call("ConsumerGroupHeartbeat", 1, request)
+        if (answer.errorCode !== 0 || answer.memberEpoch < 0) Object.assign(member, { memberEpoch: 0, owned: [] })
+        else Object.assign(member, { memberEpoch: answer.memberEpoch, owned: answer.assignment?.topicPartitions ?? owned })
+        if (answer.memberEpoch < 0) member.memberId += "x"
+      }
+      if (memberEpoch === 0) await beat({})
+      else if (choice === 0) await beat({ memberEpoch: instanceId === null ? -1 : -1 - below(random, 2) })
+      else if (choice === 1) await beat({ subscribedTopicNames: [["a"], ["b"], ["a", "b"], ["none"]][below(random, 4)] })
+      else if (choice === 2) await call("ConsumerGroupDescribe", 1, { groupIds: [groupId] })
+      else if (choice === 3) {
+        const topics = [{ name: "a", partitions: [{ partitionIndex: below(random, 5), committedOffset: step }] }]
+        await call("OffsetCommit", 9, {
+          groupId,
+          memberId,
+          generationIdOrMemberEpoch: memberEpoch + 1 - below(random, 3),
+          topics
+        })
+      } else if (choice === 4) {
+        await call("OffsetFetch", 9, {
+          groups: [{ groupId, memberId, memberEpoch: memberEpoch - below(random, 2), topics: null }]
+        })
+      } else if (choice === 5 && instanceId === null) await beat({ memberEpoch: memberEpoch + 1 })
+      else if (choice === 6) await beat({})
+      else await beat({ topicPartitions: owned })
+    }
+  })
+)
+
+it("malformed heartbeats, and requests for a group of another type", () =>
+  expectTheSame(async ({ call }) => {
+    const join = { groupId: "checked", memberId: "m", ...full }
+    for (const fields of [
+      { memberEpoch: 1 },
+      { memberEpoch: -1 },
+      { groupId: "" },
+      { memberId: "" },
+      { instanceId: "" },
+      { rackId: "" },
+      { rebalanceTimeoutMs: -1 },
+      { topicPartitions: null },
+      { subscribedTopicNames: null },
+      { memberEpoch: -2 },
+      { memberEpoch: -3 },
+      { serverAssignor: "other" },
+      { subscribedTopicRegex: "(" },
+      { instanceId: "i" },
+      { instanceId: "i", memberId: "n" },
+      { instanceId: "i", memberId: "n", memberEpoch: 2 },
+      { instanceId: "j", memberEpoch: 2 },
+      { memberId: "n", memberEpoch: -1 }
+    ]) {
+      await call("ConsumerGroupHeartbeat", 1, { ...join, ...fields })
+    }
+    const topics = [{ name: "a", partitions: [{ partitionIndex: 0 }] }]
+    await call("DescribeGroups", 6, { groups: ["checked"] })
+    await call("ConsumerGroupDescribe", 1, { groupIds: ["missing"] })
+    await call("DeleteGroups", 2, { groupsNames: ["checked"] })
+    await call("OffsetDelete", 0, { groupId: "checked", topics })
+    await call("OffsetCommit", 9, { groupId: "checked", topics })
+    await call("Heartbeat", 4, { groupId: "checked", memberId: "m", generationId: 2 })
+    await call("LeaveGroup", 5, { groupId: "checked", members: [{ groupInstanceId: "i" }] })
+    await call("DeleteGroups", 2, { groupsNames: ["checked"] })
+  }))
