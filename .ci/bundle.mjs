@@ -24,6 +24,15 @@ const forCommonJs = [
   'const bundleFolder = require("node:url").fileURLToPath(new globalThis.URL(".", import.meta.url));'
 ].join(" ")
 
+/** Without a `require` of its own, what this file loads on demand goes into the bundle. */
+const patternLibraries = {
+  name: "pattern-libraries",
+  setup: (build) =>
+    build.onLoad({ filter: /patternLibraries\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace(/^const require = .*$/m, "")
+    }))
+}
+
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
@@ -78,6 +87,7 @@ export const bundle = async () => {
     legalComments: "none",
     logLevel: "warning",
     external: [...Object.keys(machineCode()), ...optional],
+    plugins: [patternLibraries],
     banner: { js: forCommonJs },
     define: { __dirname: "bundleFolder" }
   })

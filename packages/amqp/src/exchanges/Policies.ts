@@ -7,6 +7,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import { queuePolicyProblem, stricter } from "../queue/QueueArguments.js"
 import type { Policy, QueueDefinition } from "./Definitions.js"
 import type { ExchangeDeclaration } from "./Exchange.js"
+import { Pattern } from "@effectmq/security/Pattern"
 
 const kindsOf = (object: QueueDefinition | ExchangeDeclaration): ReadonlyArray<Policy["appliesTo"]> => {
   if ("type" in object) return ["all", "exchanges"]
@@ -14,21 +15,17 @@ const kindsOf = (object: QueueDefinition | ExchangeDeclaration): ReadonlyArray<P
   return ["all", "queues", type === "stream" ? "streams" : type === "quorum" ? "quorum_queues" : "classic_queues"]
 }
 
-const finds = (pattern: string, name: string): boolean => {
-  try {
-    return new RegExp(pattern).test(name)
-  } catch {
-    return false
-  }
+const patternsByPolicy = new WeakMap<Policy, Pattern | undefined>()
+
+const finds = (policy: Policy, name: string): boolean => {
+  if (!patternsByPolicy.has(policy)) patternsByPolicy.set(policy, Pattern.of(policy.pattern))
+  return patternsByPolicy.get(policy)?.test(name) === true
 }
 
 /** @throws AmqpError where the policy could never match */
 export const checkPolicy = ({ name, pattern }: Policy): void => {
-  try {
-    new RegExp(pattern)
-  } catch {
+  if (Pattern.of(pattern) === undefined)
     throw new AmqpError("preconditionFailed", `pattern '${pattern}' of policy '${name}' is not a regular expression`)
-  }
 }
 
 const ignoredKeys: ReadonlySet<string> = new Set([
@@ -72,7 +69,7 @@ export const policyFor = (policies: ReadonlyArray<Policy>, object: QueueDefiniti
   for (const policy of policies) {
     const best = policy.isOperator === true ? operator : own
     if (best !== undefined && !outranks(policy, best)) continue
-    if (!kinds.includes(policy.appliesTo) || !finds(policy.pattern, object.name)) continue
+    if (!kinds.includes(policy.appliesTo) || !finds(policy, object.name)) continue
     if (policy.isOperator === true) operator = policy
     else own = policy
   }

@@ -11,6 +11,7 @@
 import * as Data from "effect/Data"
 import { type RegexShape, shapeOf, stepsMax } from "./RegexCost.js"
 import { filterError, hasWildcard, matchesFilter } from "./TopicFilter.js"
+import { Pattern } from "@effectmq/security/Pattern"
 
 /** Rewrites topics of publishes or filters of subscriptions; the last rule whose source matches decides. */
 export interface RewriteRule {
@@ -35,7 +36,7 @@ type TemplatePart = string | number | ClientPart
 
 interface CompiledRule {
   readonly source: string
-  readonly regex: RegExp
+  readonly regex: Pattern
   readonly shape: RegexShape
   readonly dest: ReadonlyArray<TemplatePart>
 }
@@ -108,7 +109,7 @@ export class TopicRewrite {
         if (error !== undefined) throw new Error(`rewrite rule for ${rule.source}: ${error}`)
         return {
           source: rule.source,
-          regex: new RegExp(rule.regex),
+          regex: new Pattern(rule.regex),
           shape: shapeOf(rule.regex) as RegexShape,
           dest: partsOf(rule.dest)
         }
@@ -141,6 +142,7 @@ export class TopicRewrite {
     const levels = text.split("/").length
     if (stepsMax(rule.shape, text.length, levels) > stepsBudget) return undefined
     const match = rule.regex.exec(text)
+    if (match === undefined) return undefined
     if (match === null) return text
     const parts = rule.dest.map((part) => (typeof part === "number" ? (match[part] ?? "") : part))
     return parts.some((part) => typeof part === "symbol") ? parts : parts.join("")

@@ -17,6 +17,7 @@
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { type AddressBlock, blockHolds, parseAddress, parseAddressBlock } from "./Address.js"
 import { coversLevels, everyTopic, intersectsLevels, type Levels, levelsOf, matchesLevels } from "./FilterRelation.js"
+import { Pattern } from "../Pattern.js"
 
 export interface AclSubject {
   /** undefined for an anonymous client. */
@@ -170,16 +171,17 @@ export const judgeSubscribe = (rules: ReadonlyArray<SubjectRule>, filter: string
 /** Rules for exchanges and queues alone say nothing of topics. */
 const isForNames = ({ action, names }: AclRule): boolean => names !== undefined || action === "configure"
 
-const expressions = new WeakMap<AclRule, RegExp>()
+const expressions = new WeakMap<AclRule, Pattern>()
 
+/** Where the pattern gives up, a deny rule applies and an allow rule does not. */
 export const findsName = (rule: AclRule, name: string): boolean => {
   if (rule.names === undefined) return rule.filter === "#"
   let expression = expressions.get(rule)
   if (expression === undefined) {
-    expression = new RegExp(rule.names)
+    expression = new Pattern(rule.names)
     expressions.set(rule, expression)
   }
-  return expression.test(name)
+  return expression.test(name) ?? rule.effect === "deny"
 }
 
 /** May the subject of these rules act on the exchange or queue of that name? */

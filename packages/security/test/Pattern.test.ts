@@ -1,0 +1,65 @@
+/** Users' patterns mean what they mean to JavaScript, and no text makes them slow. */
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import * as fc from "fast-check"
+import { expect, it } from "vitest"
+import { findsName } from "../src/core/AclRules.js"
+import { Pattern } from "../src/Pattern.js"
+
+const atoms = String.raw`a a b . \. \s \S \w \W \d [^a] [a-c\s] [^] [] \u0061 \z \x62 😀 [😀] { \cJ ^ $ \b \B`.split(" ")
+const quantifiers = ["", "", "", "*", "+", "?", "*?", "{2}", "{1,2}", "{0,}?"]
+const sourceOf = (leaves: ReadonlyArray<string>, openings: ReadonlyArray<string>) =>
+  fc.letrec<{ item: string; list: string }>((tie) => ({
+    item: fc
+      .tuple(
+        fc.oneof(
+          { maxDepth: 3 },
+          { arbitrary: fc.constantFrom(...leaves), weight: 3 },
+          fc.tuple(fc.constantFrom(...openings), tie("list")).map(([opening, list]) => `${opening}${list})`)
+        ),
+        fc.constantFrom(...quantifiers),
+        fc.constantFrom("", "", "", "|")
+      )
+      .map((parts) => parts.join("")),
+    list: fc.array(tie("item"), { minLength: 1, maxLength: 3 }).map((items) => items.join(""))
+  })).list
+const texts = fc.array(fc.string({ unit: fc.constantFrom(..."aaabz.1 \n\r\u00a0\u2028😀{", "\ud83d"), maxLength: 6 }), {
+  minLength: 8
+})
+
+it("finds what RegExp finds", () => {
+  fc.assert(
+    fc.property(sourceOf(atoms, ["(", "(?:"]), texts, (source, all) => {
+      const pattern = Pattern.of(source)
+      for (const text of pattern === undefined ? [] : all) expect(pattern?.test(text)).toBe(new RegExp(source).test(text))
+    }),
+    { numRuns: 1000 }
+  )
+})
+
+it("with lookaround and back references it also captures what RegExp captures", () => {
+  fc.assert(
+    fc.property(sourceOf([...atoms, "\\1", "\\2"], ["(", "(", "(?=", "(?!", "(?<=", "(?<!"]), texts, (inner, all) => {
+      const source = `(?=)${inner}`
+      const pattern = Pattern.of(source)
+      for (const text of pattern === undefined ? [] : all)
+        expect(pattern?.exec(text)).toEqual(new RegExp(source).exec(text)?.slice() ?? null)
+    }),
+    { numRuns: 1000 }
+  )
+})
+
+it("captures groups in linear patterns", () => {
+  expect(new Pattern("^x/(.+?)/(\\d)?(.*)$").exec("x/😀/y/z")).toEqual(["x/😀/y/z", "😀", undefined, "y/z"])
+})
+
+it("answers where RegExp would take years", () => {
+  expect(new Pattern("^([a-z]+\\.?)+$").test(`${"a".repeat(10_000)}-`)).toBe(false)
+  expect(new Pattern("^(?!amq\\.).*$").test("a".repeat(255))).toBe(true)
+  expect(new Pattern("^a{1001}$").test("a".repeat(255))).toBe(false)
+})
+
+it("gives up on a slow pattern with lookahead, and then a rule can only deny", () => {
+  const [names, name] = ["^(?!x)(a+)+$", `${"a".repeat(60)}-`]
+  expect(new Pattern(names).test(name)).toBeUndefined()
+  expect((["allow", "deny"] as const).map((effect) => findsName({ effect, names } as AclRule, name))).toEqual([false, true])
+})
