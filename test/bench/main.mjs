@@ -14,6 +14,7 @@
  * `npm run bench -- replication`: three replicas beside one node, and the pauses of moves and failovers, see cluster/replication.mjs.
  * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
  * `npm run bench -- kafka` with the same options: Kafka beside a bare server that takes the same requests, see kafka/main.mjs.
+ * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
  *
  * Peers take turns within each run, so that a noisy moment hits all of them.
@@ -49,6 +50,7 @@ const others = {
   cluster: async () => (await import("./cluster/main.mjs")).benchCluster,
   amqp: async () => (await import("./amqp/main.mjs")).benchAmqp,
   kafka: async () => (await import("./kafka/main.mjs")).benchKafka,
+  guards: async () => (await import("./guards/main.mjs")).benchGuards,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
 }
@@ -75,7 +77,7 @@ const seconds = Number(options.seconds)
 const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
 if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
   say(
-    `usage: npm run bench -- mqtt|amqp|cluster|kafka|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
+    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
   )
   if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
   process.exit(2)

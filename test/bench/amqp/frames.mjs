@@ -56,6 +56,14 @@ export const publish = (exchange, key, body, persistent, messageId) => {
   return Buffer.concat([basicPublish, frame(2, 1, header), frame(3, 1, body)])
 }
 
+/** A publish with `count` body frames of `size` bytes, which lacks its last byte. */
+export const unfinished = (channel, count, size) =>
+  Buffer.concat([
+    method(channel, 60, 40, Buffer.alloc(5)),
+    frame(2, channel, Buffer.concat([uint(60, 2), uint(0, 6), uint(count * size + 1, 4), uint(0, 2)])),
+    ...Array(count).fill(frame(3, channel, Buffer.alloc(size)))
+  ])
+
 /** What a broker says before each content, with the place of its delivery tag. */
 export const deliver = (queue) => {
   const bytes = method(1, 60, 60, shortText("c"), Buffer.alloc(8), Buffer.of(0), shortText(""), shortText(queue))

@@ -37,8 +37,8 @@ const zigzag = (value) => {
   return Buffer.from([...bytes, rest])
 }
 
-/** One batch of `count` records of `size` bytes, compressed with lz4 where that is said. */
-export const batchOf = (count, size, { lz4 = false, timestampMs = Date.now(), value = undefined } = {}) => {
+/** One batch of `count` records of `size` bytes, compressed with lz4 or zstd where that is said. */
+export const batchOf = (count, size, { lz4 = false, zstd = false, timestampMs = Date.now(), value = undefined } = {}) => {
   const records = []
   const filler = value ?? Buffer.from(Array.from({ length: size }, (_, index) => 32 + ((index * 7) % 90)))
   for (let index = 0; index < count; index++) {
@@ -46,12 +46,17 @@ export const batchOf = (count, size, { lz4 = false, timestampMs = Date.now(), va
     records.push(zigzag(body.length), body)
   }
   const plain = Buffer.concat(records)
-  const stored = lz4 ? createRequire(import.meta.url)("lz4-napi").compressFrameSync(plain) : plain
+  const load = createRequire(import.meta.url)
+  const stored = lz4
+    ? load("lz4-napi").compressFrameSync(plain)
+    : zstd
+      ? new (load("@toondepauw/node-zstd").Encoder)(1).encodeSync(plain)
+      : plain
   const batch = Buffer.alloc(61 + stored.length)
   batch.writeInt32BE(batch.length - 12, 8)
   batch.writeInt32BE(-1, 12)
   batch[16] = 2
-  batch.writeInt16BE(lz4 ? 3 : 0, 21)
+  batch.writeInt16BE(lz4 ? 3 : zstd ? 4 : 0, 21)
   batch.writeInt32BE(count - 1, 23)
   batch.writeBigInt64BE(BigInt(timestampMs), 27)
   batch.writeBigInt64BE(BigInt(timestampMs), 35)
@@ -88,6 +93,8 @@ export const createOf = (topic, partitions, configs) =>
     int32(30_000),
     Buffer.from([0])
   )
+
+export const metadataOf = (topics) => frame(header(3, 1), int32(topics.length), Buffer.concat(topics.map(text)))
 
 /** The same batch to every partition that is named. */
 export const produceOf = (topic, partitions, batch) =>
