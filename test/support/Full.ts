@@ -22,5 +22,6 @@ export const longest = [
   "test/chaos/replaceNode.test.ts",
   "test/clients/hdfs.test.ts",
   "test/clients/s3.test.ts",
+  "test/conformance/amqp/large.test.ts",
   "test/conformance/kafka/copy.test.ts"
 ]

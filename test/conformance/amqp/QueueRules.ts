@@ -75,6 +75,50 @@ export const queueRules: Readonly<Record<string, Rule>> = {
     await Promise.all([low.has(1), high.has(2)])
     expect(texts(low.seen)).toEqual(["3"])
   },
+  "a stored message that comes back is delivered before lower priorities, and before a length limit drops it": async (world) => {
+    const { channel, confirms } = world
+    for (const fields of [{ "x-max-priority": 3 }, { "x-max-length": 1 }]) {
+      const queue = await declare(world, fields)
+      const got: Array<ConsumeMessage> = []
+      await channel.prefetch(1)
+      await channel.consume(queue, (message) => message !== null && got.push(message))
+      confirms.sendToQueue(queue, Buffer.from("first"), { persistent: true, priority: 3 })
+      await until(() => got.length === 1, "the first is delivered")
+      await send(confirms, queue, "second")
+      channel.nack(got[0])
+      await until(() => got.length === 2, "another is delivered")
+      expect(texts(got)).toEqual(["first", "first"])
+    }
+  },
+  "get works on a classic queue with a single active consumer": async (world) => {
+    const queue = await declare(world, { "x-single-active-consumer": true })
+    await send(world.confirms, queue, "1")
+    expect(await world.channel.get(queue)).toMatchObject({ content: Buffer.from("1") })
+  },
+  "a get behind publishes sees length limits and expiry applied": async (world) => {
+    const { channel } = world
+    const [short, brief] = [await declare(world, { "x-max-length": 1 }), await declare(world, { "x-message-ttl": 0 })]
+    for (const body of "123") channel.sendToQueue(short, Buffer.from(body))
+    expect(await channel.get(short)).toMatchObject({ content: Buffer.from("3") })
+    channel.sendToQueue(brief, Buffer.from("1"))
+    expect(await channel.get(brief)).toBe(false)
+  },
+  "a returned message does not show BCC, and a CC that is no array is refused": async (world) => {
+    const returned = new Promise<ConsumeMessage>((resolve) => world.channel.once("return", resolve))
+    world.channel.publish("", world.name(), Buffer.from("1"), { mandatory: true, CC: "a", BCC: "b" })
+    expect((await returned).properties.headers).toEqual({ CC: ["a"] })
+    expect(await refusal(world, (channel) => channel.publish("", "", Buffer.from("1"), { headers: { CC: "a" } }))).toContain(
+      ": 406 ("
+    )
+  },
+  "an unbind is answered where its queue or exchange is gone": async (world) => {
+    const { channel, name } = world
+    const queue = await declare(world)
+    await channel.unbindQueue(name(), "amq.direct", "k")
+    await channel.unbindQueue(queue, name(), "k")
+    await channel.unbindExchange(name(), "amq.direct", "k")
+    expect(await channel.checkQueue(queue)).toMatchObject({ queue })
+  },
   "a single active consumer gets all, and nothing after its cancel-ok": async (world) => {
     const queue = await declare(world, { "x-single-active-consumer": true })
     const [first, second] = [

@@ -39,7 +39,7 @@ class Wire {
       frameMax: 131_072,
       heartbeat: 60
     })
-    const tuned = frameOf(0, "connection.tune-ok", { channelMax: 10, frameMax: 4096, heartbeat })
+    const tuned = frameOf(0, "connection.tune-ok", { channelMax: 10, frameMax: 8192, heartbeat })
     const open = frameOf(0, "connection.open", { virtualHost: "/", capabilities: "", insist: false })
     await wire.ask(Buffer.concat([tuned, open, openChannel(1)]), 2)
     return wire
@@ -99,7 +99,8 @@ export const wireRules: Readonly<Record<string, Rule>> = {
   "broken frames and what is not implemented end the connection, each with its code": async ({ url }) => {
     const attempts: ReadonlyArray<readonly [replyCode: number, bytes: Buffer]> = [
       [501, Buffer.from([8, 0, 0, 0, 0, 0, 0, 0])],
-      [501, Buffer.concat([Buffer.from([3, 0, 1, 0, 0, 0x20, 0]), Buffer.alloc(0x2001, 0xce)])],
+      [501, Buffer.concat([Buffer.from([3, 0, 1, 0, 0, 0x40, 0]), Buffer.alloc(0x4001, 0xce)])],
+      [501, Buffer.from([0, 0, 1, 0, 0, 0, 1, 0, 0xce])],
       [504, openChannel(1)],
       [504, frameOf(2, "tx.select", {})],
       [505, Buffer.from([8, 0, 1, 0, 0, 0, 0, 0xce])],

@@ -136,7 +136,11 @@ export class Channel {
   hasRoom(consumer?: ChannelConsumer): boolean {
     if (this.connection.isFull() || this.unacked.size >= unackedMax) return false
     if (this.prefetchShared === 0 || consumer?.noAck === true) return true
-    return this.unacked.consumed < this.prefetchShared && (consumer === undefined || this.rounds?.allows(consumer) !== false)
+    return this.sharedRoom > 0 && (consumer === undefined || this.rounds?.allows(consumer) !== false)
+  }
+
+  private get sharedRoom(): number {
+    return this.prefetchShared - this.unacked.consumed - (this.transaction?.consumed ?? 0)
   }
 
   /** There may be room again. */
@@ -152,7 +156,7 @@ export class Channel {
       })
       work.units += stalled.size >> 4
       for (const consumer of stalled) if (consumer.noAck && stalled.delete(consumer)) consumer.subscription?.resume()
-      this.rounds.offer(stalled, prefetchShared - unacked.consumed)
+      this.rounds.offer(stalled, this.sharedRoom)
     } else if (stalled.size > 0) {
       const waiting = [...stalled].sort((left, right) => left.servedAt - right.servedAt)
       stalled.clear()

@@ -42,6 +42,8 @@ export class Transaction {
   private publishes: Array<Publish> = []
   private settled: Array<Settled> = []
   private sizeBytes = 0
+  /** Settled deliveries of consumers: they count towards the channel's prefetch until the commit. */
+  consumed = 0
 
   constructor(private readonly channel: Channel) {}
 
@@ -54,6 +56,7 @@ export class Transaction {
   settle(tag: number, delivery: Delivery, holder: Holder, how: Settling): void {
     // First, so that the rollback after a refusal gives it back too.
     this.settled.push({ tag, delivery, holder, how })
+    if (holder.isConsumer) this.consumed++
     this.grow(128)
   }
 
@@ -96,6 +99,7 @@ export class Transaction {
         if (budget.charge(work.units - before + workUnits.frame)) return intake.later(proceed)
       }
       budget.memory.give(sizeBytes)
+      channel.resumeConsumers()
       for (const queue of queues) {
         open++
         queue.whenSettled((isDurable) => {
@@ -120,6 +124,7 @@ export class Transaction {
     this.publishes = []
     this.settled = []
     this.sizeBytes = 0
+    this.consumed = 0
   }
 
   private grow(bytes: number): void {

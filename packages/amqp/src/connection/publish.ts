@@ -153,11 +153,11 @@ const giveTraced = (
   tag: number
 ): number => routeTraced(trace, publisher, (traced) => give(channel, exchange, message, true, traced, tag))
 
-/** basic.return, before the ack of that message: clients correlate by it. */
+/** basic.return, before the ack of that message: clients correlate by it. It does not show BCC. */
 export const returnMessage = (channel: Channel, message: AmqpMessage): void => {
   const { exchange, routingKey } = message
   channel.send("basic.return", { replyCode: ReplyCode.noRoute, replyText: "NO_ROUTE", exchange, routingKey })
-  channel.connection.sendContent(channel.id, message)
+  channel.connection.sendContent(channel.id, new RoutedMessage(message, routingKey).addressed().message)
 }
 
 const checkUser = ({ connection }: Channel, userId: string): void => {

@@ -112,7 +112,9 @@ export class Lane implements LaneStoreOwner {
       if (entry.message !== undefined) return entry
       if (entry.offset !== -1) {
         this.reload(entry)
-        return undefined
+        // A store may answer at once.
+        if (entry.message === undefined && this.returned.at(0) === entry) return undefined
+        continue
       }
       // It was given out before its store refused it, and its publisher knows.
       this.returned.shift()
@@ -126,7 +128,7 @@ export class Lane implements LaneStoreOwner {
 
   /** Its next message is being read: what comes after it has to wait too. */
   get isWaiting(): boolean {
-    return this.isLoading && (this.returned.length > 0 || this.window.length === 0)
+    return this.returned.length > 0 || (this.isLoading && this.window.length === 0)
   }
 
   isFresh(entry: Entry): boolean {

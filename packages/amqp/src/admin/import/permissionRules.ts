@@ -9,6 +9,7 @@ import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { matches } from "@effectmq/security/core/FilterRelation"
 import { literally } from "@effectmq/security/core/KeyRules"
 import { allTopics, topicFilters } from "./topicFilters.js"
+import { Pattern } from "@effectmq/security/Pattern"
 
 type Permission = typeof RabbitPermission.Type
 type TopicPermission = typeof RabbitTopicPermission.Type
@@ -25,14 +26,8 @@ export const isImportedRule = ({ id, who }: AclRule, user: string): boolean =>
     `amqp-${user}-`
 
 /** undefined where JavaScript refuses it, or would read it otherwise than RabbitMQ does. */
-export const expressionOf = (pattern: string): RegExp | undefined => {
-  if (/\\[AzZQhpP]|\[:\w+:\]/.test(pattern)) return undefined
-  try {
-    return new RegExp(pattern)
-  } catch {
-    return undefined
-  }
-}
+export const expressionOf = (pattern: string): Pattern | undefined =>
+  /\\[AzZQhpP]|\[:\w+:\]/.test(pattern) ? undefined : Pattern.of(pattern)
 
 const finds = (names: string, name: string): boolean => names !== "" && expressionOf(names)?.test(name) === true
 

@@ -13,7 +13,7 @@ export const basicGet: Handler<"basic.get"> = (channel, { noAck, queue: given })
   if (!rights.read(name)) throw connection.refused("read", `queue '${name}'`)
   if (queue.kind === "stream")
     throw new AmqpError("notImplemented", `basic.get not supported by stream queue '${name}' in vhost '${host.name}'`)
-  if (queue.settings.singleActiveConsumer) {
+  if (queue.kind === "quorum" && queue.settings.singleActiveConsumer) {
     throw new AmqpError(
       "resourceLocked",
       `cannot obtain access to single active consumer queue '${name}' in vhost '${host.name}'`

@@ -1,0 +1,40 @@
+/**
+ * A message of the largest size that can be allowed, on a cluster with three replicas: many times what one batch of a journal holds.
+ */
+import { randomBytes } from "node:crypto"
+import { connect } from "amqplib"
+import { expect, it, onTestFinished } from "vitest"
+import { ClusterProcesses } from "../../support/ClusterProcesses.js"
+import { until } from "../../support/Until.js"
+
+const sizeBytes = 128 * 1024 * 1024
+
+it("is confirmed through any node, and outlives the node of its queue", async () => {
+  const cluster = await ClusterProcesses.start({
+    nodes: 3,
+    hasAllProtocols: true,
+    settings: { "amqp.maxMessageBytes": sizeBytes }
+  })
+  onTestFinished(() => cluster.remove())
+  const channelAt = async (nodeId: number) => {
+    const connection = await connect(`amqp://127.0.0.1:${cluster.node(nodeId).amqpPort}`)
+    return (await connection.on("error", () => {}).createConfirmChannel()).on("error", () => {})
+  }
+  const serves = (nodeId: number) =>
+    channelAt(nodeId)
+      .then((channel) => channel.assertQueue("large", { arguments: { "x-queue-type": "quorum" } }))
+      .then(Boolean, () => false)
+  await until(() => serves(1), "the queue is declared", 60_000)
+  const nodes = (await cluster.status(1))?.nodes ?? []
+  const home = nodes.find(({ holds }) => holds?.virtualHosts.includes("default"))?.nodeId as number
+  const other = cluster.nodeIds.find((nodeId) => nodeId !== home) as number
+  const body = randomBytes(sizeBytes)
+  const publisher = await channelAt(other)
+  publisher.sendToQueue("large", body)
+  await publisher.waitForConfirms()
+  await cluster.node(home).kill9()
+  await until(() => serves(other), "another node has the queue", 90_000)
+  const consumer = await channelAt(other)
+  const content = await new Promise<Buffer | undefined>((resolve) => consumer.consume("large", (one) => resolve(one?.content)))
+  expect(content?.equals(body)).toBe(true)
+}, 240_000)

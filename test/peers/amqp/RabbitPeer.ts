@@ -1,0 +1,35 @@
+/**
+ * RabbitMQ as one node on loopback, with a port mapper of its own.
+ */
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { freePort } from "../../support/BrokerProcess.js"
+import { installed } from "../installs.mjs"
+import { startPeer } from "../PeerProcess.js"
+
+export const startRabbit = async () => {
+  const [port, distributionPort, mapperPort] = [await freePort(), await freePort(), await freePort()]
+  const root = installed("rabbitmq")
+  const { stop } = await startPeer("rabbitmq", (folder) => {
+    writeFileSync(join(folder, "plugins"), "[rabbitmq_consistent_hash_exchange].")
+    const env = {
+      PATH: `${join(root, "bin")}:${process.env.PATH}`,
+      ERL_EPMD_PORT: String(mapperPort),
+      ERL_EPMD_ADDRESS: "127.0.0.1",
+      RABBITMQ_NODENAME: `peer${port}@localhost`,
+      RABBITMQ_NODE_IP_ADDRESS: "127.0.0.1",
+      RABBITMQ_NODE_PORT: String(port),
+      RABBITMQ_DIST_PORT: String(distributionPort),
+      RABBITMQ_MNESIA_BASE: join(folder, "data"),
+      RABBITMQ_LOG_BASE: join(folder, "log"),
+      RABBITMQ_CONFIG_FILE: join(folder, "none"),
+      RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, "plugins"),
+      RABBITMQ_PID_FILE: join(folder, "pid"),
+      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+S 1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}"
+    }
+    // The port mapper is started here, so that it ends with the group: the server would leave one behind.
+    const args = ["-c", 'epmd & exec "$0"', join(root, "lib", "rabbitmq", "sbin", "rabbitmq-server")]
+    return { command: "sh", args, env, isReady: (output) => /completed with \d+ plugins/.test(output) }
+  })
+  return { port, stop }
+}
