@@ -34,6 +34,8 @@ export interface RetainedLimits {
 /** Of changes read at once. */
 const changesBytesMax = 256 * 1024
 const retryMs = 1000
+/** Between two looks at a change that is not committed yet. */
+const uncommittedMs = 10
 const replacedShare = 1.125
 const quietMs = 60_000
 /** Nodes looked at by one `sweep`: it goes on where the last one stopped. */
@@ -187,20 +189,21 @@ export class Retained {
   changes(from: number, done: (batches: ReadonlyArray<Uint8Array>, nextOffset: number) => void): void {
     this.shard.read(Math.max(from, this.shard.startOffset()), { bytesMax: changesBytesMax }).pipe(
       Effect.match({
-        onSuccess: ({ batches, nextOffset }) => done(batches, nextOffset),
+        onSuccess: ({ batches, nextOffset }) =>
+          nextOffset > from ? done(batches, nextOffset) : void this.time.after(uncommittedMs, () => done([], from)),
         onFailure: () => void this.time.after(retryMs, () => done([], from))
       }),
       Effect.runFork
     )
   }
 
-  /** Takes in another node's changes, where they are newer. */
+  /** Takes in another node's changes, where they are newer. One that is written again would be copied to all nodes again. */
   merge(batch: Uint8Array): void {
     readMessages(
       batch,
       undefined,
       (message) => {
-        if (!this.hasNewer(message)) this.publish(message, undefined)
+        if (!this.hasNewer(message) && !this.has(message)) this.publish(message, undefined)
       },
       (topic, atMs) => {
         const before = this.entries.get(topic)?.message
@@ -290,6 +293,11 @@ export class Retained {
   /** Appends what has gathered in this tick: every entry has its offset then. */
   flush(): void {
     this.writer.flush()
+  }
+
+  private has({ payload, publishedAtMs, publisher, topic }: Message): boolean {
+    const own = this.entries.get(topic)?.message
+    return own?.publishedAtMs === publishedAtMs && own.publisher === publisher && Buffer.compare(own.payload, payload) === 0
   }
 
   private hasRoom(message: Message): boolean {

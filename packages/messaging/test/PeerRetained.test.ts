@@ -31,6 +31,18 @@ it("of a node's own figures stay on that node", async () => {
   expect(retained(1, "$SYS/broker/connection/bridge/state")).toBe("1")
 })
 
+it("are not written again by a node that has them, or every restart would multiply the logs", async () => {
+  await retain(1, "t", "once")
+  await cluster.stop(1)
+  await cluster.start(1)
+  await Promise.all([copied(1, 2), copied(2, 1)])
+  const { retained: own } = cluster.space(1)
+  const end = own.changesEnd
+  const batches = await new Promise<ReadonlyArray<Uint8Array>>((resolve) => cluster.space(2).retained.changes(0, resolve))
+  for (const batch of batches) own.merge(batch)
+  expect([batches.length, end, own.changesEnd]).toEqual([1, 1, 1])
+})
+
 it("that another node's disk refuses do not hold up all later publishers", async () => {
   vi.spyOn(cluster.space(2).retained, "publish").mockImplementationOnce((_, done) => {
     done?.(new StorageError({ reason: "full", message: "the disk is full" }))
