@@ -88,6 +88,14 @@ export class Message {
     origin = this.origin,
     publishedAtMs = this.publishedAtMs
   }: Partial<Pick<Message, "origin" | "publishedAtMs">>): Message {
+    return this.copy(origin, publishedAtMs)
+  }
+
+  withoutOrigin(): Message {
+    return this.copy(undefined, this.publishedAtMs)
+  }
+
+  private copy(origin: string | undefined, publishedAtMs: number): Message {
     const { topic, bytes, payloadStart, payloadEnd, qos, retain, properties, expiresAtMs, publisher } = this
     const changed = new Message(
       topic,

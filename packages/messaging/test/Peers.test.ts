@@ -2,6 +2,7 @@
  * What is published on one node reaches the subscribers of others.
  */
 import type { TenantPeers } from "@effectmq/messaging/cluster/TenantPeers"
+import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it } from "vitest"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
@@ -80,6 +81,17 @@ describe("subscribers on other nodes", () => {
       subscriber = session()
     })
     await eventually(() => expect(subscriber.received).toEqual(["away"]))
+  })
+
+  it("do not take the id of another node's delayed message for one of their own, which a restart would cancel", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    cluster.subscriber(2, "session", true).subscribe("s/#")
+    await cluster.routed(2)
+    const token = cluster.publish(1, "s/1", "due", { origin: "d:0:0" })
+    await eventually(() => expect(cluster.node(1).acknowledged).toContain(token))
+    const origins: Array<string> = []
+    await Effect.runPromise(cluster.space(2).log.originsSince([], ({ origin }) => void origins.push(origin)))
+    expect(origins).toEqual(["n:"])
   })
 
   it("hold up a publisher on a node that lost its cluster", async () => {

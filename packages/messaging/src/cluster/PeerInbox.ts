@@ -4,6 +4,7 @@
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { Watermark } from "../core/Watermark.js"
+import type { Message } from "../Message.js"
 import { readMessages } from "../MessageRecord.js"
 import type { Acknowledger } from "../Publish.js"
 import type { TenantSpace } from "../TenantSpace.js"
@@ -47,6 +48,9 @@ interface ReadLog {
 /** What the log of this node says of a message that stood in another's. It cannot be taken for an origin of a client. */
 const originOf = (nodeId: number, log: string, source: number, offset: number): string =>
   `n:${nodeId.toString(36)}:${log}:${source.toString(36)}:${offset.toString(36)}`
+
+/** An origin means something only where it was given: here the id of a delayed message would pass for one of this node's. */
+const unnamed = (message: Message): Message => (message.origin === undefined ? message : message.withoutOrigin())
 
 /** The place in another node's log that an origin names. */
 export interface PeerOrigin {
@@ -131,7 +135,7 @@ export class PeerInbox {
         space.receive(message)
       } else {
         live.begin(number)
-        space.receive(message, live, number)
+        space.receive(unnamed(message), live, number)
       }
     })
     this.mark()
@@ -156,7 +160,7 @@ export class PeerInbox {
         return
       }
       numbers.begin(offset)
-      const taken = message.qos === 2 ? message.with({ origin: originOf(this.nodeId, log, source, offset) }) : message
+      const taken = message.qos === 2 ? message.with({ origin: originOf(this.nodeId, log, source, offset) }) : unnamed(message)
       space.receive(taken, numbers, offset)
     })
     this.mark()
