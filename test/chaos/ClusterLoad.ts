@@ -73,11 +73,36 @@ export class ClusterLoad {
     )
   }
 
-  /** Stops writing, and finds all that was acknowledged. */
-  async verify(): Promise<void> {
-    await this.progress()
+  /** Writes so many megabytes that nobody reads, and that do not stay. */
+  async bulk(megabytes: number): Promise<void> {
+    const kafka = this.kafka()
+    const [admin, producer] = [kafka.admin(), kafka.producer()]
+    this.closers.push(
+      () => admin.disconnect(),
+      () => producer.disconnect()
+    )
+    const topic = `bulk-${this.turn}`
+    await admin.createTopics({ topics: [{ topic, numPartitions: partitions }] })
+    await producer.connect()
+    for (let left = megabytes; left > 0; ) {
+      const messages = [{ partition: left % partitions, value: Buffer.alloc(1_000_000) }]
+      await producer.send({ topic, messages }).then(
+        () => left--,
+        () => pause(100)
+      )
+    }
+    await admin.deleteTopics({ topics: [topic] })
+  }
+
+  async stop(): Promise<void> {
+    if (this.isWriting) await this.progress()
     this.isWriting = false
     await Promise.all(this.writers)
+  }
+
+  /** Stops writing, and finds all that was acknowledged. Backups of different moments may repeat MQTT messages. */
+  async verify({ isRestored = false } = {}): Promise<void> {
+    await this.stop()
     const arrives = (where: string, writers: RegExp, got: ReadonlyArray<string>) => {
       const wanted = [...this.acknowledged].flatMap(([name, values]) => (writers.test(name) ? values : []))
       const missing = (have = new Set(got)) => wanted.filter((value) => !have.has(value))
@@ -92,6 +117,7 @@ export class ClusterLoad {
     for (const [clientId, got] of this.heard) {
       if (clientId === "publisher") continue
       await arrives(clientId, /mqtt|delayed/, got)
+      if (isRestored) continue
       expect(
         got.filter((value, at) => value.startsWith("mqtt") && got.indexOf(value) < at),
         `twice for ${clientId}`
@@ -172,7 +198,7 @@ export class ClusterLoad {
     return connection.on("error", ignore)
   }
 
-  private kafka() {
+  kafka() {
     const brokers = () => [`127.0.0.1:${this.next()?.kafkaPort}`]
     const retry = { initialRetryTime: 50, maxRetryTime: 500, retries: 8 }
     return new kafkajs.Kafka({ brokers, retry, requestTimeout: 6000, logLevel: kafkajs.logLevel.NOTHING })

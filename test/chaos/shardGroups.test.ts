@@ -3,69 +3,21 @@
  */
 import { rmSync } from "node:fs"
 import { join } from "node:path"
-import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { expect, it, onTestFailed, onTestFinished } from "vitest"
-import { ClusterProcesses, type ClusterProcessesOptions } from "../support/ClusterProcesses.js"
+import { expect, it, onTestFinished } from "vitest"
 import { isFull, sized } from "../support/Full.js"
 import { buildRelease, hasRelease } from "../support/Releases.js"
+import { SmallDisk } from "../support/SmallDisk.js"
 import { until } from "../support/Until.js"
-import { ClusterLoad } from "./ClusterLoad.js"
+import { underLoad } from "./underLoad.js"
 
-const underLoad = async ({ settings, ...options }: ClusterProcessesOptions) => {
-  const usual = { "log.level": "info", "kafka.groups.initialDelayMs": 0, ...settings }
-  const cluster = await ClusterProcesses.start({ ...options, settings: usual, hasAllProtocols: true })
-  const all = [...cluster.nodeIds]
-  const well = new Set(all)
-  const load = new ClusterLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
-  onTestFinished(() => load.close().then(() => cluster.remove()))
-  onTestFailed(() => console.log(all.map((nodeId) => `node ${nodeId}\n${cluster.node(nodeId).output.slice(-12_000)}`).join("\n")))
-  await load.start()
-  const asked = () => [...well][0] as number
-  const groups = async () => (await cluster.status(asked()))?.groups ?? []
-  const untilAll = async (holds: (group: GroupStatus) => boolean) => {
-    let seen: ReadonlyArray<GroupStatus> = []
-    await until(
-      async () => (seen = await groups()).length > 0 && seen.every(holds),
-      () => JSON.stringify(seen),
-      60_000
-    )
-  }
-  const command = async (...words: ReadonlyArray<string>) => {
-    const { code, stderr, stdout } = await cluster.node(asked()).command("cluster", ...words)
-    expect(code, stderr).toBe(0)
-    return stdout
-  }
-  const add = async (nodeId: number) => {
-    const address = await cluster.prepareGuest(nodeId, { ...usual, "cluster.join": true }, true)
-    all.push(nodeId)
-    await Promise.all([cluster.node(nodeId).start(), command("add", String(nodeId), address)])
-    well.add(nodeId)
-  }
-  /** The others go on while the node is away. */
-  const without = async (nodeId: number, begin: () => unknown, end: () => unknown) => {
-    well.delete(nodeId)
-    await begin()
-    await untilAll(({ owner, state }) => owner !== nodeId && state !== "recovering")
-    await load.progress()
-    await end()
-    well.add(nodeId)
-  }
-  return {
-    cluster,
-    load,
-    well,
-    groups,
-    untilAll,
-    command,
-    add,
-    without,
-    settled: () => untilAll(({ state }) => state === "online")
-  }
-}
-
-it("a new cluster loses nothing when any one node is killed, wiped, paused or cut off", { timeout: 3_000_000 }, async () => {
-  const { cluster, load, settled, untilAll, without } = await underLoad({ nodes: 3 })
+it("a new cluster loses nothing when any one node is killed, wiped, paused, cut off or full", {
+  timeout: 3_000_000
+}, async () => {
+  const disk = isFull && SmallDisk.isPermitted("a full disk among other faults") ? SmallDisk.mount(2048) : undefined
+  onTestFinished(() => disk?.unmount())
+  const directoryOf = (nodeId: number) => (nodeId === 3 ? disk?.folder : undefined)
+  const { cluster, load, settled, untilAll, without } = await underLoad({ nodes: 3, directoryOf })
   await untilAll(({ replicas, sharesHost }) => replicas.length === 3 && sharesHost)
   const random = new SeededRandom(1, 1)
   for (let round = 0; round < sized({ test: 4, full: 100 }); round++) {
@@ -94,7 +46,14 @@ it("a new cluster loses nothing when any one node is killed, wiped, paused or cu
         ),
       () => without(nodeId, () => node.kill9(), start),
       () => without(nodeId, () => cluster.links.partition([nodeId], "silent"), heal),
-      () => without(nodeId, () => others.map((other) => cluster.links.cut(nodeId, other, "silent")), heal)
+      () => without(nodeId, () => others.map((other) => cluster.links.cut(nodeId, other, "silent")), heal),
+      async () => {
+        disk?.fill()
+        // The write-ahead log has reserved its space: the disk is full for the node once that is used.
+        await load.bulk(100)
+        await load.progress()
+        disk?.free()
+      }
     ]
     await faults[round % faults.length]?.()
     await settled()

@@ -255,7 +255,8 @@ export class BrokerProcess {
     return enter === undefined ? [command, args] : [enter, [...more, command, ...args]]
   }
 
-  private effectmq(more: Settings): [string, Array<string>] {
+  /** For `start`, and for the commands that read the configuration. */
+  settingsFlags(more: Settings = {}): Array<string> {
     const { tls, place } = this.options
     const settings: Settings = {
       ...(place === undefined
@@ -283,11 +284,11 @@ export class BrokerProcess {
       ...this.options.settings,
       ...more
     }
-    const flags = Object.entries(settings).flatMap(([key, value]) => ["--set", `${key}=${value}`])
-    return [
-      process.execPath,
-      [this.bin ?? bin, "start", "--data-dir", this.dataDir, ...(this.options.startArguments ?? []), ...flags]
-    ]
+    return ["--data-dir", this.dataDir, ...Object.entries(settings).flatMap(([key, value]) => ["--set", `${key}=${value}`])]
+  }
+
+  private effectmq(more: Settings): [string, Array<string>] {
+    return [process.execPath, [this.bin ?? bin, "start", ...(this.options.startArguments ?? []), ...this.settingsFlags(more)]]
   }
 
   private mosquitto(): [string, Array<string>] {

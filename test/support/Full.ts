@@ -20,6 +20,8 @@ export const longest = [
   "test/chaos/localCluster.test.ts",
   "test/chaos/networks.test.ts",
   "test/chaos/replaceNode.test.ts",
+  "test/chaos/replicatedTopics.test.ts",
+  "test/chaos/roles.test.ts",
   "test/clients/hdfs.test.ts",
   "test/clients/s3.test.ts",
   "test/conformance/amqp/large.test.ts",

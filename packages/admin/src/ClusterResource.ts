@@ -9,6 +9,8 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { AddNodeBody, TransferBody } from "@effectmq/schemas/admin/Cluster"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { holdingsOf } from "@effectmq/metadata/core/Holdings"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { NodeRole } from "@effectmq/schemas/metadata/Node"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -20,6 +22,12 @@ import { audited, badRequest, body, done, ofMetadata, ok, pathPart } from "./Adm
 /** Changes of the cluster belong to no tenant. */
 const auditedChange = (change: string, target: string | number) => audited("", change, String(target))
 
+/** Nodes of earlier releases store data without saying so. */
+const rolesOf = ({ nodesById }: Image, nodeId: number) => {
+  const node = nodesById.get(String(nodeId))
+  return node && NodeRole.literals.filter((role) => (role === "journal" ? node.isStoreless !== true : node.roles.includes(role)))
+}
+
 const status = Effect.gen(function* () {
   const answer = yield* (yield* ClusterControl).status
   const image = (yield* Metadata).image()
@@ -27,7 +35,11 @@ const status = Effect.gen(function* () {
   return ok({
     ...answer,
     groups: GroupControl.statusOf(image),
-    nodes: answer.nodes.map((node) => ({ ...node, holds: holdingsOf(image, node.nodeId) }))
+    nodes: answer.nodes.map((node) => ({
+      ...node,
+      holds: holdingsOf(image, node.nodeId),
+      roles: rolesOf(image, node.nodeId)
+    }))
   })
 })
 

@@ -205,16 +205,24 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         return responseOf({ ...own, body: JSON.stringify(together(all, limit, order)) })
       })
 
-    /** Each group as its owner reports it. */
-    const ofOwners = (asked: Asked) =>
+    /** Each group as its primary reports it. */
+    const ofPrimaries = (asked: Asked) =>
       Effect.gen(function* () {
         const own = yield* answerOf(app, asked)
         if (own.status !== 200) return responseOf(own)
         const groupsIn = (answer: Answered | undefined): ReadonlyArray<GroupStatus> =>
           answer?.status === 200 ? JSON.parse(answer.body) : []
-        const ownedBy = (target: NodeTarget) =>
-          Effect.map(ask(target, asked, faultMsMax), (answer) => groupsIn(answer).filter(({ owner }) => owner === target.nodeId))
-        const reported = (yield* Effect.forEach(others(), ownedBy, { concurrency: "unbounded" })).flat()
+        const primaries = [...metadata.image().nodesById.values()].flatMap(({ fencedAtMs, nodeId, rpcAddress: address }) => {
+          const isAsked = nodeId !== nodes.transport.nodeId && fencedAtMs === undefined
+          return isAsked && address !== undefined && groupsIn(own).some(({ primary }) => primary === nodeId)
+            ? [{ nodeId, address }]
+            : []
+        })
+        const reportOf = (target: NodeTarget) =>
+          Effect.map(ask(target, asked, faultMsMax), (answer) =>
+            groupsIn(answer).filter(({ primary }) => primary === target.nodeId)
+          )
+        const reported = (yield* Effect.forEach(primaries, reportOf, { concurrency: "unbounded" })).flat()
         const all = groupsIn(own).map((group) => {
           const { followers, problem, sizeBytes } = reported.find(({ groupId }) => groupId === group.groupId) ?? group
           return { ...group, followers, problem, sizeBytes }
@@ -275,7 +283,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
       }
       const read: Asked = { method: request.method, url: request.url, body: "", caller: yield* AdminCaller }
-      if (pathname === "/api/v1/cluster/groups") return yield* ofOwners(read)
+      if (pathname === "/api/v1/cluster/groups") return yield* ofPrimaries(read)
       const standIn = resource === "retained" ? groups?.standIn("") : undefined
       const retained = standIn && (yield* ask(standIn, read))
       if (retained !== undefined) return responseOf(retained)

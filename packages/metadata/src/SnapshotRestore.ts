@@ -7,6 +7,7 @@
 import { reducedTo } from "./core/Groups.js"
 import { votersMax } from "@effectmq/raft/core/MembershipChange"
 import { RaftStore, type RaftStoreError } from "@effectmq/raft/RaftStore"
+import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -80,7 +81,7 @@ const keptGroups = ({ groupsById, version }: Image, isKept: (nodeId: number) => 
 export const restore = (
   chunks: ReadonlyArray<Uint8Array>,
   members: ReadonlyArray<Member>,
-  returnsWithData: (nodeId: number) => boolean = () => false
+  returnsWithData: (nodeId: number, node?: Node) => boolean = () => false
 ): Effect.Effect<Restored, RestoreRefused | RaftStoreError, RaftStore> =>
   Effect.gen(function* () {
     const store = yield* RaftStore
@@ -93,8 +94,9 @@ export const restore = (
       return yield* Effect.fail(new RestoreRefused({ reason: "not-empty", message }))
     }
     const { image, point } = yield* read(chunks)
-    const groupsById = keptGroups(image, (id) => returnsWithData(id) || members.some(({ nodeId }) => nodeId === id))
-    const nodesById = keptNodes(image, returnsWithData)
+    const returns = (id: number) => returnsWithData(id, image.nodesById.get(String(id)))
+    const groupsById = keptGroups(image, (id) => returns(id) || members.some(({ nodeId }) => nodeId === id))
+    const nodesById = keptNodes(image, returns)
     yield* seed(store, { ...image, nodesById, groupsById, locationsByNode: Table.empty() }, point.hash, members)
     return restoredOf(image)
   })

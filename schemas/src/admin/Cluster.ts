@@ -3,6 +3,7 @@
  */
 import { GroupStatus } from "./ShardGroups.js"
 import * as Schema from "effect/Schema"
+import { NodeRole } from "../metadata/Node.js"
 import { isNodeAddress } from "../config/ClusterNodes.js"
 
 export const ClusterRole = Schema.Literal("leader", "follower", "candidate", "learner", "observer")
@@ -56,6 +57,8 @@ export const ClusterNode = Schema.Struct({
   part: NodePart,
   /** Silent for so long that the leader gives its work to others. */
   fenced: Schema.Boolean,
+  /** Absent where nodes share nothing, and until it has registered. */
+  roles: Schema.optional(Schema.Array(NodeRole)),
   /** What is there and on no other node; absent where nodes share nothing. */
   holds: Schema.optional(
     Schema.Struct({

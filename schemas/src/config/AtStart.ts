@@ -16,7 +16,7 @@ const ofProtocols = (rest: RegExp): ReadonlyArray<KeyName> =>
   keyNames.filter((key) => listenerProtocols.some((name) => key.startsWith(`${name}.`) && rest.test(key.slice(name.length + 1))))
 
 export const atStartGroups: ReadonlyArray<Group> = [
-  { reason: "it says who the node is", keys: ["node.id", "node.name", "node.host", "node.rack"] },
+  { reason: "it says who the node is", keys: ["node.id", "node.name", "node.roles", "node.host", "node.rack"] },
   {
     reason: "nodes find and trust each other by it before they share anything",
     keys: [

@@ -20,13 +20,13 @@ export const clusterKeys = {
     fallback: 3,
     min: 1,
     max: 7,
-    doc: "Replicas of all data in a new cluster of three or more nodes. Afterwards `effectmq cluster replicate` changes it."
+    doc: "Replicas of all data in a new cluster of three or more nodes, or of separate roles. Afterwards `effectmq cluster replicate` changes it."
   }),
   "cluster.groupsPerNode": integer({
     fallback: 2,
     min: 1,
     max: 16,
-    doc: "Shard groups that the cluster has for this node. More of them spread load more evenly, and each keeps a copy of the retained messages. Groups are never merged."
+    doc: "Shard groups that the cluster has for this node, if it is a broker. More of them spread load more evenly, and each keeps a copy of the retained messages. Groups are never merged."
   }),
   "cluster.rebuildAfterSeconds": integer({
     fallback: 300,

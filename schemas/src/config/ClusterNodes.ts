@@ -1,6 +1,7 @@
 /**
- * The texts of `cluster.nodes`: `id@host:port`, and the `host:port` in them.
+ * The texts of `cluster.nodes`: `id@host:port`, and the `host:port` in them. And the roles that a node has among them.
  */
+import { NodeRole } from "../metadata/Node.js"
 import type { Member } from "../raft/Membership.js"
 
 const form = /^([1-9]\d{0,9})@([^@\s]+):(\d{1,5})$/
@@ -19,6 +20,21 @@ export const memberOfText = (text: string): Member | undefined => {
   const nodeId = Number(id)
   return nodeId <= 2147483647 && Number(port) >= 1 && Number(port) <= 65535 ? { nodeId, address: `${host}:${port}` } : undefined
 }
+
+interface RoleSettings {
+  readonly "node.roles": ReadonlyArray<NodeRole>
+  readonly "cluster.observer": boolean
+}
+
+/** Each once. An observer has no role `meta`. */
+export const rolesOf = (settings: RoleSettings): ReadonlyArray<NodeRole> =>
+  NodeRole.literals.filter((role) => settings["node.roles"].includes(role) && !(role === "meta" && settings["cluster.observer"]))
+
+export const isObserver = (settings: RoleSettings): boolean => !rolesOf(settings).includes("meta")
+
+/** Whether `node.roles` leaves some to other nodes. */
+export const hasSomeRoles = (settings: RoleSettings): boolean =>
+  NodeRole.literals.some((role) => !settings["node.roles"].includes(role))
 
 /** Of settings that were checked. */
 export const membersOf = (texts: ReadonlyArray<string>): ReadonlyArray<Member> =>

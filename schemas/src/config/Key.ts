@@ -122,6 +122,18 @@ export const engineName = (words: Words<string>): Key<string> =>
 export const textList = (words: Words<ReadonlyArray<string>>): Key<ReadonlyArray<string>> =>
   key(Schema.Array(Schema.String.pipe(Schema.minLength(1))), "a list of texts, or texts with commas between", "comma-list", words)
 
+/** At least one of a few words. */
+export const someOf = <Value extends string>(
+  values: ReadonlyArray<Value>,
+  words: Words<ReadonlyArray<Value>>
+): Key<ReadonlyArray<Value>> =>
+  key(
+    Schema.Array(Schema.Literal(...values)).pipe(Schema.minItems(1)),
+    `one or more of ${values.join(", ")}`,
+    "comma-list",
+    words
+  )
+
 /** A list of objects. `expected` shows one. */
 export const list = <A, I>(
   item: Schema.Schema<A, I>,

@@ -1,13 +1,18 @@
 /**
  * Keys of the node itself: who it is, where its data is, storage, logs, metrics and the admin API.
  */
-import { engineName, flag, integer, oneOf, optionalText, port, secretText, text } from "./Key.js"
+import { NodeRole } from "../metadata/Node.js"
+import { engineName, flag, integer, oneOf, optionalText, port, secretText, someOf, text } from "./Key.js"
 
 const oneGibibyte = 1024 * 1024 * 1024
 
 export const nodeKeys = {
   "node.id": integer({ fallback: 1, min: 1, max: 2147483647, doc: "Number of this node in its cluster." }),
   "node.name": text({ fallback: "effectmq", doc: "Name of this node for people, as `effectmq status` shows it." }),
+  "node.roles": someOf(NodeRole.literals, {
+    fallback: NodeRole.literals,
+    doc: "What this node does: `meta` keeps the metadata and votes, `journal` stores replicas, `broker` serves clients. A node without `meta` follows `cluster.nodes` as an observer."
+  }),
   "node.host": optionalText({
     doc: "The machine that this node runs on; by default its host name. Replicas are spread over hosts."
   }),

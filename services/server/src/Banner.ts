@@ -3,6 +3,7 @@
  */
 import { resolve } from "node:path"
 import type { AuthenticationMode, ListenerAddress } from "@effectmq/schemas/admin/Status"
+import { hasSomeRoles, rolesOf } from "@effectmq/schemas/config/ClusterNodes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { NodeStateService } from "@effectmq/admin/NodeState"
 import type { AnyProtocol } from "@effectmq/admin/Protocols"
@@ -46,7 +47,10 @@ export const bannerLines = (
   const certificates = authentication === "users" && settings["auth.certificateUsers"] ? ", or a certificate" : ""
   const admin = state.listeners.find(({ name }) => name === "admin.http")
   if (admin !== undefined) rows.push(["Dashboard", `http://${reachable(admin.host)}:${admin.port}`])
-  rows.push(["Data", resolve(settings["data.dir"])], ["Who may connect", `${authenticationLine[authentication]}${certificates}`])
+  if (hasSomeRoles(settings)) rows.push(["Roles", rolesOf(settings).join(", ")])
+  rows.push(["Data", resolve(settings["data.dir"])])
+  if (settings["node.roles"].includes("broker"))
+    rows.push(["Who may connect", `${authenticationLine[authentication]}${certificates}`])
   const width = Math.max(...rows.map(([name]) => name.length))
   const lines = [
     `EffectMQ ${version} serves (node ${settings["node.id"]}, ready after ${state.startMs} ms)`,

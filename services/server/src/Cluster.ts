@@ -21,7 +21,7 @@ import * as Relay from "@effectmq/network/Relay"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import { RaftStore } from "@effectmq/raft/RaftStore"
 import * as RpcRaftTransport from "@effectmq/raft/RpcRaftTransport"
-import { membersOf } from "@effectmq/schemas/config/ClusterNodes"
+import { isObserver, membersOf, rolesOf } from "@effectmq/schemas/config/ClusterNodes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Data from "effect/Data"
@@ -60,7 +60,9 @@ const nodeOf = (settings: Settings) => ({
   nodeId: settings["node.id"],
   name: settings["node.name"],
   version,
-  addresses: []
+  addresses: [],
+  roles: rolesOf(settings),
+  ...(settings["node.roles"].includes("journal") ? {} : { isStoreless: true as const })
 })
 
 const raftOptions = (settings: Settings) => ({
@@ -86,7 +88,7 @@ const aloneOnly = (settings: Settings) =>
   )
 
 const alone = (settings: Settings) =>
-  MetadataStore.layer({ node: { ...nodeOf(settings), roles: ["meta", "broker"] }, ...times(settings) }).pipe(
+  MetadataStore.layer({ node: nodeOf(settings), ...times(settings) }).pipe(
     Layer.provide(aloneOnly(settings)),
     Layer.provide(store(settings, { nodeId: settings["node.id"], address: "" }))
   )
@@ -139,7 +141,7 @@ const member = (settings: Settings) => {
   return Layer.merge(MetadataMember.ready, belonging.layerCluster).pipe(
     Layer.provideMerge(
       MetadataMember.layer({
-        node: { ...nodeOf(settings), roles: ["meta", "broker"], rpcAddress: address },
+        node: { ...nodeOf(settings), rpcAddress: address },
         initialMembers,
         contacts,
         raft: raftOptions(settings),
@@ -164,7 +166,7 @@ const observer = (settings: Settings) => {
   return Layer.merge(MetadataMember.ready, belonging.layerCluster).pipe(
     Layer.provideMerge(
       ObserverMetadata.layer({
-        node: { ...nodeOf(settings), roles: ["broker"], rpcAddress: addressOf(settings) },
+        node: { ...nodeOf(settings), rpcAddress: addressOf(settings) },
         contacts: membersOf(settings["cluster.nodes"]),
         waits,
         ...timesAmongOthers(settings)
@@ -194,7 +196,7 @@ type Failure = Layer.Layer.Error<ReturnType<typeof alone> | ReturnType<typeof me
 
 /** A node among others gives the layers above its `NodeTransport` and `Relay` too: they ask for them by `Effect.serviceOption`, since a node alone has none. */
 export const layer = (settings: Settings): Layer.Layer<Parts, Failure, Meters | NodeState> => {
-  if (settings["cluster.observer"]) return Layer.provideMerge(faultTold, observer(settings))
+  if (isObserver(settings)) return Layer.provideMerge(faultTold, observer(settings))
   return settings["cluster.nodes"].length === 0
     ? Layer.provideMerge(faultTold, alone(settings))
     : Layer.provideMerge(faultTold, member(settings))

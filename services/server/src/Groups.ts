@@ -7,6 +7,7 @@ import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import type { Controller } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
+import { hasSomeRoles } from "@effectmq/schemas/config/ClusterNodes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -26,7 +27,7 @@ export const layer = (
       const MovingGroups = yield* Machine.load(() => import("@effectmq/cluster/MovingGroups"))
       const nodeId = settings["node.id"]
       const isProcess = settings["cluster.observer"] && nodeId > processStep
-      const isFounder = !settings["cluster.join"] && settings["cluster.nodes"].length >= 3
+      const isFounder = hasSomeRoles(settings) || (!settings["cluster.join"] && settings["cluster.nodes"].length >= 3)
       return MovingGroups.layer({
         nodeId,
         host: settings["node.host"] ?? hostname(),

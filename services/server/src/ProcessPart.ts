@@ -11,7 +11,7 @@
  */
 import { join, resolve } from "node:path"
 import { processesIn, processFolder, processStep } from "@effectmq/admin/ProcessLayout"
-import { memberOfText } from "@effectmq/schemas/config/ClusterNodes"
+import { hasSomeRoles, memberOfText } from "@effectmq/schemas/config/ClusterNodes"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 
 export { processesIn, processFolder, processStep }
@@ -41,6 +41,7 @@ export const misfit = (settings: Settings, processes: number, inDataDir: Readonl
   if (settings["node.id"] >= processStep) return `node.id must be below ${processStep} where --processes is more than 1`
   if (settings["cluster.join"] || settings["cluster.observer"])
     return "a node that joins or observes a cluster runs in one process"
+  if (hasSomeRoles(settings)) return "a node with only some of the roles runs in one process: start more brokers instead"
   return undefined
 }
 

@@ -3,12 +3,12 @@
  */
 import { resolve } from "node:path"
 import * as SnapshotRestore from "@effectmq/metadata/SnapshotRestore"
-import { membersOf } from "@effectmq/schemas/config/ClusterNodes"
+import { hasSomeRoles, isObserver, membersOf } from "@effectmq/schemas/config/ClusterNodes"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
+import type { Node } from "@effectmq/schemas/metadata/Node"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import { raftStore } from "./Cluster.js"
 import { processStep } from "./ProcessPart.js"
 import { StartError, startErrorOf } from "./StartError.js"
@@ -26,8 +26,8 @@ export const restoreInto = (
   { withMessages = false } = {}
 ): Effect.Effect<RestoredMetadata, StartError, FileSystem.FileSystem> =>
   Effect.gen(function* () {
-    if (settings["cluster.join"] || settings["cluster.observer"]) {
-      const message = "a node with cluster.join or cluster.observer gets the metadata from the others: nothing is to be restored"
+    if (settings["cluster.join"] || (isObserver(settings) && !(withMessages && hasSomeRoles(settings)))) {
+      const message = "a node that joins or observes a cluster gets the metadata from the others: nothing is to be restored"
       return yield* Effect.fail(new StartError({ message }))
     }
     const files = yield* FileSystem.FileSystem
@@ -37,11 +37,17 @@ export const restoreInto = (
     )
     const listed = membersOf(settings["cluster.nodes"])
     const members = listed.length === 0 ? [{ nodeId: settings["node.id"], address: "" }] : listed
-    const returnsWithData = (id: number) =>
-      withMessages && members.some(({ nodeId }) => nodeId === id || nodeId === id % processStep)
-    const restored = yield* Effect.mapError(SnapshotRestore.restore([bytes], members, returnsWithData), startErrorOf)
+    const isJournalService = (node?: Node) => hasSomeRoles(settings) && node?.roles.includes("journal") === true
+    const returnsWithData = (id: number, node?: Node) =>
+      withMessages && (isJournalService(node) || members.some(({ nodeId }) => nodeId === id || nodeId === id % processStep))
+    const restored = yield* Effect.mapError(
+      isObserver(settings)
+        ? SnapshotRestore.inspect([bytes])
+        : Effect.provide(SnapshotRestore.restore([bytes], members, returnsWithData), raftStore(settings)),
+      startErrorOf
+    )
     return { ...restored, dataDir: resolve(settings["data.dir"]), memberIds: members.map(({ nodeId }) => nodeId) }
-  }).pipe(Effect.provide(Layer.mapError(raftStore(settings), startErrorOf)))
+  })
 
 export const restoreMetadata = (
   resolved: Resolved,

@@ -1,5 +1,5 @@
 /**
- * A node with every role in one process, on files: this page chooses the adapters, `Main` runs it.
+ * A node with the roles of `node.roles` in one process, on files: this page chooses the adapters, `Main` runs it.
  *
  * It starts from the bottom of this page upward and stops the other way round: clients first, the admin HTTP server last.
  */
@@ -94,12 +94,13 @@ const common = (serverSettings: ServerSettingsService) =>
 const roles = (
   serverSettings: ServerSettingsService,
   replaced: Replaced,
-  protocols: ReadonlyArray<ServerProtocol> = allProtocols
+  offered: ReadonlyArray<ServerProtocol> = allProtocols
 ) => {
   const { live } = serverSettings
   const possible = connectionsPossible(openFilesMax())
   const liveWithRoom = live.map((settings) => withRoom(settings, possible))
   const { settings } = serverSettings.atStart
+  const protocols = settings["node.roles"].includes("broker") ? offered : []
   const shared = new SharedStores(settings["node.id"])
   return Groups.started.pipe(
     Layer.provideMerge(

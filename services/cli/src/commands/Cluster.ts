@@ -6,6 +6,7 @@ import { balance, drain, dryRun, groupsOf, groupsText, lossText, replicate } fro
 import process from "node:process"
 import { ClusterStatus, SnapshotTaken } from "@effectmq/schemas/admin/Cluster"
 import { isNodeAddress } from "@effectmq/schemas/config/ClusterNodes"
+import { NodeRole } from "@effectmq/schemas/metadata/Node"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -64,6 +65,10 @@ const status = Command.make("status", nodeOptions, (options) =>
         ])
       )
     )
+    const withRole = (role: NodeRole) =>
+      answer.nodes.flatMap(({ nodeId, roles }) => (roles?.includes(role) === true ? [nodeId] : []))
+    if (answer.nodes.some(({ roles }) => roles !== undefined && !(roles.includes("journal") && roles.includes("broker"))))
+      yield* line(`\n${NodeRole.literals.map((role) => `${role}: ${withRole(role).join(", ") || "none"}`).join("; ")}`)
     const remarks = remarksOn(answer.nodes)
     if (remarks.length > 0) yield* line(`\n${remarks.join("\n")}`)
     if (groups !== undefined) yield* line(`\n${groupsText(groups)}`)

@@ -5,6 +5,7 @@ import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import { failed, usage } from "../CliFailure.js"
 import { allRestored } from "../ProcessMessages.js"
 import { ownPart, runProcesses } from "../ServerProcesses.js"
@@ -15,8 +16,14 @@ const processes = Options.integer("processes").pipe(
   Options.withDefault(1)
 )
 
-export const start = Command.make("start", { ...settingsOptions, processes }, (options) =>
+const roles = Options.text("roles").pipe(
+  Options.withDescription("of meta, journal and broker, with commas between; short for --set node.roles=ROLES"),
+  Options.optional
+)
+
+export const start = Command.make("start", { ...settingsOptions, processes, roles }, (given) =>
   Effect.gen(function* () {
+    const options = { ...given, set: [...Option.toArray(given.roles).map((names) => `node.roles=${names}`), ...given.set] }
     const settings = yield* loadSettings(options)
     const { misfit, processesMax, settingsOfPart } = yield* Effect.promise(() => import("@effectmq/server/ProcessPart"))
     const part = ownPart()
