@@ -160,6 +160,24 @@ describe.skipIf(isStandIn || isGuest)("guards", () => {
     await expect(user.consume("by-topic", () => undefined)).rejects.toThrow("403")
     await connection.close()
   })
+
+  it.each([
+    ["is bound to a denied filter", "ruled", "ruled.eu/#"],
+    ["is bound to it while it is read", "rebound", undefined]
+  ])("a stream is closed where its topic %s", async (_, name, mqttFilter) => {
+    await api("PUT", `topics/${name}`, { partitions: 1, mqttFilter })
+    const connection = await amqpAsAnn()
+    const channel = await connection.createChannel()
+    const ended = new Promise((resolve) => channel.on("error", resolve))
+    await channel.assertQueue(name, { arguments: { "x-queue-type": "stream" } })
+    await channel.prefetch(1)
+    await channel.consume(name, () => undefined)
+    // With a dot, which is a slash in routing keys.
+    await api("POST", "acl/rules", denial({ filter: `${name}.eu/#` }))
+    if (mqttFilter === undefined) await api("PATCH", `topics/${name}`, { mqttFilter: `${name}.eu/#` })
+    expect(await ended).toMatchObject({ code: 403 })
+    await connection.close()
+  })
 })
 
 describe.skipIf(isStandIn || isGuest).each([

@@ -19,7 +19,7 @@ const gate = Effect.flatMap(AdminServer, ({ gate }) =>
   gate === undefined ? Effect.fail(notFound("nobody signs in here")) : Effect.succeed(gate)
 )
 
-/** Who the user is from now on, for as long as their password and their role hold. */
+/** Who the user is from now on, for as long as their login and their role hold. Bans do not count: operators set them. */
 const userWith = (user: string, password: string, address: string) =>
   Effect.gen(function* () {
     const authenticator = Option.getOrUndefined(yield* Effect.serviceOption(Authenticator))
@@ -37,10 +37,12 @@ const userWith = (user: string, password: string, address: string) =>
       error.reason === "unavailable" ? new AdminError({ status: 503, error: "Busy", message: error.message }) : refused
     )
     // Where there are no users, nobody looks at the password.
-    if (principal.user !== user) return yield* Effect.fail(refused)
+    if (principal.user !== user || principal.tenant !== defaultTenant) return yield* Effect.fail(refused)
     const metadata = yield* Metadata
     return (): AdminCallerService | undefined => {
-      const role = authenticator.holds?.(principal) === false ? undefined : userOf(metadata.image(), defaultTenant, user)?.role
+      const hasEnded =
+        authenticator.holds?.(principal) === false || Date.now() >= (principal.expiresAtMs ?? Number.POSITIVE_INFINITY)
+      const role = hasEnded ? undefined : userOf(metadata.image(), defaultTenant, user)?.role
       return role && { role, user }
     }
   })

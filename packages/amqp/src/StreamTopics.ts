@@ -147,7 +147,8 @@ export class StreamTopics {
         shard,
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
         ownTopic: isMadeFor(topic, queue) ? topic.name : undefined,
-        mqttFilter: () => known.topic.mqttFilter,
+        // Rights may be reviewed before `follow` has seen the change.
+        mqttFilter: () => (topicOf(this.metadata.image(), tenant, topic.name) ?? known.topic).mqttFilter,
         configure: (now) => {
           const change = retentionChange(last, now)
           last = now

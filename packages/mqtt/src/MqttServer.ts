@@ -210,6 +210,9 @@ const make = (given: MqttServerOptions) =>
       given.time === undefined
         ? Effect.sync(task).pipe(Effect.repeat(Schedule.spaced(intervalMs)), Effect.forkScoped)
         : repeatOn(given.time, intervalMs, task)
+    // A connection remembers that it may publish to its last topic.
+    const stopRights = rights.onChange(() => void context.epoch++)
+    yield* Effect.addFinalizer(() => Effect.sync(stopRights))
     yield* every(tickMs, () => {
       context.epoch++
       for (const { review, tenants } of groups.all()) {

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import { LiveCell } from "@effectmq/schemas/config/Live"
 import { settingsWith } from "@effectmq/schemas/config/Settings"
+import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "../src/admin/AdminApi.js"
@@ -45,6 +46,25 @@ describe("signing in", () => {
       expect((yield* post({ token: "wrong" })).status).toBe(401)
     }).pipe(Effect.provide(withToken))
   )
+
+  it.scoped("ends with the login that an authenticator of one's own has given, and is for the default tenant", () => {
+    const principal = { tenant: "default", user: "vera", superuser: false, expiresAtMs: Date.now() + 3_600_000 }
+    const own = Layer.effect(
+      Authenticator,
+      Effect.map(Authenticator, (inner) => ({ ...inner, authenticate: () => Effect.succeed(principal), holds: () => true }))
+    )
+    const server = AdminServer.layer({ host: "127.0.0.1", port: 0, token: "right", metrics: true })
+    return Effect.gen(function* () {
+      const vera = yield* signInAs("vera", "viewer")
+      expect((yield* api("/status", { headers: vera })).status).toBe(200)
+      principal.expiresAtMs = Date.now()
+      expect((yield* api("/status", { headers: vera })).status).toBe(401)
+      Object.assign(principal, { tenant: "shop", expiresAtMs: undefined })
+      expect((yield* post({ user: "vera", password: "hers in the shop" })).status).toBe(401)
+    }).pipe(
+      Effect.provide(AdminApi.layer.pipe(Layer.provideMerge(server), Layer.provide(own), Layer.provide(parts(settingsWith({})))))
+    )
+  })
 
   it.scoped("ends with the sign-out, another password, another role, and the user", () =>
     Effect.gen(function* () {

@@ -4,10 +4,8 @@
 import { DeliverWriter } from "../codec/DeliverWriter.js"
 import type { FieldsOf, MethodName } from "../codec/Methods.js"
 import { AmqpError } from "../codec/ReplyCode.js"
-import { sharedExchange } from "../exchanges/Route.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import type { Queue } from "../queue/Queue.js"
-import { patternOfFilter } from "../TopicMessage.js"
 import type { AmqpConnection } from "./AmqpConnection.js"
 import type { ChannelConsumer } from "./ChannelConsumer.js"
 import { Confirms } from "./Confirms.js"
@@ -115,11 +113,10 @@ export class Channel {
     const { ownTopic } = queue
     if (ownTopic !== undefined && rights.readOwnStream?.(ownTopic) === false)
       return connection.refused("read", `topic '${ownTopic}'`)
-    const filter = queue.mqttFilter?.()
-    const topic = filter === undefined ? queue.foreignTopic : undefined
-    if (topic !== undefined && rights.readStream?.(topic) === false) return connection.refused("read", `topic '${topic}'`)
-    if (filter === undefined || rights.readTopic(sharedExchange, patternOfFilter(filter))) return undefined
-    return connection.refused("read", `topic '${filter}'`)
+    const topic = queue.mqttFilter?.() ?? queue.foreignTopic
+    return topic !== undefined && rights.readStream?.(topic) === false
+      ? connection.refused("read", `topic '${topic}'`)
+      : undefined
   }
 
   /** Of the newest delivery, while tracing is on. */

@@ -29,7 +29,7 @@ export interface NameRights extends PublisherRights {
   /** By the rules for keys. They hold at the topic exchange that a client names, not at those behind it. */
   writeKey?(exchange: string, routingKey: string): boolean
   readKey?(exchange: string, bindingKey: string): boolean
-  /** May it read the topic of this name, as a Kafka client would? */
+  /** May it read the topic of this name, or one bound to this filter, as a Kafka client would? */
   readStream?(topic: string): boolean
   /** Of a topic that was created for its stream: false if a rule denies it in particular. */
   readOwnStream?(topic: string): boolean

@@ -23,7 +23,7 @@ const byRules = (tenant: string, before: ReadonlyArray<AclRule>, after: Readonly
   }))
 }
 
-export const aclChanges = ({ aclRules, tenants, users }: Delta): ReadonlyArray<RightsChange> => {
+export const aclChanges = ({ aclRules, tenants, topics, users }: Delta): ReadonlyArray<RightsChange> => {
   const changes: Array<RightsChange> = []
   for (const [tenant, rules] of aclRules.added) changes.push(...byRules(tenant, none, rules))
   for (const [tenant, rules] of aclRules.removed) changes.push(...byRules(tenant, rules, none))
@@ -33,6 +33,10 @@ export const aclChanges = ({ aclRules, tenants, users }: Delta): ReadonlyArray<R
   }
   for (const { before, after } of users.changed.values()) {
     if (before.superuser !== after.superuser) changes.push({ tenant: after.tenant, user: after.name })
+  }
+  // A bound topic is read by the right to its filter.
+  for (const { before, after } of topics.changed.values()) {
+    if (before.mqttFilter !== after.mqttFilter) changes.push({ tenant: after.tenant })
   }
   return changes
 }
