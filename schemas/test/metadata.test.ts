@@ -28,7 +28,7 @@ const allErrors = [...errors, ...laterErrors]
 
 /** The first frozen lines and those frozen later, each in a file of its own. */
 const goldenOf = (what: string): ReadonlyArray<string> =>
-  [1, 2, 3, 4, 5, 6, 7, 8, 9]
+  [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
     .map((file) => `metadata-${what}-${file}`)
     .filter((name) => existsSync(new URL(`../golden/${name}.jsonl`, import.meta.url)))
     .flatMap(golden)

@@ -92,6 +92,24 @@ const operatorPolicy: AmqpDefinition = {
   definition: "AAAAEAptYXgtbGVuZ3RoSQAAAAo="
 }
 
+const kafkaRule = {
+  tenant,
+  id: "k",
+  position: 10,
+  effect: "allow",
+  who: {},
+  action: "configure",
+  filter: "app-",
+  prefix: true,
+  operation: "delete"
+} as const
+const configs = {
+  tenant,
+  kind: "group",
+  name: "billing",
+  values: [{ key: "share.auto.offset.reset", value: "earliest" }]
+} as const
+
 export const events: ReadonlyArray<MetadataEvent> = [
   { _tag: "ClusterCreated", clusterId: "Qn3xkq9dS5-XqYl1h5o0dA", createdAtMs: atMs },
   { _tag: "NodeRegistered", ...node, registeredAtMs: atMs },
@@ -179,7 +197,9 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
     durability: "fsync",
     replicas: 2,
     owners: [1001]
-  }
+  },
+  { _tag: "AclPut", ...kafkaRule },
+  { _tag: "ConfigsPut", ...configs }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }
@@ -229,7 +249,9 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
   { _tag: "CreateTenant", ...stamp, tenant, quota: {}, defaultQueueType: "quorum" },
   { _tag: "ConfigureTenant", ...stamp, tenant, quota: {}, defaultQueueType: "classic" },
   { _tag: "ChangeGroups", ...stamp, groups: [shardGroup], locations: [location] },
-  { _tag: "CreateTopic", ...stamp, tenant, name: "t", replicas: 2, assignment: [[2, 1]] }
+  { _tag: "CreateTopic", ...stamp, tenant, name: "t", replicas: 2, assignment: [[2, 1]] },
+  { _tag: "PutAcl", ...stamp, ...kafkaRule },
+  { _tag: "ChangeConfigs", ...stamp, ...configs, removed: ["share.isolation.level"] }
 ]
 
 export const errors: ReadonlyArray<MetadataError> = [

@@ -5,7 +5,7 @@ import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { expect, it } from "vitest"
 import { isProduct, sources } from "./Tree.js"
 
-const noTopics = new Set(["__proto__", "__complete", "__esModule"])
+const noTopics = new Set(["__proto__", "__complete", "__esModule", "__cluster_metadata"])
 
 it("internal topics have reserved names", () => {
   const open = sources

@@ -37,7 +37,7 @@ const summaryOf = (user: User): UserSummary => ({
   name: user.name,
   superuser: user.superuser,
   hasPassword: user.passwordHash !== undefined,
-  hasScram: user.scram !== undefined,
+  hasScram: (user.scram ?? user.scram512) !== undefined,
   ...(user.role === undefined ? {} : { role: user.role }),
   updatedAtMs: user.updatedAtMs
 })

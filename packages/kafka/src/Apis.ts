@@ -2,21 +2,29 @@
  * Every API that is answered: one line each, in the order of the alphabet.
  */
 import type { Api } from "./Api.js"
+import { alterClientQuotas } from "./apis/AlterClientQuotas.js"
 import { alterConfigs } from "./apis/AlterConfigs.js"
 import { alterPartitionReassignments } from "./apis/AlterPartitionReassignments.js"
+import { alterUserScramCredentials } from "./apis/AlterUserScramCredentials.js"
 import { apiVersions } from "./apis/ApiVersions.js"
 import { consumerGroupDescribe } from "./apis/ConsumerGroupDescribe.js"
 import { consumerGroupHeartbeat } from "./apis/ConsumerGroupHeartbeat.js"
+import { createAcls } from "./apis/CreateAcls.js"
 import { createPartitions } from "./apis/CreatePartitions.js"
 import { createTopics } from "./apis/CreateTopics.js"
+import { deleteAcls } from "./apis/DeleteAcls.js"
 import { deleteGroups } from "./apis/DeleteGroups.js"
 import { deleteRecords } from "./apis/DeleteRecords.js"
 import { deleteTopics } from "./apis/DeleteTopics.js"
+import { describeAcls } from "./apis/DescribeAcls.js"
+import { describeClientQuotas } from "./apis/DescribeClientQuotas.js"
 import { describeCluster } from "./apis/DescribeCluster.js"
 import { describeConfigs } from "./apis/DescribeConfigs.js"
 import { describeGroups } from "./apis/DescribeGroups.js"
 import { describeLogDirs } from "./apis/DescribeLogDirs.js"
+import { describeQuorum } from "./apis/DescribeQuorum.js"
 import { describeTopicPartitions } from "./apis/DescribeTopicPartitions.js"
+import { describeUserScramCredentials } from "./apis/DescribeUserScramCredentials.js"
 import { electLeaders } from "./apis/ElectLeaders.js"
 import { fetch } from "./apis/Fetch.js"
 import { findCoordinator } from "./apis/FindCoordinator.js"
@@ -42,21 +50,29 @@ import { saslHandshake } from "./apis/SaslHandshake.js"
 import { syncGroup } from "./apis/SyncGroup.js"
 
 const all = [
+  alterClientQuotas,
   alterConfigs,
   alterPartitionReassignments,
+  alterUserScramCredentials,
   apiVersions,
   consumerGroupDescribe,
   consumerGroupHeartbeat,
+  createAcls,
   createPartitions,
   createTopics,
+  deleteAcls,
   deleteGroups,
   deleteRecords,
   deleteTopics,
+  describeAcls,
+  describeClientQuotas,
   describeCluster,
   describeConfigs,
   describeGroups,
   describeLogDirs,
+  describeQuorum,
   describeTopicPartitions,
+  describeUserScramCredentials,
   electLeaders,
   fetch,
   findCoordinator,

@@ -1,7 +1,9 @@
 /**
  * What a Kafka server does, with its defaults. Names in brackets are those of Kafka's own broker settings.
  */
+import type { StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { defaultTenant, type EngineName } from "@effectmq/schemas/Ids"
+import type * as Either from "effect/Either"
 import { defaultGroupLimits, type GroupCoordinatorLimits } from "./groups/GroupCoordinator.js"
 
 /** Where clients are told to connect; what is not given is as the client came. */
@@ -11,6 +13,13 @@ export interface AdvertisedAddress {
   /** For clients that came by TLS. */
   readonly tlsPort?: number | undefined
 }
+
+/** Judges a change of a key of `effectmq config` beside the `stored` ones; undefined unsets it. Left: why it cannot be made. */
+export type JudgeSetting = (
+  stored: Iterable<readonly [key: string, value: StoredValue]>,
+  key: string,
+  value: StoredValue | undefined
+) => Either.Either<unknown, string>
 
 export interface KafkaOptions {
   /** Of clients that do not name one. */

@@ -3,16 +3,27 @@
  */
 import { define } from "@effectmq/admin/Protocol"
 import { protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
+import { clashes, configuredNow, ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
+import { judgeChange } from "@effectmq/schemas/config/DynamicSettings"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import { ConsumerGroups } from "./admin/ConsumerGroups.js"
 import { kafkaAdmin } from "./admin/kafkaAdmin.js"
 import { kafkaOptions } from "./internal/KafkaSettings.js"
+import type { JudgeSetting } from "./KafkaOptions.js"
 import * as KafkaServer from "./KafkaServer.js"
 
 const limits = (settings: Settings) => protocolLimits(settings, settings["kafka.fetchBytesMax"])
+
+const judgeOf =
+  (settings: ServerSettingsService): JudgeSetting =>
+  (stored, key, value) =>
+    Either.mapLeft(judgeChange(configuredNow(settings), stored, clashes, key, value), (wrong) =>
+      wrong._tag === "ConfigError" ? wrong.message : `it is read when a node starts: ${wrong.reason}`
+    )
 
 export const protocol = define({
   name: "kafka",
@@ -21,7 +32,9 @@ export const protocol = define({
   limits,
   memoryBytes: (settings) => Math.max(settings["kafka.unfinishedRequests.bytesMax"], 2 * settings["kafka.maxRequestBytes"]),
   start: (live, listeners) =>
-    Effect.map(Layer.build(KafkaServer.layer({ kafka: live.map(kafkaOptions), listeners })), (context) => {
+    Effect.gen(function* () {
+      const judgeSetting = judgeOf(yield* ServerSettings)
+      const context = yield* Layer.build(KafkaServer.layer({ kafka: live.map(kafkaOptions), listeners, judgeSetting }))
       const server = Context.get(context, KafkaServer.KafkaServer)
       return { context: Context.add(context, ConsumerGroups, server), listeners: server.listeners, admin: kafkaAdmin(server) }
     })

@@ -4,6 +4,7 @@
  * `KafkaServer.layer(options)` listens; the topics that clients see are those of the metadata, and a partition is a shard. When its scope
  * ends, connections are closed: clients take that as a broker that goes away, and look for it again.
  */
+import * as Administration from "./internal/admin/Administration.js"
 import { advertise } from "./internal/advertise.js"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import type { Controller } from "@effectmq/metadata/Controller"
@@ -36,7 +37,7 @@ import { WireWriter } from "./codec/WireWriter.js"
 import type { GroupOperations } from "./groups/GroupOperations.js"
 import * as Groups from "./groups/Groups.js"
 import { KafkaConnection } from "./KafkaConnection.js"
-import { defaultKafkaOptions, type KafkaOptions, usualEngine } from "./KafkaOptions.js"
+import { defaultKafkaOptions, type JudgeSetting, type KafkaOptions, usualEngine } from "./KafkaOptions.js"
 import * as Login from "./Login.js"
 import { UnfinishedRequests } from "./UnfinishedRequests.js"
 import type { ServedApi, ServerContext } from "./ServerContext.js"
@@ -51,6 +52,8 @@ export interface KafkaServerOptions {
   readonly listeners: ReadonlyArray<KafkaListener>
   /** What is not given is as in `defaultKafkaOptions`. */
   readonly kafka?: Options<Partial<KafkaOptions>>
+  /** Given where `kafka` follows the settings in the metadata: admin clients may then change configs of brokers. */
+  readonly judgeSetting?: JudgeSetting
 }
 
 export interface KafkaServerService {
@@ -75,6 +78,7 @@ export const layer = (
 const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) => {
   const options = liveOf(given.kafka ?? {}).map((now): KafkaOptions => ({ ...defaultKafkaOptions, engine, ...now }))
   return Layer.scoped(KafkaServer, make(given.listeners)).pipe(
+    Layer.provide(Administration.layer(given.judgeSetting)),
     Layer.provide(Sasl.layer),
     Layer.provide(Login.layer),
     Layer.provide(Layer.provideMerge(Groups.layer(options), Layer.merge(TopicMaker.layer, Topics.layer(options.current)))),

@@ -19,6 +19,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { Broker } from "./Broker.js"
 import { Groups } from "./groups/Groups.js"
+import { ByteRates } from "./internal/admin/ByteRates.js"
 import type { Session } from "./Session.js"
 import { Topics } from "./topics/Topics.js"
 import { makePipeline } from "@effectmq/messaging/Pipeline"
@@ -61,6 +62,12 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
     const traces = yield* makeConsumerTraces
     const admitted = new Map<Session, ClientLogin>()
     const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
+    const byteRates =
+      metadata &&
+      new ByteRates(
+        () => metadata.image(),
+        () => performance.now()
+      )
 
     /** As with ACL rules: a right that was taken away is gone at once, one that was given holds from the next login. */
     const isSuperuser = ({ superuser, tenant, user }: Principal): boolean =>
@@ -127,6 +134,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
           principal,
           permissions: connected.permissions,
           rate: connected.rate,
+          takeBytes: byteRates?.of(principal),
           recordRules: messaging?.recordRules?.bind(messaging),
           pipeline,
           traces,

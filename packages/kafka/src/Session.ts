@@ -14,6 +14,7 @@ import type { FetchSet } from "./fetch/FetchSet.js"
 import type { TenantTopics } from "./topics/TenantTopics.js"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { ConsumerTraces } from "./internal/ConsumerTraces.js"
+import type { TakeBytes } from "./internal/admin/ByteRates.js"
 
 /** Whose connection it is, and what may be done there. */
 export interface Client {
@@ -25,6 +26,8 @@ export interface Client {
   readonly recordRules?: (() => PublishRules) | undefined
   readonly pipeline?: Pipeline | undefined
   readonly traces?: ConsumerTraces | undefined
+  /** Counts against its quotas. */
+  readonly takeBytes?: TakeBytes | undefined
   /** The topics of its tenant. */
   readonly topics: TenantTopics
   /** The consumer groups of its tenant. */

@@ -145,13 +145,13 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
   })
 
   it("a config without effect is taken, and named in the log once", async () => {
-    const passive = { name: "compression.type", value: "zstd" }
+    const passive = { name: "preallocate", value: "true" }
     expect(await alter("AlterConfigs", passive)).toBe(0)
     await alter("AlterConfigs", passive, { name: "flush.ms", value: "1" }, { name: "segment.ms", value: "1" })
     await world.createTopic("u", { durability: "os", settings: [{ key: "flush.messages", value: "1" }] })
     const named = () => logged.flatMap((line) => /^topic config (\S+)/.exec(line)?.[1] ?? [])
     await until(() => named().includes("flush.messages"))
-    expect(named()).toEqual(["compression.type", "flush.messages"])
+    expect(named()).toEqual(["preallocate", "flush.messages"])
   })
 
   it("CreateTopics, CreatePartitions and DeleteTopics change topics; DescribeTopicPartitions shows them by pages", async () => {

@@ -130,9 +130,9 @@ describe("configs", () => {
     expect((await create("c", { "max.compaction.lag.ms": "5", "min.compaction.lag.ms": "5" })).errorCode).toBe(0)
   })
 
-  it("of groups are refused with a reason", async () => {
-    const { results } = await client.call("DescribeConfigs", 4, { resources: [{ resourceType: 32, resourceName: "g" }] })
-    expect(results[0].errorMessage).toContain("only topics and brokers")
+  it("of loggers are refused with a reason", async () => {
+    const { results } = await client.call("DescribeConfigs", 4, { resources: [{ resourceType: 8, resourceName: "1" }] })
+    expect(results[0].errorMessage).toContain("only topics, groups and brokers")
   })
 })
 

@@ -56,6 +56,13 @@ const fieldsByTag: { readonly [Tag in MetadataCommandTag]: fc.Arbitrary<object> 
       { maxLength: 1 }
     )
   }),
+  ChangeConfigs: fc.record({
+    tenant: anyTenant,
+    kind: fc.constantFrom("group", "quota"),
+    name: anyName,
+    values: fc.array(fc.record({ key: fc.constantFrom("a", "b", ""), value: fc.constantFrom("1", "2") }), { maxLength: 2 }),
+    removed: fc.subarray(["a", "b"])
+  }),
   CreateTenant: fc.record({
     tenant: anyTenant,
     quota: fc.record({ connectionsMax: optional(anyLimit), subscriptionsMax: optional(anyLimit) })

@@ -5,7 +5,7 @@
  * change: a change of the rules holds from the next packet on. Superusers may do everything.
  */
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
-import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect, Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -19,6 +19,7 @@ import {
   AclRules,
   deliveredFilter,
   judgeName,
+  judgeOperation,
   judgeOtherSide,
   judgePublish,
   judgeSubscribe,
@@ -148,6 +149,11 @@ class AclPermissions implements Permissions {
     return !allowed
   }
 
+  operation(operation: AclOperation, name: string): boolean | undefined {
+    this.follow()
+    return this.superuser || judgeOperation(this.rules, operation, name)
+  }
+
   limitsKeys(): boolean {
     this.follow()
     return this.keyRules !== undefined
@@ -158,6 +164,7 @@ class AclPermissions implements Permissions {
     this.follow()
     const { allowedByDefault, rules, superuser } = this
     return {
+      operation: (operation, name) => superuser || judgeOperation(rules, operation, name),
       deniesTopic: (action, topic) => !superuser && !judgeOtherSide(rules, "topic", action, topic).allowed,
       deniesName: (action, name) => !superuser && !judgeOtherSide(rules, "name", action, name).allowed,
       publish: (topic, retain) => superuser || judgePublish(rules, publishedTopic(topic), retain, allowedByDefault).allowed,

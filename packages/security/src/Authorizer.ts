@@ -2,6 +2,7 @@
  * The port that says what a client may do. Synchronous, because it stands on the hot path: an adapter answers from memory.
  * Adapters: `AclAuthorizer.layer` (rules in metadata), `AclAuthorizer.layerAllowAll`.
  */
+import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import * as Context from "effect/Context"
 import type { Principal } from "./Authenticator.js"
 import type { FollowRights } from "./Rights.js"
@@ -27,7 +28,7 @@ export interface Permissions {
    * The same questions without a trace in audit log and metrics: of who lists what a client may see, nobody was refused anything.
    * Absent: `publish` and `subscribe` answer them.
    */
-  readonly quietly?: Pick<Permissions, "publish" | "subscribe" | "deniesName" | "deniesTopic">
+  readonly quietly?: Pick<Permissions, "publish" | "subscribe" | "deniesName" | "deniesTopic" | "operation">
   /** Of an exchange or a queue, by its name: publish is to write to it, subscribe to read from it. Absent: all is allowed. */
   name?(action: "publish" | "subscribe" | "configure", name: string): boolean
   /** Of a topic exchange: publish is to use the routing key, subscribe to bind with the key. Absent: all is allowed. */
@@ -41,6 +42,8 @@ export interface Permissions {
   deniesTopic?(action: "publish" | "subscribe", topic: string): boolean
   /** The same for the stream's queue. Absent: none is denied. */
   deniesName?(action: "publish" | "subscribe", name: string): boolean
+  /** What a rule for that operation of Kafka says of a topic or of `$groups/<id>`. undefined, or absent: there is no such rule. */
+  operation?(operation: AclOperation, name: string): boolean | undefined
 }
 
 export const deniesTopic = (permissions: Permissions, action: "publish" | "subscribe", topic: string): boolean =>

@@ -270,8 +270,9 @@ export const make = (given: Options<PasswordHashOptions> = {}): PasswordHashServ
         if (prepared === undefined) return Effect.succeed(false)
         const salt = Buffer.from(verifier.salt, "base64")
         const expected = Buffer.from(verifier.storedKey, "base64")
-        return Effect.map(bounded(saltedPassword(prepared, salt, verifier.iterations)), (salted) => {
-          const { storedKey } = keysOf("sha256", salted)
+        const hash = expected.length === digestBytes.sha512 ? "sha512" : "sha256"
+        return Effect.map(bounded(saltedPassword(prepared, salt, verifier.iterations, hash)), (salted) => {
+          const { storedKey } = keysOf(hash, salted)
           return storedKey.length === expected.length && timingSafeEqual(storedKey, expected)
         })
       }),

@@ -3,6 +3,7 @@
  */
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import { deniesTopic, type Permissions } from "./Authorizer.js"
+import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 
 type Action = "publish" | "subscribe"
 
@@ -35,6 +36,10 @@ export class RecordingPermissions implements Permissions {
 
   key(action: Action, exchange: string, key: string): boolean {
     return (this.inner.key?.(action, exchange, key) ?? true) && this.record(action, "key", exchange, key)
+  }
+
+  operation(operation: AclOperation, name: string): boolean | undefined {
+    return this.inner.operation?.(operation, name)
   }
 
   limitsKeys(): boolean {

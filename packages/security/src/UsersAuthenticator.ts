@@ -197,10 +197,11 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
     const byPassword = (tenant: string, name: string, password: Uint8Array) =>
       Effect.gen(function* () {
         const user = userOf(metadata.image(), tenant, name)
+        const scram = user?.scram ?? user?.scram512
         const right = yield* user?.passwordHash !== undefined
           ? passwords.verify(password, user.passwordHash)
-          : user?.scram !== undefined
-            ? Effect.zipRight(passwords.verifyNobody(password), passwords.verifyScram(password, user.scram))
+          : scram !== undefined
+            ? Effect.zipRight(passwords.verifyNobody(password), passwords.verifyScram(password, scram))
             : passwords.verifyNobody(password)
         // Read again: the user may have gone while the password was checked.
         const now = userOf(metadata.image(), tenant, name)

@@ -8,6 +8,7 @@ import {
   batchLayout,
   batchRecordCount,
   batchSizeBytes,
+  type Compression,
   sealBatch
 } from "@effectmq/schemas/record/RecordBatch"
 import { codecOf } from "./internal/Codecs.js"
@@ -63,11 +64,18 @@ export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Arra
     ? batch
     : withRecords(batch, unpackRecords(batch, unpackedInlineBytesMax) ?? (await unpackRecordsAsync(batch)))
 
-/** The batch with as many other records, compressed as it was. */
-export const repackBatch = async (batch: Uint8Array, records: Buffer): Promise<Buffer> => {
-  const compression = batchCompression(batch)
-  const packed = compression === "none" ? records : await codecOf(compression).pack(records)
+const codecNumbers: ReadonlyArray<Compression> = ["none", "gzip", "snappy", "lz4", "zstd"]
+
+/** The batch with as many other records, by default compressed as it was. */
+export const repackBatch = async (
+  batch: Uint8Array,
+  records: Buffer,
+  compression: Compression = batchCompression(batch),
+  level?: number
+): Promise<Buffer> => {
+  const packed = compression === "none" ? records : await codecOf(compression).pack(records, level)
   const changed = Buffer.concat([batch.subarray(0, batchHeaderSizeBytes), packed])
+  changed[batchLayout.attributes + 1] = (changed[batchLayout.attributes + 1] & ~7) | codecNumbers.indexOf(compression)
   sealBatch(changed, 0, changed.length, batchRecordCount(batch))
   return changed
 }

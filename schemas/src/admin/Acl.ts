@@ -27,7 +27,9 @@ export const PutAclBody = Schema.Struct({
   /** For exchanges and queues of these names instead of topics: a regular expression. */
   names: Schema.optional(Schema.String),
   /** With `names`: for these routing and binding keys of topic exchanges instead: a regular expression. */
-  keys: Schema.optional(Schema.String)
+  keys: Schema.optional(Schema.String),
+  prefix: AclRule.fields.prefix,
+  operation: AclRule.fields.operation
 })
 export type PutAclBody = typeof PutAclBody.Type
 

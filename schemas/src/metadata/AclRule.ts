@@ -17,6 +17,21 @@ export type AclWho = typeof AclWho.Type
 export const AclAction = Schema.Literal("publish", "subscribe", "configure", "all")
 export type AclAction = typeof AclAction.Type
 
+/** The operations of Kafka's ACLs. */
+export const AclOperation = Schema.Literal(
+  "all",
+  "read",
+  "write",
+  "create",
+  "delete",
+  "alter",
+  "describe",
+  "describe-configs",
+  "alter-configs",
+  "idempotent-write"
+)
+export type AclOperation = typeof AclOperation.Type
+
 export const AclRule = Schema.Struct({
   tenant: Schema.String,
   id: Schema.String,
@@ -37,6 +52,10 @@ export const AclRule = Schema.Struct({
    * Set, with `names`: the rule is only for the routing keys (publish) and binding keys (subscribe) of those topic exchanges that this
    * regular expression finds. `{username}`, `{vhost}` and `{client_id}` stand for plain text.
    */
-  keys: Schema.optional(Schema.String)
+  keys: Schema.optional(Schema.String),
+  /** True: `filter` is plain text, and the rule is for every topic that begins with it. */
+  prefix: Schema.optional(Schema.Boolean),
+  /** Set: beside its action, the rule decides this operation of Kafka clients on the topics and groups that its filter names. */
+  operation: Schema.optional(AclOperation)
 })
 export type AclRule = typeof AclRule.Type

@@ -50,8 +50,11 @@ interface AclLike {
   readonly action: string
   readonly names?: unknown
   readonly keys?: unknown
+  readonly prefix?: unknown
+  readonly operation?: unknown
 }
-const acl = kind<AclLike>([firstRelease, "0.3.0", "0.5.0"], ({ action, keys, names }) => {
+const acl = kind<AclLike>([firstRelease, "0.3.0", "0.5.0", "0.6.0"], ({ action, keys, names, operation, prefix }) => {
+  if (operation !== undefined || prefix !== undefined) return 4
   if (keys !== undefined) return 3
   return names === undefined && action !== "configure" ? 1 : 2
 })
@@ -95,6 +98,8 @@ const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   PutUser: user,
   AclPut: acl,
   PutAcl: acl,
+  ConfigsPut: kind(["0.6.0"], () => 1),
+  ChangeConfigs: kind(["0.6.0"], () => 1),
   AmqpPut: amqpPut,
   AmqpDeleted: amqp,
   ChangeAmqp: amqpChange,

@@ -8,6 +8,7 @@ import { EngineName } from "../Ids.js"
 import { AclRule } from "./AclRule.js"
 import { AmqpDefinition } from "./AmqpDefinition.js"
 import { BanKind, banFields } from "./Ban.js"
+import { Configs } from "./Configs.js"
 import type { DoneReply, PutReply, TopicReply } from "./MetadataReply.js"
 import { nodeFields } from "./Node.js"
 import { AclEffect, defaultQueueType, TenantQuota } from "./Tenant.js"
@@ -124,6 +125,9 @@ export const ChangeAmqp = command("ChangeAmqp", {
   deleted: Schema.Array(Schema.String)
 })
 
+/** Sets `values` and removes the keys `removed`; the others stay. */
+export const ChangeConfigs = command("ChangeConfigs", { ...Configs.fields, removed: Schema.Array(Schema.String) })
+
 /** Value of a dynamic configuration key; what keys exist is the business of who reads them. */
 export const ConfigValue = Schema.Union(Schema.String, Schema.Finite, Schema.Boolean)
 export type ConfigValue = typeof ConfigValue.Type
@@ -153,6 +157,7 @@ export const MetadataCommand = Schema.Union(
   PutBan,
   DeleteBan,
   ChangeAmqp,
+  ChangeConfigs,
   SetConfig,
   UnsetConfig
 )

@@ -8,6 +8,7 @@ import { EngineName } from "../Ids.js"
 import { AclRule } from "./AclRule.js"
 import { AmqpDefinition } from "./AmqpDefinition.js"
 import { Ban, BanKind } from "./Ban.js"
+import { Configs } from "./Configs.js"
 import { ConfigValue } from "./MetadataCommand.js"
 import { MetadataReply } from "./MetadataReply.js"
 import { Node } from "./Node.js"
@@ -62,6 +63,9 @@ export const AmqpPut = event("AmqpPut", { tenant, definition: AmqpDefinition })
 /** `key`: as `amqpDefinitionKey` says it. */
 export const AmqpDeleted = event("AmqpDeleted", { tenant, key: Schema.String })
 
+/** Without values the entry is gone. */
+export const ConfigsPut = event("ConfigsPut", Configs.fields)
+
 export const ConfigSet = event("ConfigSet", { key: Schema.String, value: ConfigValue })
 export const ConfigUnset = event("ConfigUnset", { key: Schema.String })
 
@@ -96,6 +100,7 @@ export const MetadataEvent = Schema.Union(
   BanDeleted,
   AmqpPut,
   AmqpDeleted,
+  ConfigsPut,
   ConfigSet,
   ConfigUnset,
   CommandApplied

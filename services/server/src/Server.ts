@@ -84,7 +84,7 @@ export type Replaced = Layer.Layer<
 export type ServerProtocol = Protocol<
   never,
   { readonly message: string },
-  Layer.Layer.Context<Replaced> | Messaging.Messaging | Network.Network | NodeState.NodeState
+  Layer.Layer.Context<Replaced> | Messaging.Messaging | Network.Network | NodeState.NodeState | ServerSettings
 >
 
 const common = (serverSettings: ServerSettingsService) =>

@@ -24,7 +24,7 @@ export const runTool = async (mainClass: string, args: ReadonlyArray<string>, in
   return (await running).stdout
 }
 
-export const startKafka = async () => {
+export const startKafka = async (more: ReadonlyArray<string> = []) => {
   const [port, controllerPort] = [await freePort(), await freePort()]
   const { stop } = await startPeer("kafka", async (folder) => {
     const file = join(folder, "server.properties")
@@ -47,7 +47,7 @@ export const startKafka = async () => {
       "group.consumer.assignor.offload.enable=false",
       "group.initial.rebalance.delay.ms=0"
     ]
-    writeFileSync(file, properties.join("\n"))
+    writeFileSync(file, [...properties, ...more].join("\n"))
     await runTool("kafka.tools.StorageTool", ["format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", file])
     return { command: "java", args: [...javaArguments(), "kafka.Kafka", file], isReady: () => isListening(port) }
   })

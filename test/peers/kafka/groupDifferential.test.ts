@@ -1,5 +1,5 @@
 /**
- * The same seeded heartbeats, joins and commits go to Apache Kafka and to EffectMQ. Members use the range assignor, which leaves no choice.
+ * The same seeded requests of groups and of admin clients go to Apache Kafka and to EffectMQ. Members use the range assignor, which leaves no choice.
  */
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { afterAll, beforeAll, expect, it } from "vitest"
@@ -8,16 +8,20 @@ import type { Fields, RawKafkaClient } from "../../conformance/RawKafkaClient.js
 import { startEffectMq, startKafka } from "./KafkaPeer.js"
 import { mapFields, Runner } from "./Runner.js"
 
+const authorizer = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"]
+
 const brokers: Array<{ readonly port: number; readonly stop: () => Promise<void> }> = []
+const runnersByClient = new Map<RawKafkaClient, Runner>()
 let clients: ReadonlyArray<RawKafkaClient> = []
 beforeAll(async () => {
-  brokers.push(...(await Promise.all([startKafka(), startEffectMq()])))
+  brokers.push(...(await Promise.all([startKafka(authorizer), startEffectMq()])))
   clients = await Promise.all(
     brokers.map(async ({ port }) => {
       const runner = await Runner.open(port)
       const topics = ["a", "b"].map((name) => ({ name, numPartitions: 5, replicationFactor: 1 }))
       await runner.client.call("CreateTopics", 7, { topics, timeoutMs: 30_000 })
       await runner.settle()
+      runnersByClient.set(runner.client, runner)
       return runner.client
     })
   )
@@ -43,7 +47,12 @@ const recorder = async (client: RawKafkaClient) => {
     lines.push(`${api} ${JSON.stringify(plain(request))} -> ${JSON.stringify(plain(answer))}`.replaceAll(/[\\"]/g, ""))
     return answer
   }
-  return { call, lines, idOf: (name: string) => [...nameById].find(([, one]) => one === name)?.[0] }
+  return {
+    call,
+    lines,
+    settle: () => runnersByClient.get(client)?.settle(),
+    idOf: (name: string) => [...nameById].find(([, one]) => one === name)?.[0]
+  }
 }
 
 const expectTheSame = async (script: (broker: Awaited<ReturnType<typeof recorder>>) => Promise<void>) => {
@@ -139,4 +148,67 @@ it("malformed heartbeats, and requests for a group of another type", () =>
     await call("Heartbeat", 4, { groupId: "checked", memberId: "m", generationId: 2 })
     await call("LeaveGroup", 5, { groupId: "checked", members: [{ groupInstanceId: "i" }] })
     await call("DeleteGroups", 2, { groupsNames: ["checked"] })
+  }))
+
+it("ACLs are created, matched by filters and deleted", () =>
+  expectTheSame(async ({ call, settle }) => {
+    const random = new SeededRandom(1)
+    const oneOf = <A>(...choices: ReadonlyArray<A>) => choices[below(random, choices.length)]
+    const filter = () => ({
+      resourceTypeFilter: oneOf(1, 2, 3),
+      resourceNameFilter: oneOf(null, "*", "a", "ab", "abc"),
+      patternTypeFilter: oneOf(1, 2, 3, 4),
+      principalFilter: oneOf(null, null, "User:a", "User:*"),
+      hostFilter: oneOf(null, null, "*"),
+      operation: oneOf(1, 1, 2, 3),
+      permissionType: oneOf(1, 1, 2, 3)
+    })
+    for (let round = 0; round < 5; round++) {
+      const creations = Array.from({ length: 20 }, () => ({
+        resourceType: oneOf(2, 3),
+        resourceName: oneOf("a", "ab", "b"),
+        resourcePatternType: oneOf(3, 4),
+        ...oneOf({}, {}, { resourceName: "*", resourcePatternType: 3 }),
+        principal: oneOf("User:a", "User:b", "User:*"),
+        host: oneOf("*", "10.0.0.1"),
+        operation: oneOf(2, 3, 6, 8, 11),
+        permissionType: oneOf(2, 3)
+      }))
+      await call("CreateAcls", 3, { creations })
+      await settle()
+      for (let asked = 0; asked < 20; asked++) await call("DescribeAcls", 3, filter())
+      await call("DeleteAcls", 3, { filters: [filter(), filter()] })
+    }
+  }))
+
+it("quotas are set, matched by filters and removed", () =>
+  expectTheSame(async ({ call, settle }) => {
+    const part = (entityType: string) => [[], ...["q", null].map((entityName) => [{ entityType, entityName }])]
+    const entities = part("user").flatMap((user) => part("client-id").map((client) => [...user, ...client]))
+    const alter = (value: number, remove = false) =>
+      call("AlterClientQuotas", 1, {
+        entries: entities.map((entity) => ({ entity, ops: [{ key: "producer_byte_rate", value, remove }] }))
+      })
+    for (const value of [0, 1.5, 1_000_000]) await alter(value)
+    await settle()
+    const matches = (entityType: string) => [
+      [],
+      ...[0, 1, 2].map((matchType) => [{ entityType, matchType, match: matchType === 0 ? "q" : null }])
+    ]
+    for (const user of matches("user")) {
+      for (const client of matches("client-id")) {
+        for (const strict of [false, true]) await call("DescribeClientQuotas", 1, { components: [...user, ...client], strict })
+      }
+    }
+    await alter(0, true)
+  }))
+
+it("SCRAM credentials that cannot be stored are refused", () =>
+  expectTheSame(async ({ call }) => {
+    const usual = { name: "u", mechanism: 1, iterations: 4096, salt: Buffer.alloc(8), saltedPassword: Buffer.alloc(32) }
+    for (const wrong of [{ name: "" }, { mechanism: 0 }, { iterations: 4095 }, { iterations: 16_385 }]) {
+      await call("AlterUserScramCredentials", 0, { upsertions: [{ ...usual, ...wrong }] })
+    }
+    await call("AlterUserScramCredentials", 0, { deletions: [usual] })
+    await call("DescribeUserScramCredentials", 0, { users: [{ name: "u" }, { name: "v" }, { name: "v" }] })
   }))

@@ -53,11 +53,6 @@ export const knownDifferences: ReadonlyArray<Known> = [
     when: (_, { request }) => JSON.stringify(request).includes('""')
   },
   {
-    documented: "configs of groups",
-    path: /^DescribeGroups.*authorizedOperations$/,
-    when: ({ kafka, ours }) => kafka - ours === 3 << 10
-  },
-  {
     documented: "spelling of configs",
     path: /^CreateTopics.*value$/,
     when: ({ kafka, ours }) => Number(kafka) === Number(ours) || kafka.toLowerCase().replaceAll(" ", "") === ours

@@ -33,7 +33,7 @@ const configValues: Readonly<Record<string, ReadonlyArray<string>>> = {
   "max.compaction.lag.ms": [longMax, "800000000", "0"],
   "min.cleanable.dirty.ratio": ["0.5", "1", ".010", "1.1", "NaNa"],
   "min.insync.replicas": ["1", "0"],
-  "compression.type": ["producer", "brotli"],
+  "compression.type": ["producer", "brotli", "gzip", "uncompressed"],
   "index.interval.bytes": ["4096", "4294967296"],
   "unclean.leader.election.enable": ["false", "TRUE", "yes"],
   "no.such.config": ["1"]

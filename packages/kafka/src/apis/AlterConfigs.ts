@@ -1,5 +1,5 @@
 /**
- * AlterConfigs: sets all configs of a topic anew; one that is not named goes back to its default.
+ * AlterConfigs: sets all configs of a topic, a group or the brokers anew; one that is not named goes back to its default.
  */
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
@@ -10,6 +10,8 @@ import { answerList } from "../internal/answerList.js"
 import { alterTopic } from "../topics/alterTopic.js"
 import { isForeign, withConfigs } from "../topics/topicConfigs.js"
 import { TopicMaker } from "../topics/TopicMaker.js"
+import { resourceConfigs } from "../internal/admin/resourceConfigs.js"
+import { resource } from "../topics/describeConfigs.js"
 
 const table = new ApiTable({
   key: 33,
@@ -43,12 +45,16 @@ export const alterConfigs = api(
   Effect.gen(function* () {
     const { options } = yield* Broker
     const alter = alterTopic(yield* TopicMaker, options)
+    const others = yield* resourceConfigs
 
     const handler: Handler<typeof table> = (request, call) => {
-      const each = alter(request, call, ({ configs }, before) =>
+      const altered = alter(request, call, ({ configs }, before) =>
         // What is not Kafka's own is not changed by who does not know it.
         withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs)
       )
+      const how = { isWhole: true, validateOnly: request.validateOnly }
+      const each = (wanted: (typeof request.resources)[number]) =>
+        wanted.resourceType === resource.topic ? altered(wanted) : others.alter(wanted, how, call)
       return answerList(call, table, { field: "responses", rest: {}, items: request.resources, each })
     }
     return handler

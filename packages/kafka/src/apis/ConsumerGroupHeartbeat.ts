@@ -2,6 +2,7 @@
  * ConsumerGroupHeartbeat: a member joins, stays or leaves, says what it owns, and is told what it should own (KIP-848).
  */
 import { randomUUID } from "node:crypto"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -10,7 +11,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { memberEpochs } from "../internal/groups/core/Heartbeat.js"
 import { isPartitionIndex, partitionKey } from "../internal/groups/core/PartitionKey.js"
-import { memberTimes } from "../internal/groups/groupConfigs.js"
+import { groupTexts, memberTimes } from "../internal/groups/groupConfigs.js"
 import {
   accessRefusal,
   answerHeartbeat,
@@ -70,14 +71,16 @@ const matchedNamesOf = ({ groupId, memberEpoch, memberId, subscribedTopicRegex }
 
 export const consumerGroupHeartbeat = api(
   table,
-  Effect.map(
+  Effect.zipWith(
     Broker,
-    (broker): Handler<typeof table> =>
+    Metadata,
+    ({ options }, metadata): Handler<typeof table> =>
       (request, call) => {
         const { groupId, memberEpoch, rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex } = request
         const refused = accessRefusal(call, groupId, subscribedTopicNames)
         if (refused !== undefined) return refused
-        const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(broker, call.client, groupId, "consumer")
+        const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
+        const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "consumer")
         const needsId = call.version === 0 && request.memberId === "" && memberEpoch === memberEpochs.join
         const hasSubscription = subscribedTopicNames !== null || subscribedTopicRegex !== null
         return Effect.matchEffect(matchedNamesOf(request, call), {

@@ -8,7 +8,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string } from "../codec/Field.js"
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
-import { managersOnly } from "../topics/rights.js"
+import { mayManage, noRightTo } from "../topics/rights.js"
 import { errorCodeOf, partitionsMax, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
@@ -52,8 +52,8 @@ export const createPartitions = api(
       const answer = (errorCode: number, errorMessage: string | null = null): Result => ({ name, errorCode, errorMessage })
       const refuse = (errorCode: number, message: string | null = null) => Effect.succeed(answer(errorCode, message))
       const topic = client.topics.get(name)
-      if (!client.isManager()) return refuse(ErrorCode.topicAuthorizationFailed, managersOnly)
-      if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition)
+      if (!mayManage(client, "alter", name)) return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("alter"))
+      if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, "there is no such topic")
       if (count <= topic.partitions || count > partitionsMax) {
         const message = `topic ${name} has ${topic.partitions} partitions: there can be more, up to ${partitionsMax}`
         return refuse(ErrorCode.invalidPartitions, message)

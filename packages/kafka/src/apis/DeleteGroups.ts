@@ -23,7 +23,7 @@ const groupsAtOnce = 64
 
 const remove = (groupId: string, { client }: Call): Effect.Effect<number> =>
   Effect.async((resume) => {
-    const refusal = groupProblem(client, groupId)
+    const refusal = groupProblem(client, groupId, "delete")
     if (refusal !== undefined) return resume(Effect.succeed(refusal))
     const problem = client.groups.remove(groupId, (error) => {
       resume(Effect.succeed(error === undefined ? ErrorCode.none : ErrorCode.coordinatorNotAvailable))

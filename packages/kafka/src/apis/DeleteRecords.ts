@@ -7,8 +7,10 @@ import { type Call, type Handler, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
+import { logged } from "../internal/logged.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
+import { mayManage, noRightTo } from "../topics/rights.js"
 
 const table = new ApiTable({
   key: 21,
@@ -44,20 +46,24 @@ type PartitionAnswer = ResponseOf<typeof table>["topics"][number]["partitions"][
 /** Up to the last record that can be read. */
 const all = -1
 
-const trim = (name: string, { offset, partitionIndex }: Wanted, { client }: Call): Effect.Effect<PartitionAnswer> => {
-  const refuse = (errorCode: number) => Effect.succeed({ partitionIndex, lowWatermark: -1, errorCode })
+const trim = (name: string, { offset, partitionIndex }: Wanted, call: Call): Effect.Effect<PartitionAnswer> => {
+  const { client } = call
+  // The answer has no field for a reason.
+  const refuse = (errorCode: number, errorMessage?: string): Effect.Effect<PartitionAnswer> =>
+    Effect.succeed(logged(call, table, { name, partitionIndex, lowWatermark: -1, errorCode, errorMessage }))
   const topic = client.topics.get(name)
-  if (!client.isManager()) return refuse(ErrorCode.topicAuthorizationFailed)
+  if (!mayManage(client, "delete", name)) return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("delete"))
   if (topic === undefined || partitionIndex < 0 || partitionIndex >= topic.partitions) {
     return refuse(ErrorCode.unknownTopicOrPartition)
   }
   if (!client.topics.leads(topic, partitionIndex)) return refuse(ErrorCode.notLeaderOrFollower)
   // Its newest records are what it is there for.
-  if (compacts(topic.cleanup) && !retains(topic.cleanup)) return refuse(ErrorCode.policyViolation)
+  if (compacts(topic.cleanup) && !retains(topic.cleanup)) return refuse(ErrorCode.policyViolation, "the topic is only compacted")
   return client.topics.open(topic, partitionIndex).pipe(
     Effect.flatMap(({ shard }) => {
       const before = offset === all ? shard.committedOffset() : offset
-      if (before < 0 || before > shard.committedOffset()) return refuse(ErrorCode.offsetOutOfRange)
+      if (before < 0 || before > shard.committedOffset())
+        return refuse(ErrorCode.offsetOutOfRange, "the partition has no such offset")
       return Effect.map(shard.trim(before), () => ({
         partitionIndex,
         lowWatermark: shard.startOffset(),

@@ -9,7 +9,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, nullable, nullableSince, optional, since, string, uuid, zeroUuid } from "../codec/Field.js"
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
-import { managersOnly } from "../topics/rights.js"
+import { mayManage, noRightTo } from "../topics/rights.js"
 import { errorCodeOf, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
@@ -52,9 +52,12 @@ export const deleteTopics = api(
         errorMessage
       })
       if (topic === undefined) {
-        return Effect.succeed(answer(named.name === null ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition))
+        return Effect.succeed(
+          answer(named.name === null ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition, "there is no such topic")
+        )
       }
-      if (!client.isManager()) return Effect.succeed(answer(ErrorCode.topicAuthorizationFailed, managersOnly))
+      if (!mayManage(client, "delete", topic.name))
+        return Effect.succeed(answer(ErrorCode.topicAuthorizationFailed, noRightTo("delete")))
       return maker.delete(topic).pipe(
         Effect.zipRight(client.topics.removeStored(topic)),
         Effect.match({

@@ -1,5 +1,5 @@
 /**
- * DescribeConfigs: the configs of topics, and what this broker is set to.
+ * DescribeConfigs: the configs of topics and groups, and what this broker is set to.
  */
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
@@ -7,10 +7,11 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
+import { resourceConfigs } from "../internal/admin/resourceConfigs.js"
 import { answerList } from "../internal/answerList.js"
 import { missingTopicCode } from "../internal/missingTopicCode.js"
-import { resource, type ShownConfig, showBrokerConfigs, showTopicConfigs, source } from "../topics/describeConfigs.js"
-import { managersOnly, maySee } from "../topics/rights.js"
+import { resource, type ShownConfig, showTopicConfigs, source } from "../topics/describeConfigs.js"
+import { maySee } from "../topics/rights.js"
 
 const table = new ApiTable({
   key: 32,
@@ -65,24 +66,18 @@ const refusal = (errorCode: number, errorMessage: string): Refusal => ({ errorCo
 
 export const describeConfigs = api(
   table,
-  Effect.map(Broker, ({ nodeId, options }): Handler<typeof table> => {
-    const configsOf = ({ resourceName, resourceType }: Wanted, { client }: Call): ReadonlyArray<ShownConfig> | Refusal => {
-      if (resourceType === resource.topic) {
-        const topic = client.topics.get(resourceName)
-        if (topic === undefined || !maySee(client, topic)) {
-          return refusal(missingTopicCode(resourceName), "there is no such topic")
-        }
-        return showTopicConfigs(topic, options.current)
-      }
-      if (resourceType !== resource.broker) {
-        return refusal(ErrorCode.invalidRequest, "only topics and brokers have configs here: see effectmq config")
-      }
-      if (!client.isManager()) return refusal(ErrorCode.clusterAuthorizationFailed, managersOnly)
-      // "" asks for the defaults of all brokers, which are set elsewhere.
-      if (resourceName === "") return []
-      return resourceName === String(nodeId)
-        ? showBrokerConfigs(options.current)
-        : refusal(ErrorCode.invalidRequest, `this is broker ${nodeId}`)
+  Effect.zipWith(Broker, resourceConfigs, ({ options }, others): Handler<typeof table> => {
+    const configsOf = (wanted: Wanted, call: Call): ReadonlyArray<ShownConfig> | Refusal => {
+      if (wanted.resourceType !== resource.topic) return others.show(wanted, call)
+      const { client } = call
+      const name = wanted.resourceName
+      const ruling =
+        client.permissions.operation?.("describe-configs", name) ?? (client.permissions.operation?.("alter-configs", name) || undefined)
+      if (ruling === false) return refusal(ErrorCode.topicAuthorizationFailed, "a rule denies describe-configs")
+      const topic = client.topics.get(name)
+      if (topic === undefined || !(ruling ?? maySee(client, topic)))
+        return refusal(missingTopicCode(name), "there is no such topic")
+      return showTopicConfigs(topic, options.current)
     }
 
     return ({ includeDocumentation, includeSynonyms, resources }, call) =>

@@ -7,7 +7,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, bytes, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { metadataOf } from "../groups/core/GroupMembers.js"
 import { noBytes } from "../groups/core/GroupMessages.js"
-import { groupOperations, groupProblem } from "../groups/groupRights.js"
+import { groupOperationsOf, groupProblem } from "../groups/groupRights.js"
 import { groupStateName } from "../groups/groupStateName.js"
 import { answerList } from "../internal/answerList.js"
 import { notAsked } from "../topics/authorizedOperations.js"
@@ -45,7 +45,7 @@ type GroupAnswer = ResponseOf<typeof table>["groups"][number]
 const nothing = { groupState: "", protocolType: "", protocolData: "", members: [] }
 
 const describe = (groupId: string, { client, version }: Call): GroupAnswer => {
-  const problem = groupProblem(client, groupId)
+  const problem = groupProblem(client, groupId, "describe")
   if (problem !== undefined) return { errorCode: problem, groupId, ...nothing }
   const found = client.groups.group(groupId)
   const group = found?.modern === undefined ? found?.classic : undefined
@@ -80,7 +80,9 @@ const describe = (groupId: string, { client, version }: Call): GroupAnswer => {
 }
 
 export const describeGroups = plainApi(table, ({ groups, includeAuthorizedOperations }, call) => {
-  const authorizedOperations = includeAuthorizedOperations ? groupOperations : notAsked
-  const each = (groupId: string) => ({ ...describe(groupId, call), authorizedOperations })
+  const each = (groupId: string) => ({
+    ...describe(groupId, call),
+    authorizedOperations: includeAuthorizedOperations ? groupOperationsOf(call.client, groupId) : notAsked
+  })
   return answerList(call, table, { field: "groups", rest: {}, items: groups, each })
 })

@@ -35,6 +35,7 @@ import { type FetchEntry, FetchSet } from "../fetch/FetchSet.js"
 import type { EntryRead } from "../fetch/readEntry.js"
 import { type Collected, collectReads } from "../internal/collectReads.js"
 import { traceFetch } from "../internal/observeConsumer.js"
+import { throttleReading } from "../internal/throttleReading.js"
 import { charge, nextTurn } from "../internal/turns.js"
 
 const table = new ApiTable({
@@ -223,7 +224,7 @@ const poll = Effect.fnUntraced(function* (
     if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
       sent.value += recordsIn(collected)
       traceFetch(call, collected)
-      return answer(set, collected, isFull)
+      return { ...answer(set, collected, isFull), throttleTimeMs: throttleReading(call, collected.sizeBytes) }
     }
     collected.readByEntry.clear()
     yield* set.hasChanged ? charge(call) : wait(set, leftMs)

@@ -7,7 +7,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { mayUseGroup } from "../groups/groupRights.js"
+import { mayDoWithGroup } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
 
 const table = new ApiTable({
@@ -64,7 +64,7 @@ export const findCoordinator = api(
         if (keyType !== groupKey) {
           return refused(key, ErrorCode.unsupportedVersion, "this broker has no coordinator for anything but groups")
         }
-        if (!mayUseGroup(client, key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
+        if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
         const nodeId = broker.coordinatorOf(client.principal.tenant, key)
         const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
         if (found === undefined) {

@@ -1,14 +1,14 @@
 /**
- * IncrementalAlterConfigs: changes single configs of a topic.
+ * IncrementalAlterConfigs: changes single configs of a topic, a group or the brokers.
  */
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
-import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
-import { ErrorCode } from "../codec/ErrorCode.js"
+import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { resourceConfigs } from "../internal/admin/resourceConfigs.js"
 import { answerList } from "../internal/answerList.js"
-import { alterTopic, changedText, operation } from "../topics/alterTopic.js"
+import { alterTopic, changedText } from "../topics/alterTopic.js"
 import { resource } from "../topics/describeConfigs.js"
 import { withConfigs } from "../topics/topicConfigs.js"
 import { TopicMaker } from "../topics/TopicMaker.js"
@@ -41,15 +41,12 @@ const table = new ApiTable({
   }
 })
 
-/** A broker has no dynamic configs, so removing some is done already. kafka-reassign-partitions clears its throttles this way. */
-const clearsBroker = ({ configs, resourceType }: RequestOf<typeof table>["resources"][number]): boolean =>
-  resourceType === resource.broker && configs.every(({ configOperation }) => configOperation === operation.delete)
-
 export const incrementalAlterConfigs = api(
   table,
   Effect.gen(function* () {
     const { options } = yield* Broker
     const alter = alterTopic(yield* TopicMaker, options)
+    const others = yield* resourceConfigs
 
     const handler: Handler<typeof table> = (request, call) => {
       const altered = alter(request, call, ({ configs }, before) => {
@@ -66,7 +63,9 @@ export const incrementalAlterConfigs = api(
         rest: {},
         items: request.resources,
         each: (wanted) =>
-          clearsBroker(wanted) && call.client.isManager() ? { ...wanted, errorCode: ErrorCode.none } : altered(wanted)
+          wanted.resourceType === resource.topic
+            ? altered(wanted)
+            : others.alter(wanted, { isWhole: false, validateOnly: request.validateOnly }, call)
       })
     }
     return handler

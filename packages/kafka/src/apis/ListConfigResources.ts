@@ -1,5 +1,5 @@
 /**
- * ListConfigResources: what has configs: topics, and this broker.
+ * ListConfigResources: what has configs: topics, groups, and this broker.
  */
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
@@ -7,6 +7,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, optional, since, string } from "../codec/Field.js"
+import { mayDoWithGroup } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
 import { resource } from "../topics/describeConfigs.js"
 import { maySee, quietly } from "../topics/rights.js"
@@ -40,12 +41,20 @@ export const listConfigResources = api(
         if (version === 0) return { errorCode: ErrorCode.none, configResources: [] }
         const wants = (type: number) => resourceTypes.length === 0 || resourceTypes.includes(type)
         const looking = quietly(client)
+        const groupIds = wants(resource.group) ? Array.from(client.groups.groups(), ({ classic }) => classic.groupId) : []
         return answerList(call, table, {
           field: "configResources",
           rest: { errorCode: ErrorCode.none },
-          items: [...(wants(resource.topic) ? client.topics.list() : []), ...(wants(resource.broker) ? [nodeId] : [])],
+          items: [
+            ...(wants(resource.topic) ? client.topics.list() : []),
+            ...(wants(resource.broker) ? [nodeId] : []),
+            ...groupIds
+          ],
           each: (one) => {
             if (typeof one === "number") return { resourceName: String(one), resourceType: resource.broker }
+            if (typeof one === "string") {
+              return mayDoWithGroup(looking, "describe", one) ? { resourceName: one, resourceType: resource.group } : undefined
+            }
             return maySee(looking, one) ? { resourceName: one.name, resourceType: resource.topic } : undefined
           }
         })

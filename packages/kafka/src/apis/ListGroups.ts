@@ -5,7 +5,7 @@ import { plainApi } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, since, string } from "../codec/Field.js"
-import { mayUseGroup } from "../groups/groupRights.js"
+import { mayDoWithGroup } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
 import { quietly } from "../topics/rights.js"
 import { groupStateName } from "../groups/groupStateName.js"
@@ -46,7 +46,7 @@ export const listGroups = plainApi(table, ({ statesFilter, typesFilter }, call) 
     each: ({ classic: { groupId, protocolType = "", state }, modern }) => {
       const groupType = modern?.type ?? "classic"
       const groupState = modern === undefined ? groupStateName(state) : modernStateName(modern.standing())
-      return wantsType(groupType) && wantsState(groupState) && mayUseGroup(looking, groupId)
+      return wantsType(groupType) && wantsState(groupState) && mayDoWithGroup(looking, "describe", groupId)
         ? { groupId, protocolType: modern?.type ?? protocolType, groupState, groupType }
         : undefined
     }

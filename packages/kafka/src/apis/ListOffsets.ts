@@ -11,7 +11,7 @@ import { array, int16, int32, int64, int8, optional, since, string } from "../co
 import { answerList } from "../internal/answerList.js"
 import { charge, forEachInTurns } from "../internal/turns.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
-import { mayRead } from "../topics/rights.js"
+import { maySeeOffsets } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 import { TimestampSearch } from "../topics/timestamps.js"
 
@@ -102,7 +102,7 @@ const answerOf = (
   if (topic === undefined || partitionIndex < 0 || partitionIndex >= topic.partitions) {
     return refused(ErrorCode.unknownTopicOrPartition)
   }
-  if (!mayRead(client, topic)) return refused(ErrorCode.topicAuthorizationFailed)
+  if (!maySeeOffsets(client, topic)) return refused(ErrorCode.topicAuthorizationFailed)
   if (!client.topics.leads(topic, partitionIndex)) return refused(ErrorCode.notLeaderOrFollower)
   const epochError = epochErrorCode(client.topics.leaderEpoch(topic, partitionIndex), wanted.currentLeaderEpoch)
   if (epochError !== ErrorCode.none) return refused(epochError)

@@ -27,7 +27,7 @@ const table = new ApiTable({
 const refused = (errorCode: number): ResponseOf<typeof table> => ({ errorCode, topics: [] })
 
 const handler: Handler<typeof table> = ({ groupId, topics }, { client }) => {
-  const refusal = groupProblem(client, groupId)
+  const refusal = groupProblem(client, groupId, "delete")
   if (refusal !== undefined) return refused(refusal)
   const group = client.groups.group(groupId)
   if (group === undefined || group.modern?.type === "share") return refused(ErrorCode.groupIdNotFound)

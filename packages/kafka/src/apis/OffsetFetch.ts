@@ -21,7 +21,7 @@ import {
 import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
-import { mayRead, quietly } from "../topics/rights.js"
+import { maySeeOffsets, quietly } from "../topics/rights.js"
 
 const table = new ApiTable({
   key: 9,
@@ -98,7 +98,7 @@ const byIdSince = 10
 const fetchTopic = (offsets: GroupOffsets | undefined, wanted: Wanted, { client, version }: Call): TopicAnswer => {
   const { name, partitionIndexes, topicId } = wanted
   const topic = version >= byIdSince ? client.topics.byUuid(topicId) : client.topics.get(name)
-  const isDenied = topic !== undefined && !mayRead(client, topic)
+  const isDenied = topic !== undefined && !maySeeOffsets(client, topic)
   const missing = version >= byIdSince ? ErrorCode.unknownTopicId : ErrorCode.none
   const errorCode = topic === undefined ? missing : isDenied ? ErrorCode.topicAuthorizationFailed : ErrorCode.none
   return {
@@ -121,7 +121,7 @@ const fetchTopic = (offsets: GroupOffsets | undefined, wanted: Wanted, { client,
 const everything = (groupId: string, { client }: Call): ReadonlyArray<Wanted> =>
   [...(client.groups.group(groupId)?.offsets.topics() ?? [])].flatMap(([name, partitions]) => {
     const topic = client.topics.get(name)
-    if (topic === undefined || !mayRead(quietly(client), topic)) return []
+    if (topic === undefined || !maySeeOffsets(quietly(client), topic)) return []
     return [{ name, topicId: client.topics.uuidOf(topic), partitionIndexes: [...partitions.keys()] }]
   })
 
@@ -141,7 +141,7 @@ const noMember: { readonly memberId: string | null; readonly memberEpoch: number
 
 const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call: Call, member = noMember): GroupAnswer => {
   const problem = call.client.groups.group(groupId)?.modern?.fetchProblem(member.memberId ?? undefined, member.memberEpoch)
-  const errorCode = groupProblem(call.client, groupId) ?? (problem && ErrorCode[problem])
+  const errorCode = groupProblem(call.client, groupId, "describe") ?? (problem && ErrorCode[problem])
   const offsets = call.client.groups.group(groupId)?.offsets
   return errorCode === undefined
     ? {

@@ -163,12 +163,15 @@ class Production {
     this.answer.unblock()
   }
 
-  /** Clients of a tenant that publish more than it may have to wait; they are told, and not read from meanwhile. */
+  /** Clients that publish more than they or their tenant may have to wait; they are told, and not read from meanwhile. */
   private throttle(): void {
     const { client, session } = this.call
     this.received.value += this.recordCount
-    if (this.recordCount === 0 || client.rate === undefined || client.rate.unlimited) return
-    this.throttleTimeMs = Math.ceil(client.rate.take(systemTime.nowMs(), this.recordCount, this.bytes))
+    if (this.recordCount === 0) return
+    const byRate = client.rate?.unlimited === false ? client.rate.take(systemTime.nowMs(), this.recordCount, this.bytes) : 0
+    this.throttleTimeMs = Math.ceil(
+      Math.max(byRate, client.takeBytes?.("producer_byte_rate", this.call.clientId, this.bytes) ?? 0)
+    )
     if (this.throttleTimeMs > 0) session.restFor(this.throttleTimeMs)
   }
 

@@ -4,14 +4,41 @@
  */
 import { ErrorCode } from "../codec/ErrorCode.js"
 import type { Client } from "../Session.js"
+import { describeRuling, quietly } from "../topics/rights.js"
 
 export const mayUseGroup = ({ permissions }: Client, groupId: string): boolean => permissions.subscribe(`$groups/${groupId}`)
 
+type GroupOperation = "describe" | "delete" | "describe-configs"
+
+/** A rule for that operation decides; without one, who may use the group may. */
+export const mayDoWithGroup = (client: Client, operation: GroupOperation, groupId: string): boolean => {
+  const name = `$groups/${groupId}`
+  const { permissions } = client
+  const ruling = operation === "describe" ? describeRuling(client, name) : permissions.operation?.(operation, name)
+  if (ruling !== undefined) return ruling
+  return (operation === "describe-configs" && permissions.operation?.("alter-configs", name)) || mayUseGroup(client, groupId)
+}
+
 /** Why a request about a group is refused here; undefined: it is answered. */
-export const groupProblem = (client: Client, groupId: string): number | undefined => {
-  if (!mayUseGroup(client, groupId)) return ErrorCode.groupAuthorizationFailed
+export const groupProblem = (client: Client, groupId: string, operation?: GroupOperation): number | undefined => {
+  const isAllowed = operation === undefined ? mayUseGroup(client, groupId) : mayDoWithGroup(client, operation, groupId)
+  if (!isAllowed) return ErrorCode.groupAuthorizationFailed
   return client.coordinates(groupId) ? undefined : ErrorCode.notCoordinator
 }
 
-/** Read, delete and describe, as the bits of Kafka's answers. */
+/** @deprecated Use `groupOperationsOf`. */
 export const groupOperations = (1 << 3) | (1 << 6) | (1 << 8)
+
+/** The bits of what this client may do with the group. */
+export const groupOperationsOf = (client: Client, groupId: string): number => {
+  const looking = quietly(client)
+  const may = (operation: GroupOperation, bit: number) => (mayDoWithGroup(looking, operation, groupId) ? 1 << bit : 0)
+  const mayAlter = client.isManager() || client.permissions.operation?.("alter-configs", `$groups/${groupId}`) === true
+  return (
+    (mayUseGroup(looking, groupId) ? 1 << 3 : 0) |
+    may("delete", 6) |
+    may("describe", 8) |
+    may("describe-configs", 10) |
+    (mayAlter ? 1 << 11 : 0)
+  )
+}

@@ -8,13 +8,20 @@ import { BytesError } from "@effectmq/bytes/BytesError"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchCompression, batchRecordCount, validateBatch } from "@effectmq/schemas/record/RecordBatch"
-import { unpackedBytesMax, unpackedInlineBytesMax, unpackRecords, unpackRecordsAsync } from "@effectmq/storage/DecompressBatch"
+import {
+  decompressBatchAsync,
+  repackBatch,
+  unpackedBytesMax,
+  unpackedInlineBytesMax,
+  unpackRecords,
+  unpackRecordsAsync
+} from "@effectmq/storage/DecompressBatch"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { type BatchProblem, checkBatch } from "../topics/checkBatch.js"
 import { stampBatch } from "../topics/stampBatch.js"
 import { topicLimits } from "../topics/topicConfigs.js"
-import { passBatch, type PassedBatch } from "./passBatch.js"
+import { passBatch, PassedBatch } from "./passBatch.js"
 import { RecordCheck } from "./RecordCheck.js"
 
 /** undefined: the batch is ready to be appended as it came. */
@@ -22,6 +29,10 @@ export type Verdict = BatchProblem | PassedBatch | undefined
 
 const damaged = { errorCode: ErrorCode.corruptMessage, message: "the checksum of the batch is wrong" }
 const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: `the batch unpacks to more than ${unpackedBytesMax} bytes` }
+const tooLargeAsStored = {
+  errorCode: ErrorCode.messageTooLarge,
+  message: "with the topic's compression.type the batch is larger than the topic takes"
+}
 /** Producers retry. */
 const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory budget has no room to unpack the batch" }
 
@@ -99,6 +110,44 @@ export class BatchAdmission {
   }
 
   private admit(batch: Buffer, records: Buffer, topic: Topic, call: Call): Verdict | Promise<Verdict> {
+    const verdict = this.intercept(batch, records, topic, call)
+    const { compression } = topicLimits(topic)
+    if (compression === undefined || compression.codec === batchCompression(batch)) return verdict
+    return Promise.resolve(verdict).then(async (passed) => {
+      if (passed !== undefined && !(passed instanceof PassedBatch)) return passed
+      const stored = await this.recompress(
+        passed?.batch ?? batch,
+        (passed?.batch ?? batch) === batch ? records : undefined,
+        topic,
+        call
+      )
+      if (Buffer.isBuffer(stored)) return passed?.withBatch(stored) ?? new PassedBatch(stored, new Map())
+      passed?.ended({ errorCode: stored.errorCode, baseOffset: -1, index: -1 })
+      return stored
+    })
+  }
+
+  /** With the topic's codec, on the thread pool. `records`: those of the batch, if they are unpacked already. */
+  private async recompress(
+    batch: Buffer,
+    records: Buffer | undefined,
+    topic: Topic,
+    { session }: Call
+  ): Promise<Buffer | BatchProblem> {
+    // A new checksum would hide the damage.
+    if (validateBatch(batch) !== undefined) return damaged
+    const unpacked = records ?? (unpackRecords(await decompressBatchAsync(batch), 0) as Buffer)
+    if (!session.takeMemory(unpacked.length)) return noMemory
+    try {
+      const { codec, level } = topicLimits(topic).compression ?? {}
+      const stored = await repackBatch(batch, unpacked, codec, level)
+      return stored.length <= this.bytesMax(topic) ? stored : tooLargeAsStored
+    } finally {
+      session.budget.memory.give(unpacked.length)
+    }
+  }
+
+  private intercept(batch: Buffer, records: Buffer, topic: Topic, call: Call): Verdict | Promise<Verdict> {
     const verdict = walk(batch, records, topic, call)
     const { pipeline } = call.client
     if (pipeline?.isActive !== true) return verdict

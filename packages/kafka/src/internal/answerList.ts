@@ -9,6 +9,7 @@ import type { Fields, Sent } from "../codec/Field.js"
 import type { Struct } from "../codec/Struct.js"
 import { EncodedArray, WireWriter } from "../codec/WireWriter.js"
 import { limits } from "./limits.js"
+import { logged } from "./logged.js"
 import { nextTurn, stepUnits } from "./turns.js"
 
 const pieceBytes = 64 * 1024
@@ -49,7 +50,7 @@ const encode = Effect.fnUntraced(function* <A>(
   return new EncodedArray(count, [...pieces, writer.view()])
 })
 
-/** The answer with `rest`, and in `field` what `each` makes of the items; undefined leaves an item out. */
+/** The answer with `rest`, and in `field` what `each` makes of the items; undefined leaves an item out. Refusals are logged. */
 export const answerList = <Req extends Fields, Res extends Fields, Name extends keyof Res & keyof Sent<Res>, A>(
   call: Call,
   table: ApiTable<Req, Res>,
@@ -60,7 +61,11 @@ export const answerList = <Req extends Fields, Res extends Fields, Name extends 
     readonly each: (item: A) => NoInfer<ElementOf<Sent<Res>[Name]> | Effect.Effect<ElementOf<Sent<Res>[Name]>> | undefined>
   }
 ): Effect.Effect<Sent<Res> | undefined> => {
-  const { each, field, items, rest } = list
+  const { field, items, rest } = list
+  const each = (item: A) => {
+    const made: unknown = list.each(item)
+    return Effect.isEffect(made) ? Effect.map(made, (one) => logged(call, table, one)) : logged(call, table, made)
+  }
   const writer = new WireWriter().begin(call.version, call.version >= table.flexibleSince)
   return Effect.map(encode(call, writer, table.fields.response[field].wire.struct as Struct, items, each), (encoded) => {
     if (encoded !== undefined) return { ...rest, [field]: encoded } as unknown as Sent<Res>

@@ -28,6 +28,10 @@ export class PassedBatch {
     private readonly traces: ReadonlyMap<number, PublishTrace>
   ) {}
 
+  withBatch(batch: Buffer): PassedBatch {
+    return new PassedBatch(batch, this.traces)
+  }
+
   /** Right before the append. */
   appending(): void {
     for (const trace of this.traces.values()) trace.routing()

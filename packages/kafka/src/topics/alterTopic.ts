@@ -8,8 +8,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { repeatsIn } from "../internal/repeats.js"
 import type { KafkaOptions } from "../KafkaOptions.js"
 import { configType, wordsOf } from "./ConfigDefinition.js"
-import { resource } from "./describeConfigs.js"
-import { managersOnly } from "./rights.js"
+import { mayManage, noRightTo } from "./rights.js"
 import { definitionOf, textsOf } from "./topicConfigs.js"
 import { errorCodeOf, type TopicMakerService } from "./TopicMaker.js"
 
@@ -37,17 +36,24 @@ export const alterTopic =
     return (wanted: Wanted): Effect.Effect<Altered> => {
       const answer = (errorCode: number, errorMessage: string | null = null): Altered => ({ ...wanted, errorCode, errorMessage })
       const refuse = (errorCode: number, message: string | null) => Effect.succeed(answer(errorCode, message))
-      if (!client.isManager()) return refuse(ErrorCode.topicAuthorizationFailed, managersOnly)
+      if (!mayManage(client, "alter-configs", wanted.resourceName))
+        return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("alter-configs"))
       if (isRepeated(wanted) || wanted.configs.some(repeatsIn(wanted.configs, ({ name }) => name))) {
         return refuse(ErrorCode.invalidRequest, "the resource, or one of its configs, is named twice")
-      }
-      if (wanted.resourceType !== resource.topic) {
-        return refuse(ErrorCode.invalidRequest, "only topics have configs that can be changed here: see effectmq config set")
       }
       const topic = client.topics.get(wanted.resourceName)
       if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, `there is no topic ${wanted.resourceName}`)
       const changed = change(wanted, textsOf(topic, options.current))
       if (typeof changed === "string") return refuse(ErrorCode.invalidConfig, changed)
+      const filter = changed.get("effectmq.mqtt.filter") || undefined
+      // Whoever binds a topic can read what is published under the filter, and whoever unbinds it what was.
+      const exposed = filter === topic.mqttFilter || client.isManager() ? [] : [filter, topic.mqttFilter]
+      if (exposed.some((one) => one !== undefined && !client.permissions.subscribe(one))) {
+        return refuse(
+          ErrorCode.topicAuthorizationFailed,
+          "changing the MQTT filter needs the right to subscribe to the old and the new one"
+        )
+      }
       if (validateOnly) return refuse(ErrorCode.none, null)
       return Effect.match(maker.configure(topic, changed), {
         onSuccess: () => answer(ErrorCode.none),

@@ -3,7 +3,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Client } from "../Session.js"
-import { mayCreate, mayRead, mayWrite, quietly } from "./rights.js"
+import { mayCreate, mayManage, mayRead, mayWrite, quietly } from "./rights.js"
 
 /** Told where nobody asked. */
 export const notAsked = -0x80000000
@@ -20,7 +20,9 @@ export const authorizedOperations = (client: Client, topic: Topic): number =>
   (mayRead(quietly(client), topic) ? bit.read : 0) |
   (mayWrite(quietly(client), topic) ? bit.write : 0) |
   (mayCreate(quietly(client), topic.name) ? bit.create : 0) |
-  (client.isManager() ? bit.delete | bit.alter | alterConfigs : 0)
+  (mayManage(client, "delete", topic.name) ? bit.delete : 0) |
+  (mayManage(client, "alter", topic.name) ? bit.alter : 0) |
+  (mayManage(client, "alter-configs", topic.name) ? alterConfigs : 0)
 
 export const clusterOperations = (client: Client): number =>
   bit.describe |

@@ -6,10 +6,10 @@ import { type ConfigFields, configType } from "./ConfigDefinition.js"
 import { configDefinitions, textsOf } from "./topicConfigs.js"
 
 /** The protocol's numbers for what has configs. */
-export const resource = { topic: 2, broker: 4 } as const
+export const resource = { topic: 2, broker: 4, group: 32 } as const
 
 /** Where a value comes from, by the protocol's numbers. */
-export const source = { topic: 1, broker: 4, default: 5 } as const
+export const source = { topic: 1, cluster: 3, broker: 4, default: 5, group: 8 } as const
 
 export interface ShownConfig {
   readonly name: string
@@ -35,11 +35,11 @@ export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): Re
 }
 
 /** They are changed by `effectmq config set`, or where the broker is composed. */
-export const showBrokerConfigs = (options: KafkaOptions): ReadonlyArray<ShownConfig> => {
+export const showBrokerConfigs = (options: KafkaOptions, replicationFactor = 1): ReadonlyArray<ShownConfig> => {
   const values: ReadonlyArray<readonly [name: string, value: number | boolean, doc: string]> = [
     ["auto.create.topics.enable", options.autoCreateTopics, "Whether a topic is made when a client first asks for it."],
     ["num.partitions", options.partitions, "Partitions of a topic whose maker does not say."],
-    ["default.replication.factor", 1, "Replicas of each partition."],
+    ["default.replication.factor", replicationFactor, "Replicas of each partition."],
     ["log.retention.ms", options.retentionMs ?? -1, "How long topics keep their records unless set."],
     ["message.max.bytes", options.batchBytesMax, "Largest batch of records that is taken."],
     ["fetch.max.bytes", options.fetchBytesMax, "Records of one answer to a consumer."],

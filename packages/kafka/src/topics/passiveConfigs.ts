@@ -4,7 +4,7 @@
  */
 import { type ConfigDefinition, configType, isWhole, setting } from "./ConfigDefinition.js"
 
-const { boolean, int, list, long, string } = configType
+const { boolean, int, list, long } = configType
 
 const whole = (name: string, type: number, fallback: string, min: number, doc: string): ConfigDefinition =>
   setting(
@@ -23,20 +23,8 @@ const truth = (name: string, doc: string): ConfigDefinition =>
 const constant = (name: string, type: number, value: string, doc: string): ConfigDefinition =>
   setting(name, type, value, `${value}, as it always is here`, (text) => text === value, doc)
 
-const codecs = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]
-
 export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
-  setting(
-    "compression.type",
-    string,
-    "producer",
-    codecs.join(", "),
-    (text) => codecs.includes(text),
-    "Without effect: records stay as their producer has compressed them."
-  ),
-  whole("compression.gzip.level", int, "-1", -1, "Without effect: compaction uses the usual level."),
-  whole("compression.lz4.level", int, "9", 1, "Without effect: compaction uses the usual level."),
-  whole("compression.zstd.level", int, "3", -131_072, "Without effect: compaction uses the usual level."),
+  whole("compression.lz4.level", int, "9", 1, "Without effect: lz4 has one level here."),
   whole("file.delete.delay.ms", long, "60000", 0, "Without effect: files go once nobody reads them."),
   setting(
     "follower.replication.throttled.replicas",

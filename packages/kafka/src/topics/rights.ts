@@ -6,12 +6,31 @@
  *   is written by who may publish to its name.
  * - The topic of an AMQP stream is closed to a client that a rule denies that queue.
  * - Topics are changed and deleted by superusers, and by everybody while nobody has configured any authentication.
+ * - A rule for one of Kafka's operations goes before these. It can close a bound topic by its name, but not open it.
  */
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
+import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Client } from "../Session.js"
 
 export const managersOnly = "only superusers may do this"
+
+export const noRightTo = (operation: AclOperation): string =>
+  `only superusers may do this, and users that a rule allows to ${operation}`
+
+/** What rules call the cluster. */
+export const clusterTarget = "$cluster"
+
+/** As in Kafka, who may delete or alter something may describe it. undefined: no rule says. */
+export const describeRuling = ({ permissions }: Client, name: string): boolean | undefined =>
+  permissions.operation?.("describe", name) ??
+  (permissions.operation?.("delete", name) || permissions.operation?.("alter", name) || undefined)
+
+export const mayManage = (client: Client, operation: "delete" | "alter" | "alter-configs", name: string): boolean =>
+  client.isManager() || client.permissions.operation?.(operation, name) === true
+
+const isClosedByName = ({ permissions }: Client, operation: "read" | "write", { mqttFilter, name }: Topic): boolean =>
+  mqttFilter !== undefined && permissions.operation?.(operation, name) === false
 
 const isStreamDenied = ({ permissions }: Client, action: "publish" | "subscribe", topic: Topic): boolean => {
   const queue = streamOfTopic(topic)
@@ -19,11 +38,19 @@ const isStreamDenied = ({ permissions }: Client, action: "publish" | "subscribe"
 }
 
 export const mayRead = (client: Client, topic: Topic): boolean =>
-  client.permissions.subscribe(topic.mqttFilter ?? topic.name) && !isStreamDenied(client, "subscribe", topic)
+  client.permissions.subscribe(topic.mqttFilter ?? topic.name) &&
+  !isStreamDenied(client, "subscribe", topic) &&
+  !isClosedByName(client, "read", topic)
+
+/** The offsets of its partitions and of groups in them: what a monitor of lag needs. */
+export const maySeeOffsets = (client: Client, topic: Topic): boolean =>
+  describeRuling(client, topic.name) ?? mayRead(client, topic)
 
 /** For a bound topic this is only the first question: see `mayPublish`. */
 export const mayWrite = (client: Client, topic: Topic): boolean =>
-  (topic.mqttFilter !== undefined || client.permissions.publish(topic.name, false)) && !isStreamDenied(client, "publish", topic)
+  (topic.mqttFilter !== undefined || client.permissions.publish(topic.name, false)) &&
+  !isStreamDenied(client, "publish", topic) &&
+  !isClosedByName(client, "write", topic)
 
 const plainRules = new PublishRules()
 
@@ -39,11 +66,15 @@ export const quietly = (client: Client): Client => {
 
 /** A client that may do nothing with a topic is not told of it. */
 export const maySee = (client: Client, topic: Topic): boolean =>
-  mayRead(client, topic) || (topic.mqttFilter === undefined && mayWrite(client, topic))
+  describeRuling(client, topic.name) ?? (mayRead(client, topic) || (topic.mqttFilter === undefined && mayWrite(client, topic)))
 
 /** A producer must find the partitions of a topic that it names. Whether it may write to a bound one only its records tell. */
-export const mayLocate = (client: Client, topic: Topic): boolean => mayWrite(quietly(client), topic) || mayRead(client, topic)
+export const mayLocate = (client: Client, topic: Topic): boolean =>
+  describeRuling(client, topic.name) ?? (mayWrite(quietly(client), topic) || mayRead(client, topic))
 
 /** Binding a filter lets its maker read what is published there. */
 export const mayCreate = ({ permissions }: Client, name: string, mqttFilter?: string | undefined): boolean =>
-  permissions.publish(name, false) && (mqttFilter === undefined || permissions.subscribe(mqttFilter))
+  (permissions.operation?.("create", name) ??
+    permissions.operation?.("create", clusterTarget) ??
+    permissions.publish(name, false)) &&
+  (mqttFilter === undefined || permissions.subscribe(mqttFilter))

@@ -19,6 +19,7 @@ import {
   setting,
   settingOf
 } from "./ConfigDefinition.js"
+import { compressionConfigs, compressionOf, type TopicCompression } from "../internal/compressionConfigs.js"
 import { durabilityFor, flushMessagesName, flushMsName } from "./flushConfigs.js"
 import { passiveConfigs } from "./passiveConfigs.js"
 
@@ -220,7 +221,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
   }
 ]
 
-export const configDefinitions: ReadonlyArray<ConfigDefinition> = [...actingConfigs, ...passiveConfigs]
+export const configDefinitions: ReadonlyArray<ConfigDefinition> = [...actingConfigs, ...compressionConfigs, ...passiveConfigs]
 
 const definitionByName = new Map(configDefinitions.map((definition) => [definition.name, definition]))
 
@@ -312,6 +313,7 @@ export interface TopicLimits {
   /** How far a producer's clock may be ahead and behind: retention goes by the newest record. */
   readonly aheadMsMax: number
   readonly behindMsMax: number
+  readonly compression?: TopicCompression | undefined
 }
 
 const usualLimits: TopicLimits = {
@@ -328,6 +330,7 @@ const limitsOf = (topic: ConfigFields): TopicLimits => {
   return {
     batchBytesMax: batchBytes === undefined ? undefined : Number(batchBytes),
     hasAppendTime,
+    compression: compressionOf(topic),
     // What the producer says is written over.
     aheadMsMax: hasAppendTime ? Number.POSITIVE_INFINITY : numberOf(aheadMsName, usualLimits.aheadMsMax),
     behindMsMax: hasAppendTime ? Number.POSITIVE_INFINITY : numberOf(behindMsName, usualLimits.behindMsMax)

@@ -6,6 +6,7 @@ import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardG
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { Ban, BanKind } from "@effectmq/schemas/metadata/Ban"
+import type { Configs } from "@effectmq/schemas/metadata/Configs"
 import type { ConfigValue } from "@effectmq/schemas/metadata/MetadataCommand"
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
@@ -41,6 +42,8 @@ export interface Image {
   readonly bansByKey: Table<Ban>
   /** Durable exchanges, queues, bindings and policies, by `nameKey(tenant, amqpDefinitionKey(definition))`. */
   readonly amqpByKey: Table<AmqpDefinition>
+  /** Of Kafka's groups and quotas, by `configsKey`. */
+  readonly configsByKey: Table<Configs>
   readonly configByKey: Table<ConfigValue>
   readonly recentCommands: RecentCommands
 }
@@ -50,6 +53,8 @@ export const nameKey = (tenant: string, name: string): string => `${tenant}/${na
 
 export const banKey = (ban: { readonly tenant: string; readonly kind: BanKind; readonly value: string }): string =>
   `${ban.tenant}/${ban.kind}/${ban.value}`
+
+export const configsKey = ({ kind, name, tenant }: Omit<Configs, "values">): string => `${tenant}/${kind}/${name}`
 
 export const emptyImage: Image = {
   version: 0,
@@ -63,6 +68,7 @@ export const emptyImage: Image = {
   aclRulesByTenant: Table.empty(),
   bansByKey: Table.empty(),
   amqpByKey: Table.empty(),
+  configsByKey: Table.empty(),
   configByKey: Table.empty(),
   recentCommands: emptyRecentCommands
 }

@@ -8,7 +8,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { aclRulesOf, banKey, type Image, nameKey } from "./Image.js"
+import { aclRulesOf, banKey, configsKey, type Image, nameKey } from "./Image.js"
 import { rememberCommand } from "./RecentCommands.js"
 import type { Table } from "./Table.js"
 
@@ -113,6 +113,12 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
     }
     case "AmqpDeleted":
       return { amqpByKey: image.amqpByKey.delete(nameKey(event.tenant, event.key)) }
+    case "ConfigsPut": {
+      const key = configsKey(event)
+      return {
+        configsByKey: event.values.length === 0 ? image.configsByKey.delete(key) : image.configsByKey.set(key, body(event))
+      }
+    }
     case "ConfigSet":
       return { configByKey: image.configByKey.set(event.key, event.value) }
     case "ConfigUnset":

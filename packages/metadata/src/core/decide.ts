@@ -15,6 +15,7 @@ import * as Either from "effect/Either"
 import { deleteAcl, deleteBan, deleteUser, putAcl, putBan, putUser, setAclDefault } from "./decideAccess.js"
 import { changeAmqp } from "./decideAmqp.js"
 import { createCluster, setConfig, unsetConfig } from "./decideCluster.js"
+import { changeConfigs } from "./decideConfigs.js"
 import { fenceNode, registerNode, unfenceNode, unregisterNode } from "./decideNode.js"
 import { configureTenant, createTenant, deleteTenant } from "./decideTenant.js"
 import { configureTopic, createTopic, deleteTopic, placeTopic } from "./decideTopic.js"
@@ -45,6 +46,7 @@ const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
   PutBan: putBan,
   DeleteBan: deleteBan,
   ChangeAmqp: changeAmqp,
+  ChangeConfigs: changeConfigs,
   SetConfig: setConfig,
   UnsetConfig: unsetConfig
 }

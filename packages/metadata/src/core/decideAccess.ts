@@ -72,13 +72,17 @@ export const deleteUser: DecideOne<"DeleteUser"> = (image, { tenant, name }) =>
     ? refuse(new UnknownUser({ tenant, name }))
     : done({ _tag: "UserDeleted", tenant, name })
 
-const checkAcl = ({ id, position, who, filter, names, keys, action, retain }: AclRule) =>
+const checkAcl = ({ id, position, who, filter, names, keys, action, retain, operation, prefix }: AclRule) =>
   checkText("id", id, 1, 256) ??
   checkInt("position", position, -2147483648, 2147483647) ??
   (who.user === undefined ? undefined : checkPrincipalName("who.user", who.user)) ??
   (who.clientId === undefined ? undefined : checkText("who.clientId", who.clientId, 1, limits.filterBytesMax)) ??
   checkAddress("who.address", who.address) ??
   checkFilter("filter", filter) ??
+  (prefix === true && /[+#]|%[cu]/.test(filter) ? invalid("filter", filter, "plain text where it is a prefix") : undefined) ??
+  (operation !== undefined && filter === "#"
+    ? invalid("filter", filter, "+ for all topics, where the rule has an operation")
+    : undefined) ??
   checkNames(names, filter) ??
   checkKeys({ action, keys, names, retain })
 

@@ -52,5 +52,8 @@ export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {
   for (const [key] of image.amqpByKey.sorted()) {
     if (key.startsWith(prefix)) events.push({ _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) })
   }
+  for (const [key, configs] of image.configsByKey.sorted()) {
+    if (key.startsWith(prefix)) events.push({ _tag: "ConfigsPut", ...configs, values: [] })
+  }
   return done(...events, { _tag: "TenantDeleted", tenant })
 }

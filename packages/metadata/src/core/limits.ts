@@ -20,6 +20,8 @@ export const limits = {
   amqpDefinitionsMax: 200_000,
   /** Of the arguments of one of them, as text. */
   amqpArgumentsLengthMax: 65_536,
+  /** Kafka's groups that have configs, and quotas, of all tenants together. */
+  configsMax: 200_000,
   configKeysMax: 10_000,
   addressesPerNodeMax: 64,
   commandIdLengthMax: 128,

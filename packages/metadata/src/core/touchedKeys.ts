@@ -60,6 +60,7 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
         break
       case "NodeLocated":
       case "GroupPut":
+      case "ConfigsPut":
       case "ClusterCreated":
       case "CommandApplied":
         break

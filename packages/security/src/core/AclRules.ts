@@ -14,9 +14,18 @@
  * an anonymous client. What cannot be judged then is denied: an allow rule applies to nothing, and a deny rule to everything below the
  * levels in front of that name.
  */
-import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { type AddressBlock, blockHolds, parseAddress, parseAddressBlock } from "./Address.js"
-import { coversLevels, everyTopic, intersectsLevels, type Levels, levelsOf, matchesLevels } from "./FilterRelation.js"
+import {
+  coversLevels,
+  everyTopic,
+  intersectsLevels,
+  type Levels,
+  levelsOf,
+  matchesLevels,
+  prefixCovers,
+  prefixIntersects
+} from "./FilterRelation.js"
 import { Pattern } from "../Pattern.js"
 
 export interface AclSubject {
@@ -151,7 +160,8 @@ export const judgePublish = (
   const topicLevels = levelsOf(topic)
   for (const { levels, rule } of rules) {
     if (isForNames(rule) || rule.action === "subscribe" || (rule.retain !== undefined && rule.retain !== retain)) continue
-    if (matchesLevels(levels, topicLevels)) return { allowed: rule.effect === "allow", rule }
+    if (rule.prefix === true ? topic.startsWith(rule.filter) : matchesLevels(levels, topicLevels))
+      return { allowed: rule.effect === "allow", rule }
   }
   return { allowed: allowedByDefault, rule: undefined }
 }
@@ -161,11 +171,27 @@ export const judgeSubscribe = (rules: ReadonlyArray<SubjectRule>, filter: string
   const filterLevels = levelsOf(filter)
   for (const { levels, rule } of rules) {
     if (isForNames(rule) || rule.action === "publish" || rule.retain !== undefined) continue
-    if (rule.effect === "allow" ? coversLevels(levels, filterLevels) : intersectsLevels(levels, filterLevels)) {
-      return { allowed: rule.effect === "allow", rule }
-    }
+    const allowed = rule.effect === "allow"
+    const applies =
+      rule.prefix === true
+        ? (allowed ? prefixCovers : prefixIntersects)(rule.filter, filter)
+        : (allowed ? coversLevels : intersectsLevels)(levels, filterLevels)
+    if (applies) return { allowed, rule }
   }
   return { allowed: allowedByDefault, rule: undefined }
+}
+
+/** What the first rule for that operation of Kafka says of a name, if any. A rule that denies all actions denies all operations too. */
+export const judgeOperation = (rules: ReadonlyArray<SubjectRule>, operation: AclOperation, name: string): boolean | undefined => {
+  let isShutOut = false
+  for (const { levels, rule } of rules) {
+    const isForIt = rule.operation === operation || rule.operation === "all"
+    if (!isForIt && !(rule.effect === "deny" && rule.action === "all" && rule.names === undefined)) continue
+    if (!(rule.prefix === true ? name.startsWith(rule.filter) : matchesLevels(levels, levelsOf(name)))) continue
+    if (isForIt) return rule.effect === "allow" && !isShutOut
+    isShutOut = true
+  }
+  return undefined
 }
 
 /** Rules for exchanges and queues alone say nothing of topics. */

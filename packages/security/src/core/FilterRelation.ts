@@ -58,6 +58,16 @@ export const intersectsLevels = (a: Levels, b: Levels): boolean => {
   return true
 }
 
+/** Whether every topic that the filter matches begins with the text. `a/#` also matches `a`. */
+export const prefixCovers = (prefix: string, filter: string): boolean => filter.replace(/\/#$/, "").startsWith(prefix)
+
+/** Whether a topic that the filter matches may begin with the text. Only the filter's part before its first wildcard is looked at. */
+export const prefixIntersects = (prefix: string, filter: string): boolean => {
+  const wildcardAt = filter.search(/[+#]/)
+  if (wildcardAt === 0) return !prefix.startsWith("$")
+  return filter.startsWith(prefix) || (wildcardAt > 0 && prefix.startsWith(filter.slice(0, wildcardAt)))
+}
+
 /** `matchesLevels` of texts. */
 export const matches = (filter: string, topic: string): boolean => matchesLevels(levelsOf(filter), levelsOf(topic))
 

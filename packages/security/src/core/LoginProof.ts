@@ -23,17 +23,21 @@ const isSameSalt = (left: string | undefined, right: string | undefined): boolea
   return length >= saltBytesMin && a.subarray(0, length).equals(b.subarray(0, length))
 }
 
+/** Kafka's admin calls set the keys of each mechanism by themselves, with a salt of their own. */
+const scramSaltOf = ({ scram, scram512 }: User): string => [...new Set([scram?.salt, scram512?.salt])].join("")
+
 export const certificateProof: LoginProof = { by: "certificate" }
 
 /** Of who knew the password: that of the hash, or where there is none that of the SCRAM keys. */
 export const passwordProof = (user: User): LoginProof =>
   user.passwordHash === undefined ? scramProof(user) : { by: "password", salt: passwordSaltOf(user) }
 
-export const scramProof = (user: User): LoginProof => ({ by: "scram", salt: user.scram?.salt })
+export const scramProof = (user: User): LoginProof => ({ by: "scram", salt: scramSaltOf(user) })
 
 /** Whether the user of now has the password that was proved. */
 export const stillProves = (proof: LoginProof, user: User): boolean =>
-  proof.by === "certificate" || isSameSalt(proof.salt, proof.by === "password" ? passwordSaltOf(user) : user.scram?.salt)
+  proof.by === "certificate" ||
+  (proof.by === "password" ? isSameSalt(proof.salt, passwordSaltOf(user)) : proof.salt === scramSaltOf(user))
 
 export const samePassword = (before: User, after: User): boolean =>
-  isSameSalt(passwordSaltOf(before), passwordSaltOf(after)) && before.scram?.salt === after.scram?.salt
+  isSameSalt(passwordSaltOf(before), passwordSaltOf(after)) && scramSaltOf(before) === scramSaltOf(after)

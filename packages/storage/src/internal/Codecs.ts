@@ -15,7 +15,8 @@ export interface Codec {
   unpack(bytes: Buffer, bytesMax: number): Buffer | undefined
   /** The same on the thread pool. */
   unpackAsync(bytes: Buffer, bytesMax: number): Promise<Buffer | undefined>
-  pack(bytes: Buffer): Promise<Buffer>
+  /** Only gzip and zstd have levels. */
+  pack(bytes: Buffer, level?: number): Promise<Buffer>
 }
 
 type Convert = (bytes: Buffer) => Buffer
@@ -43,7 +44,7 @@ const gzip: Codec = {
     }
   },
   unpackAsync: (bytes, bytesMax) => promisify(zlib.gunzip)(bytes, gunzipOptions(bytes, bytesMax)).catch(unlessTooLarge),
-  pack: (bytes) => promisify(zlib.gzip)(bytes)
+  pack: (bytes, level = -1) => promisify(zlib.gzip)(bytes, { level })
 }
 
 const snappyLibrary = () => load("snappy") as { uncompressSync: Convert; uncompress: ConvertAsync; compress: ConvertAsync }
@@ -178,7 +179,7 @@ const zstdBound = (bytes: Buffer): number => {
 const zstd: Codec = {
   unpack: (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decodeSync(bytes)),
   unpackAsync: async (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decode(bytes)),
-  pack: (bytes) => new (zstdLibrary().Encoder)(3).encode(bytes)
+  pack: (bytes, level = 3) => new (zstdLibrary().Encoder)(level).encode(bytes)
 }
 
 const codecs: Partial<Record<Compression, Codec>> = { gzip, snappy, lz4, zstd }

@@ -5,13 +5,10 @@ import org.apache.kafka.common.utils.Exit;
 
 /** Runs main classes one after the other in one JVM. A line in: class and arguments, by tabs. A line out: status and base64 of the output. */
 public class ToolShell {
-  static class Exited extends Error {
-    final int status;
+  static class Exited extends Error {}
 
-    Exited(int status) {
-      this.status = status;
-    }
-  }
+  /** The first that a tool exits with: some catch `Exited` and exit again. */
+  static Integer status;
 
   public static void main(String[] ignored) throws Exception {
     PrintStream answers = System.out;
@@ -19,24 +16,24 @@ public class ToolShell {
     PrintStream captured = new PrintStream(output, true);
     System.setOut(captured);
     System.setErr(captured);
-    Exit.setExitProcedure((status, message) -> {
+    Exit.setExitProcedure((given, message) -> {
+      if (status == null) status = given;
       if (message != null) captured.println(message);
-      throw new Exited(status);
+      throw new Exited();
     });
     BufferedReader commands = new BufferedReader(new InputStreamReader(System.in));
     for (String line; (line = commands.readLine()) != null; output.reset()) {
       String[] words = line.split("\t");
-      int status = 0;
+      status = null;
       try {
         Class.forName(words[0]).getMethod("main", String[].class).invoke(null, (Object) Arrays.copyOfRange(words, 1, words.length));
       } catch (InvocationTargetException thrown) {
-        if (thrown.getCause() instanceof Exited exited) status = exited.status;
-        else {
+        if (status == null) {
           thrown.getCause().printStackTrace();
           status = 1;
         }
       }
-      answers.println(status + " " + Base64.getEncoder().encodeToString(output.toByteArray()));
+      answers.println((status == null ? 0 : status) + " " + Base64.getEncoder().encodeToString(output.toByteArray()));
     }
     Runtime.getRuntime().halt(0);
   }

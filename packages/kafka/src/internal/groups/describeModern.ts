@@ -4,7 +4,7 @@
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { array, int32, string, struct, uuid } from "../../codec/Field.js"
-import { groupOperations, groupProblem } from "../../groups/groupRights.js"
+import { groupOperationsOf, groupProblem } from "../../groups/groupRights.js"
 import { notAsked } from "../../topics/authorizedOperations.js"
 import { maySee, quietly } from "../../topics/rights.js"
 import type { ModernType } from "./core/GroupState.js"
@@ -22,7 +22,7 @@ export const describeModern = ({ client }: Call, type: ModernType, groupId: stri
     const nothing = { groupState: "", groupEpoch: 0, assignmentEpoch: 0, assignorName: "", members: [] }
     return { errorCode, errorMessage, groupId, ...nothing, authorizedOperations: notAsked }
   }
-  const problem = groupProblem(client, groupId)
+  const problem = groupProblem(client, groupId, "describe")
   if (problem !== undefined) return refused(problem, null)
   const group = client.groups.group(groupId)?.modern
   if (group?.type !== type) return refused(ErrorCode.groupIdNotFound, `there is no ${type} group of that id`)
@@ -42,7 +42,7 @@ export const describeModern = ({ client }: Call, type: ModernType, groupId: stri
     })
   })
   const members = Array.from(group.state.subscriptionsById, ([memberId, subscription]) => {
-    const { assigned, epoch, target } = group.state.assignmentOf(memberId)
+    const { assigned, epoch, revoking, target } = group.state.assignmentOf(memberId)
     const { clientHost, clientId, instanceId = null, pattern = "", protocols, rackId = null, topicNames } = subscription
     return {
       memberId,
@@ -53,7 +53,7 @@ export const describeModern = ({ client }: Call, type: ModernType, groupId: stri
       clientHost,
       subscribedTopicNames: topicNames,
       subscribedTopicRegex: pattern,
-      assignment: described(assigned.keys()),
+      assignment: described([...assigned.keys(), ...revoking.keys()]),
       targetAssignment: described(target),
       memberType: protocols === undefined ? 1 : 0
     }
@@ -67,6 +67,6 @@ export const describeModern = ({ client }: Call, type: ModernType, groupId: stri
     assignmentEpoch: group.epochs.assignmentEpoch,
     assignorName: group.assignorName(),
     members,
-    authorizedOperations: withOperations ? groupOperations : notAsked
+    authorizedOperations: withOperations ? groupOperationsOf(client, groupId) : notAsked
   }
 }

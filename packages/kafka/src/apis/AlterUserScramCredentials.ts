@@ -1,0 +1,104 @@
+/**
+ * AlterUserScramCredentials: creates users of the client's tenant, and sets or removes their SCRAM keys.
+ *
+ * A password that is replaced must stop working everywhere. So each change drops the password hash that `effectmq user` stored, and new keys
+ * also drop the other keys that were made from that password.
+ */
+import { userOf } from "@effectmq/metadata/core/Image"
+import type { User } from "@effectmq/schemas/metadata/User"
+import { iterationsMin, keysOf } from "@effectmq/security/core/Scram"
+import * as Effect from "effect/Effect"
+import { api, type Call, type Handler } from "../Api.js"
+import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, bytes, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { Administration, failed, notAdministrator, type Outcome } from "../internal/admin/Administration.js"
+import { scramMechanisms } from "../internal/admin/scramMechanisms.js"
+import { answerList } from "../internal/answerList.js"
+import { distinct, repeatsIn } from "../internal/repeats.js"
+
+const table = new ApiTable({
+  key: 51,
+  name: "AlterUserScramCredentials",
+  versions: [0, 0],
+  flexibleSince: 0,
+  request: {
+    deletions: array({ name: string, mechanism: int8 }),
+    upsertions: array({ name: string, mechanism: int8, iterations: int32, salt: bytes, saltedPassword: bytes })
+  },
+  response: {
+    throttleTimeMs: optional(int32),
+    results: array({ user: string, errorCode: int16, errorMessage: nullable(string) })
+  }
+})
+
+type Request = RequestOf<typeof table>
+type Wish = Request["deletions" | "upsertions"][number]
+type Keys = Pick<User, "scram" | "scram512">
+
+/** Kafka's bound. Every login with PLAIN costs the broker that many rounds. */
+const iterationsMax = 16_384
+
+const base64 = (value: Uint8Array) => Buffer.from(value).toString("base64")
+
+const keysAfter = (before: User | undefined, wish: Wish): Keys | Outcome => {
+  const known = scramMechanisms.find(({ mechanism }) => mechanism === wish.mechanism)
+  if (wish.name === "") return failed(ErrorCode.unacceptableCredential, "the user has no name")
+  if (known === undefined) return failed(ErrorCode.unsupportedSaslMechanism, "the mechanisms are SCRAM-SHA-256 and SCRAM-SHA-512")
+  const otherField = known.field === "scram" ? "scram512" : "scram"
+  const other = before?.[otherField] === undefined ? {} : { [otherField]: before[otherField] }
+  if (!("salt" in wish)) return before?.[known.field] ? other : failed(ErrorCode.resourceNotFound, "the user has no such keys")
+  const { iterations, salt, saltedPassword } = wish
+  if (iterations < iterationsMin || iterations > iterationsMax) {
+    return failed(ErrorCode.unacceptableCredential, `iterations must be from ${iterationsMin} to ${iterationsMax}`)
+  }
+  if (salt.length === 0 || salt.length > 256 || saltedPassword.length !== known.keyBytes) {
+    return failed(ErrorCode.unacceptableCredential, `the salt has 1 to 256 bytes, and the salted password ${known.keyBytes}`)
+  }
+  const { serverKey, storedKey } = keysOf(known.hash, saltedPassword)
+  const keys = { salt: base64(salt), iterations, storedKey: base64(storedKey), serverKey: base64(serverKey) }
+  return { ...(before?.passwordHash === undefined ? other : {}), [known.field]: keys }
+}
+
+export const alterUserScramCredentials = api(
+  table,
+  Effect.gen(function* () {
+    const admin = yield* Administration
+    const oneAtATime = (yield* Effect.makeSemaphore(1)).withPermits(1)
+
+    const alter = Effect.fnUntraced(function* (wish: Wish, call: Call) {
+      const { name } = wish
+      const { tenant } = call.client.principal
+      const before = userOf(yield* admin.freshImage, tenant, name)
+      // Its password opens the admin API, which is for all tenants.
+      if (before?.role !== undefined && !admin.mayAdministerCluster(call.client)) {
+        return failed(ErrorCode.clusterAuthorizationFailed, "only administrators may change a user that has a role")
+      }
+      const keys = keysAfter(before, wish)
+      if ("errorCode" in keys) return keys
+      const { role, superuser = false } = before ?? {}
+      if (Object.keys(keys).length === 0 && !superuser && role === undefined) {
+        return yield* admin.submit(call, { _tag: "DeleteUser", tenant, name }, { change: "user-delete", target: name })
+      }
+      const replacing = before === undefined ? null : before.passwordHash
+      const given = { ...(role === undefined ? {} : { role }), ...(replacing === undefined ? {} : { replacing }) }
+      const command = { _tag: "PutUser", tenant, name, superuser, ...keys, ...given } as const
+      return yield* admin.submit(call, command, { change: "user-put-password", target: name })
+    })
+
+    const handler: Handler<typeof table> = ({ deletions, upsertions }, call) => {
+      // Asked once: the first user of an open broker ends that right.
+      const isAllowed = admin.mayAdministerTenant(call.client)
+      const wishes: ReadonlyArray<Wish> = [...deletions, ...upsertions]
+      const isRepeated = repeatsIn(wishes, ({ name }) => name)
+      const each = (wish: Wish) => {
+        if (!isAllowed) return { user: wish.name, ...notAdministrator }
+        if (isRepeated(wish))
+          return { user: wish.name, ...failed(ErrorCode.duplicateResource, "a request may change a user once") }
+        return Effect.map(oneAtATime(alter(wish, call)), (outcome) => ({ user: wish.name, ...outcome }))
+      }
+      return answerList(call, table, { field: "results", rest: {}, items: distinct(wishes, ({ name }) => name), each })
+    }
+    return handler
+  })
+)

@@ -1,0 +1,57 @@
+/**
+ * CreateAcls: adds rules to the client's tenant. A denial goes before all rules and a grant behind them, so that, as in Kafka, a denial wins.
+ */
+import { aclRulesOf } from "@effectmq/metadata/core/Image"
+import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { ApiTable } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { Administration, failed, notAdministrator, succeeded } from "../internal/admin/Administration.js"
+import { ruleOf } from "../internal/admin/aclBindings.js"
+import { answerList } from "../internal/answerList.js"
+
+const table = new ApiTable({
+  key: 30,
+  name: "CreateAcls",
+  versions: [1, 3],
+  flexibleSince: 2,
+  request: {
+    creations: array({
+      resourceType: int8,
+      resourceName: string,
+      resourcePatternType: optional(int8, 3),
+      principal: string,
+      host: string,
+      operation: int8,
+      permissionType: int8
+    })
+  },
+  response: { throttleTimeMs: optional(int32), results: array({ errorCode: int16, errorMessage: nullable(string) }) }
+})
+
+const positionStep = 10
+
+export const createAcls = api(
+  table,
+  Effect.map(
+    Administration,
+    (admin): Handler<typeof table> =>
+      ({ creations }, call) => {
+        const { tenant } = call.client.principal
+        const each = (creation: (typeof creations)[number]) => {
+          if (!admin.mayAdministerTenant(call.client)) return notAdministrator
+          const rule = ruleOf({ ...creation, patternType: creation.resourcePatternType })
+          if (typeof rule === "string") return failed(ErrorCode.invalidRequest, rule)
+          const rules = aclRulesOf(admin.image(), tenant)
+          if (rules.some(({ id }) => id === rule.id)) return succeeded
+          const position =
+            rule.effect === "deny" ? (rules[0]?.position ?? 0) - positionStep : (rules.at(-1)?.position ?? 0) + positionStep
+          const detail = `${rule.effect} ${aclTarget(rule)} for ${creation.principal} at ${creation.host}`
+          return admin.submit(call, { _tag: "PutAcl", tenant, position, ...rule }, { change: "acl-put", target: rule.id, detail })
+        }
+        return Effect.zipRight(admin.freshImage, answerList(call, table, { field: "results", rest: {}, items: creations, each }))
+      }
+  )
+)

@@ -1,0 +1,77 @@
+/**
+ * DeleteAcls: removes the rules that DescribeAcls shows for each filter.
+ */
+import { aclRulesOf } from "@effectmq/metadata/core/Image"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { ApiTable } from "../codec/ApiTable.js"
+import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { Administration, notAdministrator, type Outcome, succeeded } from "../internal/admin/Administration.js"
+import {
+  type BindingFilter,
+  boundRules,
+  filterFields,
+  isUnknownFilter,
+  matchesBinding,
+  unknownFilter
+} from "../internal/admin/aclBindings.js"
+import { answerList } from "../internal/answerList.js"
+import { logged } from "../internal/logged.js"
+import { charge } from "../internal/turns.js"
+
+const table = new ApiTable({
+  key: 31,
+  name: "DeleteAcls",
+  versions: [1, 3],
+  flexibleSince: 2,
+  request: { filters: array(filterFields) },
+  response: {
+    throttleTimeMs: optional(int32),
+    filterResults: array({
+      errorCode: int16,
+      errorMessage: nullable(string),
+      matchingAcls: array({
+        errorCode: int16,
+        errorMessage: nullable(string),
+        resourceType: int8,
+        resourceName: string,
+        patternType: int8,
+        principal: string,
+        host: string,
+        operation: int8,
+        permissionType: int8
+      })
+    })
+  }
+})
+
+export const deleteAcls = api(
+  table,
+  Effect.map(
+    Administration,
+    (admin): Handler<typeof table> =>
+      ({ filters }, call) =>
+        Effect.flatMap(admin.freshImage, (image) => {
+          const { tenant } = call.client.principal
+          const isAllowed = admin.mayAdministerTenant(call.client)
+          const rules = isAllowed ? boundRules(aclRulesOf(image, tenant)) : []
+          // Several filters may match one rule.
+          const outcomesById = new Map<string, Outcome>()
+          const remove = Effect.fnUntraced(function* ({ binding, id }: (typeof rules)[number]) {
+            const outcome =
+              outcomesById.get(id) ??
+              (yield* admin.submit(call, { _tag: "DeleteAcl", tenant, id }, { change: "acl-delete", target: id }))
+            outcomesById.set(id, outcome)
+            return { ...binding, ...logged(call, table, outcome) }
+          })
+          const each = Effect.fnUntraced(function* (filter: BindingFilter) {
+            if (!isAllowed || isUnknownFilter(filter))
+              return { ...(isAllowed ? unknownFilter : notAdministrator), matchingAcls: [] }
+            yield* charge(call, rules.length)
+            const matching = rules.filter(({ binding }) => matchesBinding(filter, binding))
+            return { ...succeeded, matchingAcls: yield* Effect.forEach(matching, remove, { concurrency: 64 }) }
+          })
+          return answerList(call, table, { field: "filterResults", rest: {}, items: filters, each })
+        })
+  )
+)

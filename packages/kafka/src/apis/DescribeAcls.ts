@@ -1,0 +1,60 @@
+/**
+ * DescribeAcls: the rules of the client's tenant that Kafka has words for.
+ */
+import { aclRulesOf } from "@effectmq/metadata/core/Image"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { ApiTable } from "../codec/ApiTable.js"
+import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { Administration, notAdministrator, succeeded } from "../internal/admin/Administration.js"
+import {
+  type Binding,
+  boundRules,
+  filterFields,
+  isUnknownFilter,
+  matchesBinding,
+  unknownFilter
+} from "../internal/admin/aclBindings.js"
+import { logged } from "../internal/logged.js"
+
+const table = new ApiTable({
+  key: 29,
+  name: "DescribeAcls",
+  versions: [1, 3],
+  flexibleSince: 2,
+  request: filterFields,
+  response: {
+    throttleTimeMs: optional(int32),
+    errorCode: int16,
+    errorMessage: nullable(string),
+    resources: array({
+      resourceType: int8,
+      resourceName: string,
+      patternType: int8,
+      acls: array({ principal: string, host: string, operation: int8, permissionType: int8 })
+    })
+  }
+})
+
+export const describeAcls = api(
+  table,
+  Effect.map(
+    Administration,
+    (admin): Handler<typeof table> =>
+      (filter, call) => {
+        if (!admin.mayAdministerTenant(call.client)) return { ...logged(call, table, notAdministrator), resources: [] }
+        if (isUnknownFilter(filter)) return { ...logged(call, table, unknownFilter), resources: [] }
+        return Effect.map(admin.freshImage, (image) => {
+          const byResource = new Map<string, Binding & { readonly acls: Array<Binding> }>()
+          for (const { binding } of boundRules(aclRulesOf(image, call.client.principal.tenant))) {
+            if (!matchesBinding(filter, binding)) continue
+            const key = `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`
+            const resource = byResource.get(key) ?? { ...binding, acls: [] }
+            byResource.set(key, resource)
+            resource.acls.push(binding)
+          }
+          return { ...succeeded, resources: [...byResource.values()] }
+        })
+      }
+  )
+)

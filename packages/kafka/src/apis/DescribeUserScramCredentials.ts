@@ -1,0 +1,67 @@
+/**
+ * DescribeUserScramCredentials: which SCRAM mechanisms the users of the client's tenant have keys for.
+ */
+import { userOf } from "@effectmq/metadata/core/Image"
+import type { User } from "@effectmq/schemas/metadata/User"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { ApiTable } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
+import { Administration, failed, notAdministrator, succeeded } from "../internal/admin/Administration.js"
+import { scramMechanisms } from "../internal/admin/scramMechanisms.js"
+import { answerList } from "../internal/answerList.js"
+import { logged } from "../internal/logged.js"
+import { repeatsIn } from "../internal/repeats.js"
+
+const table = new ApiTable({
+  key: 50,
+  name: "DescribeUserScramCredentials",
+  versions: [0, 0],
+  flexibleSince: 0,
+  request: { users: nullable(array({ name: string })) },
+  response: {
+    throttleTimeMs: optional(int32),
+    errorCode: int16,
+    errorMessage: nullable(string),
+    results: array({
+      user: string,
+      errorCode: int16,
+      errorMessage: nullable(string),
+      credentialInfos: array({ mechanism: int8, iterations: int32 })
+    })
+  }
+})
+
+const credentialsOf = (user: User | undefined) =>
+  scramMechanisms.flatMap(({ field, mechanism }) => (user?.[field] ? [{ mechanism, iterations: user[field].iterations }] : []))
+
+export const describeUserScramCredentials = api(
+  table,
+  Effect.map(
+    Administration,
+    (admin): Handler<typeof table> =>
+      ({ users }, call) => {
+        if (!admin.mayAdministerTenant(call.client)) return { ...logged(call, table, notAdministrator), results: [] }
+        const { tenant } = call.client.principal
+        const named = users?.map(({ name }) => name) ?? []
+        const isRepeated = repeatsIn(named, (name) => name)
+        return Effect.flatMap(admin.freshImage, (image) => {
+          const all = () => [...image.usersByName.values()].flatMap((user) => (user.tenant === tenant ? [user.name] : []))
+          const each = (user: string) => {
+            const refused = (code: number, message: string) => ({ user, ...failed(code, message), credentialInfos: [] })
+            if (isRepeated(user)) return refused(ErrorCode.duplicateResource, "the user is named twice")
+            const credentialInfos = credentialsOf(userOf(image, tenant, user))
+            if (credentialInfos.length > 0) return { user, ...succeeded, credentialInfos }
+            return named.length === 0 ? undefined : refused(ErrorCode.resourceNotFound, "the user has no keys for SCRAM")
+          }
+          return answerList(call, table, {
+            field: "results",
+            rest: succeeded,
+            items: named.length > 0 ? new Set(named) : all(),
+            each
+          })
+        })
+      }
+  )
+)

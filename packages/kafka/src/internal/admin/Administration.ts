@@ -1,0 +1,96 @@
+/**
+ * What Kafka's admin calls share: who may make them, and how a change reaches the metadata and the audit log.
+ *
+ * A client only ever changes its own tenant. Settings of the broker hold for all tenants, so they need what the admin API needs.
+ */
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { type Image, userOf } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
+import { Audit } from "@effectmq/security/Audit"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import type { Call } from "../../Api.js"
+import { ErrorCode } from "../../codec/ErrorCode.js"
+import type { JudgeSetting } from "../../KafkaOptions.js"
+import type { Client } from "../../Session.js"
+import { errorCodeOf } from "../../topics/TopicMaker.js"
+
+export interface Outcome {
+  readonly errorCode: number
+  readonly errorMessage: string | null
+}
+
+export const succeeded: Outcome = { errorCode: ErrorCode.none, errorMessage: null }
+
+/** A message may quote what the client sent, and must fit a string of the protocol. */
+export const failed = (errorCode: number, message: string): Outcome => ({ errorCode, errorMessage: message.slice(0, 1000) })
+
+export const notAdministrator = failed(ErrorCode.clusterAuthorizationFailed, "only superusers and administrators may do this")
+
+type Unstamped<Command> = Command extends unknown ? Omit<Command, "commandId" | "atMs"> : never
+
+export interface AuditedChange {
+  readonly change: string
+  readonly target: string
+  readonly detail?: string
+}
+
+export interface AdministrationService {
+  image(): Image
+  /** With all that was answered anywhere before; this node's image where the cluster cannot be asked. */
+  readonly freshImage: Effect.Effect<Image>
+  /** undefined: this server's settings do not come from the metadata. */
+  readonly judgeSetting: JudgeSetting | undefined
+  mayAdministerTenant(client: Client): boolean
+  mayAdministerCluster(client: Client): boolean
+  submit(call: Call, command: Unstamped<MetadataCommand>, audited: AuditedChange): Effect.Effect<Outcome>
+}
+
+export class Administration extends Context.Tag("@effectmq/kafka/Administration")<Administration, AdministrationService>() {}
+
+const codeOf = (error: MetadataError): number => {
+  if (error._tag === "InvalidField") return ErrorCode.invalidRequest
+  return error._tag === "UpgradeNeeded" ? ErrorCode.unsupportedVersion : errorCodeOf(error)
+}
+
+export const layer = (judgeSetting: JudgeSetting | undefined): Layer.Layer<Administration, never, Metadata | Controller> =>
+  Layer.effect(
+    Administration,
+    Effect.gen(function* () {
+      const metadata = yield* Metadata
+      const controller = yield* Controller
+      const audit = Option.getOrUndefined(yield* Effect.serviceOption(Audit))
+      const hasRole = ({ principal: { tenant, user } }: Client) =>
+        user !== undefined && userOf(metadata.image(), tenant, user)?.role === "administrator"
+      return {
+        image: () => metadata.image(),
+        freshImage: Effect.orElseSucceed(metadata.sync, () => metadata.image()),
+        judgeSetting,
+        mayAdministerTenant: (client) => client.isManager() || hasRole(client),
+        // A manager without a name: the broker has no users yet.
+        mayAdministerCluster: (client) => hasRole(client) || (client.principal.user === undefined && client.isManager()),
+        submit: ({ client, session }, command, audited) =>
+          Effect.flatMap(stamp, (stamped) => controller.submit({ ...command, ...stamped } as MetadataCommand)).pipe(
+            Effect.match({
+              onFailure: (error) => failed(codeOf(error), error.message),
+              onSuccess: () => {
+                const { tenant, user = "anonymous" } = client.principal
+                audit?.record({
+                  kind: "admin-change",
+                  tenant,
+                  by: `${user} (Kafka, ${session.connection.remoteAddress})`,
+                  ...audited
+                })
+                return succeeded
+              }
+            }),
+            // A change that is made is audited, also if its client leaves.
+            Effect.uninterruptible
+          )
+      }
+    })
+  )

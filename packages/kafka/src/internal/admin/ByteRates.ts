@@ -1,0 +1,76 @@
+/**
+ * Kafka's quotas of bytes a second, for users and client ids. As in Kafka, each node counts for itself, and the most specific quota holds.
+ */
+import { configsKey, type Image } from "@effectmq/metadata/core/Image"
+import { type QuotaEntity, quotaName } from "@effectmq/schemas/metadata/Configs"
+import type { Principal } from "@effectmq/security/Authenticator"
+import { TokenBucket } from "@effectmq/security/core/TokenBucket"
+
+export const quotaKeys = ["producer_byte_rate", "consumer_byte_rate"] as const
+export type QuotaKey = (typeof quotaKeys)[number]
+
+/** Counts bytes of a connection, and gives the milliseconds that it must pause. */
+export type TakeBytes = (key: QuotaKey, clientId: string, bytes: number) => number
+
+interface Quota {
+  /** Of all connections that share it. */
+  readonly bucketId: string
+  readonly bytesPerSecond: number
+}
+
+/** Client ids are chosen by clients. The bucket that was not used for longest goes first. */
+const bucketsMax = 100_000
+const clientIdLengthMax = 256
+
+const entitiesOf = (user: string, clientId: string): ReadonlyArray<QuotaEntity> => [
+  ...[user, null].flatMap((one) => [{ user: one, clientId }, { user: one, clientId: null }, { user: one }]),
+  { clientId },
+  { clientId: null }
+]
+
+const quotaOf = (image: Image, { tenant, user = "ANONYMOUS" }: Principal, clientId: string, key: QuotaKey): Quota | undefined => {
+  for (const entity of entitiesOf(user, clientId)) {
+    const { values = [] } = image.configsByKey.get(configsKey({ tenant, kind: "quota", name: quotaName(entity) })) ?? {}
+    const value = values.find((one) => one.key === key)?.value
+    if (value === undefined) continue
+    const sharers = [entity.user !== undefined && user, entity.clientId !== undefined && clientId.slice(0, clientIdLengthMax)]
+    return { bucketId: JSON.stringify([tenant, key, ...sharers]), bytesPerSecond: Number(value) }
+  }
+  return undefined
+}
+
+export class ByteRates {
+  private readonly bucketsById = new Map<string, TokenBucket>()
+
+  constructor(
+    private readonly image: () => Image,
+    private readonly uptimeMs: () => number
+  ) {}
+
+  of(principal: Principal): TakeBytes {
+    let known: { readonly configs: unknown; readonly clientId: string; readonly quotas: Array<Quota | undefined> } | undefined
+    return (key, clientId, bytes) => {
+      const image = this.image()
+      if (image.configsByKey.size === 0) return 0
+      if (known?.configs !== image.configsByKey || known.clientId !== clientId) {
+        known = {
+          configs: image.configsByKey,
+          clientId,
+          quotas: quotaKeys.map((one) => quotaOf(image, principal, clientId, one))
+        }
+      }
+      const quota = known.quotas[quotaKeys.indexOf(key)]
+      return quota === undefined ? 0 : Math.min(this.bucketOf(quota).take(this.uptimeMs(), bytes), 2 ** 31 - 1)
+    }
+  }
+
+  private bucketOf({ bucketId, bytesPerSecond }: Quota): TokenBucket {
+    const { bucketsById } = this
+    const known = bucketsById.get(bucketId)
+    const bucket = known?.ratePerSecond === bytesPerSecond ? known : new TokenBucket(bytesPerSecond)
+    bucketsById.delete(bucketId)
+    bucketsById.set(bucketId, bucket)
+    if (bucketsById.size > bucketsMax) bucketsById.delete(bucketsById.keys().next().value as string)
+    return bucket
+  }
+}

@@ -1,0 +1,30 @@
+/**
+ * The command that changes single settings of a group or a quota, all or none. The entry goes with its last setting.
+ */
+import { LimitReached, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
+import { configsKey } from "./Image.js"
+import { limits } from "./limits.js"
+import { type DecideOne, done, refuse } from "./Outcome.js"
+import { checkText } from "./validate.js"
+
+export const changeConfigs: DecideOne<"ChangeConfigs"> = (image, { kind, name, removed, tenant, values: given }) => {
+  const wrong = given.reduce(
+    (first, { key, value }) => first ?? checkText("key", key, 1, 256) ?? checkText("value", value, 0, 256),
+    checkText("name", name, 1)
+  )
+  if (wrong !== undefined) return refuse(wrong)
+  if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
+  const before = image.configsByKey.get(configsKey({ tenant, kind, name }))
+  const valuesByKey = new Map(before?.values.map(({ key, value }) => [key, value]))
+  for (const key of removed) valuesByKey.delete(key)
+  for (const { key, value } of given) valuesByKey.set(key, value)
+  if (before === undefined && valuesByKey.size === 0) return done()
+  if (before === undefined && image.configsByKey.size >= limits.configsMax) {
+    return refuse(new LimitReached({ what: "groups with configs, and quotas", max: limits.configsMax }))
+  }
+  if (valuesByKey.size > limits.settingsPerTopicMax) {
+    return refuse(new LimitReached({ what: "settings", max: limits.settingsPerTopicMax }))
+  }
+  const values = [...valuesByKey.keys()].sort().map((key) => ({ key, value: valuesByKey.get(key) as string }))
+  return done({ _tag: "ConfigsPut", tenant, kind, name, values })
+}
