@@ -11,9 +11,9 @@
 import type { Message, QoS } from "./Message.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "./Subscriber.js"
 import type { GroupPlace, GroupSnapshot, Holder } from "./core/GroupRecords.js"
-import { OffsetLedger } from "./core/OffsetLedger.js"
+import { OffsetLedger } from "@effectmq/queues/core/OffsetLedger"
 import { matchOf } from "./core/Match.js"
-import { Returned } from "./core/Returned.js"
+import { Returned } from "@effectmq/queues/core/Returned"
 import { topicHash } from "./core/topicHash.js"
 
 export type SharedStrategy = "round-robin" | "random" | "sticky" | "hash-client" | "hash-topic"

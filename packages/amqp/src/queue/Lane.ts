@@ -8,8 +8,8 @@
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { Entry, entryState } from "./Entry.js"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
-import { Returned } from "@effectmq/messaging/core/Returned"
+import { Fifo } from "@effectmq/queues/core/Fifo"
+import { Returned } from "@effectmq/queues/core/Returned"
 import type { LaneStore, LaneStoreOwner, StoredMessage } from "./LaneStore.js"
 import type { MemoryBudget } from "./MemoryBudget.js"
 import { MessageSlab } from "./MessageSlab.js"

@@ -2,7 +2,7 @@
  * A consumer of a queue, with what it holds.
  */
 import { type Entry, entryState } from "./Entry.js"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/queues/core/Fifo"
 import type { Consumer, ConsumeOptions, Subscription } from "./Queue.js"
 
 /** What a subscription needs of its queue. */

@@ -4,7 +4,7 @@
  * Those that rest equally long are due in the order in which they came, so a row for each length needs no sorting.
  */
 import type { Entry } from "./Entry.js"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/queues/core/Fifo"
 import type { QueueSettings } from "./QueueSettings.js"
 
 interface Resting {

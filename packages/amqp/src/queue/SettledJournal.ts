@@ -12,7 +12,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { pageOffsets, SettledOffsets, type SettledPage } from "@effectmq/messaging/core/SettledOffsets"
+import { pageOffsets, SettledOffsets, type SettledPage } from "@effectmq/queues/core/SettledOffsets"
 import {
   decodeHead,
   decodePage,

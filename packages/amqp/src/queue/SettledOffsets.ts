@@ -1,2 +1,2 @@
 /** Common to all protocols now; kept here for those who import it from here. */
-export * from "@effectmq/messaging/core/SettledOffsets"
+export * from "@effectmq/queues/core/SettledOffsets"

@@ -16,7 +16,7 @@
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { pageOffsets, type SettledPage } from "@effectmq/messaging/core/SettledOffsets"
+import { pageOffsets, type SettledPage } from "@effectmq/queues/core/SettledOffsets"
 
 const version = 1
 /** Written where there is something for it to say, so that a broker of before reads the others. */

@@ -17,10 +17,10 @@ import type { Entry } from "./Entry.js"
 import type { LaneStore, LaneStoreOwner, ReadCallback, StoredMessage } from "./LaneStore.js"
 import { MessageReader, MessageWriter } from "./MessageRecord.js"
 import type { Publisher } from "./Queue.js"
-import { SettledOffsets } from "@effectmq/messaging/core/SettledOffsets"
+import { SettledOffsets } from "@effectmq/queues/core/SettledOffsets"
 import type { TickWriter } from "./Turns.js"
 import type { WritePressure } from "./WritePressure.js"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/queues/core/Fifo"
 import { encodePart, isLaterPart, joinParts, partCountOf, partsMax } from "../internal/SplitMessage.js"
 
 /** A batch is appended before the tick ends when it has grown to this: whoever reads one message reads its batch. */

@@ -12,7 +12,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { AmqpMessage } from "../AmqpMessage.js"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/queues/core/Fifo"
 import type { OpenStream } from "../StreamTopics.js"
 import { MessageWriter } from "./MessageRecord.js"
 import type {

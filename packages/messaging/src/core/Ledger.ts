@@ -2,7 +2,7 @@
  * The records of one shard that consumers who share it have not settled: those that somebody holds, and those that came back. It knows no
  * protocol and no consumer.
  */
-import { Returned } from "./Returned.js"
+import { Returned } from "@effectmq/queues/core/Returned"
 
 /** @deprecated Kept for programs written against 0.4. The broker uses `OffsetLedger` and `Returned`. */
 export class Ledger<E extends { readonly offset: number }> {
