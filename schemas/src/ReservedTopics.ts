@@ -20,6 +20,9 @@ const names: ReadonlySet<string> = new Set([
   "__topics"
 ])
 
+/** Of Kafka's transaction coordinators. */
+export const transactionsTopic = "__effectmq_transactions"
+
 const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__node-"]
 
 export const isReservedTopic = (name: string): boolean =>

@@ -3,10 +3,11 @@
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import { afterEach, describe, expect } from "vitest"
+import { Transacting } from "../../packages/kafka/test/support/Transacting.js"
 import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { clockPast, unique } from "./RawClient.js"
-import { RawKafkaClient } from "./RawKafkaClient.js"
+import { type Fields, RawKafkaClient } from "./RawKafkaClient.js"
 
 export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => {
   describe("Kafka", () => {
@@ -114,6 +115,32 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
       await unset("kafka.unfinishedRequests.bytesMax")
       expect(await takes(700_000)).toBe(true)
     })
+
+    shows(
+      (["version", "timeoutMaxMs", "idRetentionSeconds", "idsMax", "openMax"] as const).map(
+        (name) => `kafka.transactions.${name}` as const
+      ),
+      "what transactional producers are offered and may do",
+      async () => {
+        const client = await open()
+        const [topic, first, second] = [unique(), new Transacting(client, unique()), new Transacting(client, unique())]
+        await client.topic(topic)
+        const offered = async () =>
+          (await client.call("ApiVersions", 3)).finalizedFeatures.find(({ name }: Fields) => name === "transaction.version")
+            .maxVersionLevel
+        expect([await offered(), await first.init(), await second.init()]).toEqual([2, 0, 0])
+        await set("kafka.transactions.version", 1)
+        await set("kafka.transactions.timeoutMaxMs", 70_000)
+        await set("kafka.transactions.idsMax", 1)
+        await set("kafka.transactions.openMax", 1)
+        expect([await offered(), await first.init(70_001)]).toEqual([1, ErrorCode.invalidTransactionTimeout])
+        expect(await new Transacting(client, unique()).init()).toBe(ErrorCode.policyViolation)
+        expect([await first.send(topic, "a"), await second.send(topic, "b")]).toEqual([0, ErrorCode.policyViolation])
+        await first.end(false)
+        await set("kafka.transactions.idRetentionSeconds", 1)
+        await until(async () => (await second.describe()).errorCode === ErrorCode.transactionalIdNotFound, "the id is forgotten")
+      }
+    )
 
     shows("limits.connectionsPerSecond", "a burst of Kafka clients is turned away", async () => {
       await set("limits.connectionsPerSecond", 1)

@@ -38,6 +38,8 @@ export const suites = {
   node: simulate,
   /** The same with Kafka clients. */
   kafka: simulateKafka,
+  /** The server's cluster with transactional Kafka clients. */
+  transactions: (seed: number) => simulateServer(seed, ["transactions"]),
   /** A replicated shard group. */
   journal: simulateJournal,
   /** A Raft group. */

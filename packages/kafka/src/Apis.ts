@@ -2,6 +2,8 @@
  * Every API that is answered: one line each, in the order of the alphabet.
  */
 import type { Api } from "./Api.js"
+import { addOffsetsToTxn } from "./apis/AddOffsetsToTxn.js"
+import { addPartitionsToTxn } from "./apis/AddPartitionsToTxn.js"
 import { alterClientQuotas } from "./apis/AlterClientQuotas.js"
 import { alterConfigs } from "./apis/AlterConfigs.js"
 import { alterPartitionReassignments } from "./apis/AlterPartitionReassignments.js"
@@ -22,10 +24,13 @@ import { describeCluster } from "./apis/DescribeCluster.js"
 import { describeConfigs } from "./apis/DescribeConfigs.js"
 import { describeGroups } from "./apis/DescribeGroups.js"
 import { describeLogDirs } from "./apis/DescribeLogDirs.js"
+import { describeProducers } from "./apis/DescribeProducers.js"
 import { describeQuorum } from "./apis/DescribeQuorum.js"
 import { describeTopicPartitions } from "./apis/DescribeTopicPartitions.js"
+import { describeTransactions } from "./apis/DescribeTransactions.js"
 import { describeUserScramCredentials } from "./apis/DescribeUserScramCredentials.js"
 import { electLeaders } from "./apis/ElectLeaders.js"
+import { endTxn } from "./apis/EndTxn.js"
 import { fetch } from "./apis/Fetch.js"
 import { findCoordinator } from "./apis/FindCoordinator.js"
 import { getTelemetrySubscriptions } from "./apis/GetTelemetrySubscriptions.js"
@@ -38,6 +43,7 @@ import { listConfigResources } from "./apis/ListConfigResources.js"
 import { listGroups } from "./apis/ListGroups.js"
 import { listOffsets } from "./apis/ListOffsets.js"
 import { listPartitionReassignments } from "./apis/ListPartitionReassignments.js"
+import { listTransactions } from "./apis/ListTransactions.js"
 import { metadata } from "./apis/Metadata.js"
 import { offsetCommit } from "./apis/OffsetCommit.js"
 import { offsetDelete } from "./apis/OffsetDelete.js"
@@ -48,8 +54,12 @@ import { pushTelemetry } from "./apis/PushTelemetry.js"
 import { saslAuthenticate } from "./apis/SaslAuthenticate.js"
 import { saslHandshake } from "./apis/SaslHandshake.js"
 import { syncGroup } from "./apis/SyncGroup.js"
+import { txnOffsetCommit } from "./apis/TxnOffsetCommit.js"
+import { writeTxnMarkers } from "./apis/WriteTxnMarkers.js"
 
 const all = [
+  addOffsetsToTxn,
+  addPartitionsToTxn,
   alterClientQuotas,
   alterConfigs,
   alterPartitionReassignments,
@@ -70,10 +80,13 @@ const all = [
   describeConfigs,
   describeGroups,
   describeLogDirs,
+  describeProducers,
   describeQuorum,
   describeTopicPartitions,
+  describeTransactions,
   describeUserScramCredentials,
   electLeaders,
+  endTxn,
   fetch,
   findCoordinator,
   getTelemetrySubscriptions,
@@ -86,6 +99,7 @@ const all = [
   listGroups,
   listOffsets,
   listPartitionReassignments,
+  listTransactions,
   metadata,
   offsetCommit,
   offsetDelete,
@@ -95,7 +109,9 @@ const all = [
   pushTelemetry,
   saslAuthenticate,
   saslHandshake,
-  syncGroup
+  syncGroup,
+  txnOffsetCommit,
+  writeTxnMarkers
 ]
 
 /** The services that the handlers need together. */

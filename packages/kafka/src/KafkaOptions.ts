@@ -5,6 +5,7 @@ import type { StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { defaultTenant, type EngineName } from "@effectmq/schemas/Ids"
 import type * as Either from "effect/Either"
 import { defaultGroupLimits, type GroupCoordinatorLimits } from "./groups/GroupCoordinator.js"
+import type { TransactionOptions } from "./TransactionOptions.js"
 
 /** Where clients are told to connect; what is not given is as the client came. */
 export interface AdvertisedAddress {
@@ -51,6 +52,8 @@ export interface KafkaOptions {
   /** A connection that is silent for so long is closed [connections.max.idle.ms]. */
   readonly idleMs: number
   readonly groups: GroupCoordinatorLimits
+  /** Default: `defaultTransactionOptions`. */
+  readonly transactions?: TransactionOptions | undefined
 }
 
 export const defaultKafkaOptions: KafkaOptions = {

@@ -36,6 +36,7 @@ import * as Broker from "./Broker.js"
 import { WireWriter } from "./codec/WireWriter.js"
 import type { GroupOperations } from "./groups/GroupOperations.js"
 import * as Groups from "./groups/Groups.js"
+import * as Transactions from "./internal/transactions/Transactions.js"
 import { KafkaConnection } from "./KafkaConnection.js"
 import { defaultKafkaOptions, type JudgeSetting, type KafkaOptions, usualEngine } from "./KafkaOptions.js"
 import * as Login from "./Login.js"
@@ -81,6 +82,7 @@ const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) =>
     Layer.provide(Administration.layer(given.judgeSetting)),
     Layer.provide(Sasl.layer),
     Layer.provide(Login.layer),
+    Layer.provide(Transactions.layer(options)),
     Layer.provide(Layer.provideMerge(Groups.layer(options), Layer.merge(TopicMaker.layer, Topics.layer(options.current)))),
     Layer.provide(Broker.layer(options))
   )

@@ -197,11 +197,10 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
     expect((await call("PushTelemetry", { clientInstanceId })).errorCode).toBe(0)
   })
 
-  it("FindCoordinator names this node for a group, and refuses transactions with an error that no client retries", async () => {
+  it("FindCoordinator names this node for a group, and for a transactional id", async () => {
     const found = await call("FindCoordinator", { key: "g", coordinatorKeys: ["g"] })
     expect(age === "oldest" ? found : found.coordinators[0]).toMatchObject({ errorCode: 0, nodeId: 1 })
-    const { errorCode } = await client.call("FindCoordinator", 2, { key: "x", keyType: 1 })
-    expect(errorCode).toBe(ErrorCode.transactionalIdAuthorizationFailed)
+    expect(await client.call("FindCoordinator", 2, { key: "x", keyType: 1 })).toMatchObject({ errorCode: 0, nodeId: 1 })
   })
 
   it("a group is joined, listed and described; its offsets and itself can be deleted once it is left", async () => {

@@ -152,7 +152,7 @@ describe("produce and fetch", () => {
       [ErrorCode.invalidRecord, with16(21, 0x20)],
       [ErrorCode.invalidRecord, with16(21, 0x4000)],
       [ErrorCode.invalidRecord, with16(25, 7)],
-      [ErrorCode.invalidTxnState, with16(21, 0x10)],
+      [ErrorCode.invalidRecord, with16(21, 0x10)],
       [ErrorCode.unsupportedCompressionType, with16(21, 5)],
       [ErrorCode.messageTooLarge, () => batchOf(["x".repeat(1000)])],
       [ErrorCode.invalidTimestamp, () => batchOf(["x"], { timestampMs: Date.now() + 7_200_000 })]

@@ -9,15 +9,16 @@ import { mqttWorkload } from "./internal/cluster/mqttWorkload.js"
 import { Nemesis } from "./internal/cluster/Nemesis.js"
 import { unsettledGroups } from "./internal/cluster/operator.js"
 import { Run } from "./internal/cluster/Run.js"
+import { transactionWorkload } from "./internal/cluster/transactionWorkload.js"
 import type { Scenario } from "./Scenario.js"
 import type { Composition } from "./SimulatedMachine.js"
 
-const workloads = { mqtt: mqttWorkload, kafka: kafkaWorkload, amqp: amqpWorkload }
+const workloads = { mqtt: mqttWorkload, kafka: kafkaWorkload, amqp: amqpWorkload, transactions: transactionWorkload }
 
 export type Protocol = keyof typeof workloads
 
 export interface ClusterSimulationOptions {
-  /** Those that the composition serves; all three. */
+  /** Those that the composition serves; all three. `transactions` adds transactional Kafka clients. */
   readonly protocols?: ReadonlyArray<Protocol> | undefined
 }
 

@@ -7,6 +7,7 @@ import { amqpKeys } from "./AmqpKeys.js"
 import { clusterKeys } from "./ClusterKeys.js"
 import { kafkaGroupKeys } from "./KafkaGroupKeys.js"
 import { kafkaKeys } from "./KafkaKeys.js"
+import { kafkaTransactionKeys } from "./KafkaTransactionKeys.js"
 import { limitKeys } from "./LimitKeys.js"
 import { mqttFeatureKeys } from "./MqttFeatureKeys.js"
 import { mqttLogKeys } from "./MqttLogKeys.js"
@@ -26,6 +27,7 @@ export const keys = {
   ...mqttFeatureKeys,
   ...kafkaKeys,
   ...kafkaGroupKeys,
+  ...kafkaTransactionKeys,
   ...amqpKeys,
   ...limitKeys,
   ...alarmKeys

@@ -1,5 +1,5 @@
 /**
- * One node that serves Kafka alone, on a simulated disk and the network in memory, with one topic of one partition. Its metadata are made
+ * One node that serves Kafka alone, on a simulated disk and the network in memory, with a topic of one partition and one for transactions. Its metadata are made
  * anew with every start, the same each time.
  */
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
@@ -23,6 +23,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import * as Scope from "effect/Scope"
+import { transactionTopic } from "../../../packages/testing/src/internal/cluster/transactionWorkload.js"
 import { anybody, waitFor } from "../SimNode.js"
 import { topic } from "./KafkaWire.js"
 
@@ -33,6 +34,13 @@ const topicMade = Layer.effectDiscard(
     const controller = yield* Controller
     const made = { _tag: "CreateTopic", ...(yield* stamp), tenant: defaultTenant, name: topic, partitions: 1 } as const
     yield* controller.submit({ ...made, engine: "file", cleanup: "delete", durability: "fsync" })
+    // Every key is new, so compaction removes just what was aborted, and then markers.
+    const settings = [
+      { key: "delete.retention.ms", value: "2000" },
+      { key: "segment.ms", value: "300" }
+    ]
+    const kept = { engine: "file", cleanup: "compact", durability: "fsync", settings } as const
+    yield* controller.submit({ ...made, ...(yield* stamp), ...transactionTopic, ...kept })
   })
 )
 

@@ -1,14 +1,16 @@
 /**
- * One run of Kafka clients against a node that crashes, drawn from one seed: idempotent producers, and groups that read and commit. Then
+ * One run of Kafka clients against a node that crashes, drawn from one seed: idempotent and transactional producers, and groups that read and commit. Then
  * faults stop and all is read once more: what was acknowledged is there, once, in order and where it was said to be.
  */
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { VirtualHost } from "@effectmq/testing/VirtualHost"
 import { SlowDisk } from "@effectmq/testing/SlowDisk"
+import { transactionWorkload } from "../../../packages/testing/src/internal/cluster/transactionWorkload.js"
 import { type FileOptions, type KafkaNode, startKafkaNode } from "./KafkaNode.js"
 import { KafkaProducer } from "./KafkaProducer.js"
 import { KafkaReader } from "./KafkaReader.js"
+import { SteppedClients } from "./SteppedClients.js"
 
 const startMs = 1_700_000_000_000
 const stepsMax = 400
@@ -25,6 +27,8 @@ class KafkaSimulation {
   private readonly trace: Array<string> = []
   private readonly producers: ReadonlyArray<KafkaProducer>
   private readonly readers: ReadonlyArray<KafkaReader>
+  private readonly stepped: SteppedClients
+  private readonly transactions: ReturnType<typeof transactionWorkload>
   private readonly file: FileOptions
   private readonly latencyMaxMs: number
   private disk: SimulatedDisk
@@ -41,6 +45,8 @@ class KafkaSimulation {
     const fault = (text: string) => this.fault(text)
     this.producers = Array.from({ length: plan.int(1, 3) }, (_, at) => new KafkaProducer(`p${at}`, fault))
     this.readers = Array.from({ length: 2 }, (_, at) => new KafkaReader(`g${at}`, fault))
+    this.stepped = new SteppedClients(new SeededRandom(seed, 5), fault)
+    this.transactions = transactionWorkload(this.stepped, true)
     this.latencyMaxMs = plan.pick([0, 2, 20])
     this.file = {
       walFileBytes: plan.pick([32, 64]) * 1024,
@@ -70,7 +76,13 @@ class KafkaSimulation {
       faults: this.faults,
       trace: this.trace,
       traceHash: this.host.traceHash,
-      stats: { acknowledged, crashes: this.crashes, simulatedMs: this.host.nowMs - startMs, tasks: this.host.tasksRun }
+      stats: {
+        ...this.stepped.counts,
+        acknowledged,
+        crashes: this.crashes,
+        simulatedMs: this.host.nowMs - startMs,
+        tasks: this.host.tasksRun
+      }
     }
   }
 
@@ -156,6 +168,11 @@ class KafkaSimulation {
     }
     for (const producer of this.producers) producer.step(this.node?.network, this.host.nowMs, more())
     for (const reader of this.readers) reader.step(this.node?.network, this.random.chance(0.3))
+    // A transaction is a dozen requests, one after the other.
+    for (let round = 0; round < 3 && !this.host.halted(); round++) {
+      this.stepped.step(this.node?.network, this.host.nowMs)
+      await this.host.advance(1)
+    }
   }
 
   private async finish(): Promise<void> {
@@ -163,13 +180,19 @@ class KafkaSimulation {
     if (this.disk.faultPlanned) this.down("kept")
     if (this.node === undefined) await this.start()
     this.disk.full = false
+    this.stepped.isWriting = false
     const untilMs = this.host.nowMs + healMs
     const count = () => this.producers.reduce((sum, producer) => sum + producer.count, 0)
     const probe = new KafkaReader("probe", (text) => this.fault(text))
-    const isDone = () => this.producers.every(({ isIdle }) => isIdle) && probe.recordsByOffset.size >= count()
+    const isDone = () =>
+      this.producers.every(({ isIdle }) => isIdle) &&
+      probe.recordsByOffset.size >= count() &&
+      this.transactions.missing().length === 0
     while (!isDone() && this.faults.length === 0) {
       if (this.host.nowMs > untilMs) {
-        return this.fault(`it does not come to rest: ${probe.recordsByOffset.size} of ${count()} records are there`)
+        return this.fault(
+          `it does not come to rest: ${probe.recordsByOffset.size} of ${count()} records are there; ${this.transactions.missing().join("; ")}`
+        )
       }
       await this.work(() => 0)
       await this.host.advance(10)
@@ -186,6 +209,7 @@ class KafkaSimulation {
   private probe: KafkaReader | undefined
 
   private judge(): void {
+    this.transactions.judge()
     const records = [...(this.probe?.recordsByOffset.values() ?? [])].sort((a, b) => a.offset - b.offset)
     for (const { count, name, offsetsByValue } of this.producers) {
       const own = records.filter(({ producer }) => producer === name)

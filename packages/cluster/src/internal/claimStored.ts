@@ -1,6 +1,6 @@
 /**
  * When nodes begin to share partitions, each claims for its group what it stored on its own: partitions with records, and the slots of its virtual hosts
- * and consumer groups. Of two nodes that claim the same, the first gets it.
+ * and of its consumer groups and transactional ids. Of two nodes that claim the same, the first gets it.
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { groupOf } from "@effectmq/metadata/core/Groups"
@@ -19,6 +19,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -47,7 +48,7 @@ const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
     const slots = new Set<number>()
     yield* replayShard(shard, shard.startOffset(), (batch) =>
       forEachRecord(batch, ({ key }) => {
-        // Kafka's keys begin with a version and the group's id.
+        // Kafka's keys begin with a version and the name of the group or the transactional id.
         if (key !== undefined)
           slots.add(consumerSlot(id.tenant, key.toString("utf8", 4, 4 + key.readUInt16BE(2)), topic.partitions))
       })
@@ -57,7 +58,7 @@ const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
 
 const topicKeyOf = ({ tenant, topic }: ShardId): string => {
   if (topic.startsWith("__amqp.")) return nameKey(defaultTenant, amqpHomesTopic)
-  return nameKey(topic === offsetsTopic ? defaultTenant : tenant, topic)
+  return topic === offsetsTopic || topic === transactionsTopic ? nameKey(defaultTenant, offsetsTopic) : nameKey(tenant, topic)
 }
 
 export const claimStored = (nodeId: number, hasData = true) =>

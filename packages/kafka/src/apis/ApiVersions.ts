@@ -1,11 +1,14 @@
 /**
  * ApiVersions: what this broker can be asked, in which versions. Every client begins with it.
  */
+import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { api, type Handler, KnownApis } from "../Api.js"
+import { Broker } from "../Broker.js"
 import { ApiTable, apiVersionsKey, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, optional, since, string, tagged } from "../codec/Field.js"
+import { featuresOf } from "../internal/features.js"
 
 const table = new ApiTable({
   key: apiVersionsKey,
@@ -31,9 +34,9 @@ type Response = ResponseOf<typeof table>
 
 export const apiVersions = api(
   table,
-  Effect.map(KnownApis, (known): Handler<typeof table> => {
+  Effect.map(Effect.all([KnownApis, Broker, Metadata]), ([known, { options }, metadata]): Handler<typeof table> => {
     const answer: Response = { errorCode: ErrorCode.none, apiKeys: rangesOf(known.tables) }
-    return () => answer
+    return () => ({ ...answer, ...featuresOf(metadata.image(), options.current) })
   }),
   { beforeLogin: true }
 )

@@ -107,6 +107,8 @@ type PartitionAnswer = TopicAnswer["partitions"][number]
 const noSession = -1
 const newSession = 0
 
+const readCommitted = 1
+
 const waitMsMax = 60_000
 const entryUnits = 8
 
@@ -116,14 +118,16 @@ const answerOf = ({ index }: FetchEntry, read: EntryRead): PartitionAnswer => ({
   partitionIndex: index,
   errorCode: read.errorCode,
   highWatermark: read.endOffset,
-  lastStableOffset: read.endOffset,
+  lastStableOffset: read.stableOffset ?? read.endOffset,
   logStartOffset: read.startOffset,
+  abortedTransactions: read.aborted,
   records: read.batches
 })
 
 /** Takes the request's partitions in, and lets go of those that it forgets. */
-const follow = Effect.fnUntraced(function* (set: FetchSet, { forgottenTopicsData, topics }: Request, call: Call) {
+const follow = Effect.fnUntraced(function* (set: FetchSet, { forgottenTopicsData, isolationLevel, topics }: Request, call: Call) {
   const { budget } = call.session
+  set.isCommittedOnly = isolationLevel === readCommitted
   for (const { partitions, topic, topicId } of forgottenTopicsData) {
     for (const index of partitions) {
       if (budget.charge(entryUnits)) yield* nextTurn(call)
@@ -175,11 +179,12 @@ const answer = (set: FetchSet, { readByEntry }: Collected, isFull: boolean): Res
     one.partitions.push(answerOf(entry, read))
     entry.toldEnd = read.endOffset
     entry.toldStart = read.startOffset
+    entry.toldStable = read.stableOffset ?? read.endOffset
   }
   for (const [entry, read] of readByEntry) {
-    const { endOffset, errorCode, sizeBytes, startOffset } = read
+    const { endOffset, errorCode, sizeBytes, stableOffset = endOffset, startOffset } = read
     const isNews = errorCode !== ErrorCode.none || endOffset !== entry.toldEnd || startOffset !== entry.toldStart
-    if (isFull || sizeBytes > 0 || isNews) tell(entry, read)
+    if (isFull || sizeBytes > 0 || isNews || stableOffset !== entry.toldStable) tell(entry, read)
   }
   if (isFull) {
     for (const entry of set.entries()) {
@@ -187,7 +192,8 @@ const answer = (set: FetchSet, { readByEntry }: Collected, isFull: boolean): Res
       const { partition } = entry
       const endOffset = partition?.shard.committedOffset() ?? -1
       const startOffset = partition?.shard.startOffset() ?? -1
-      tell(entry, { errorCode: ErrorCode.none, startOffset, endOffset, batches: [], sizeBytes: 0 })
+      const stableOffset = partition?.stableOffset() ?? -1
+      tell(entry, { errorCode: ErrorCode.none, startOffset, endOffset, stableOffset, batches: [], sizeBytes: 0 })
     }
   }
   return { errorCode: ErrorCode.none, sessionId: set.id, responses: [...responses.values()] }

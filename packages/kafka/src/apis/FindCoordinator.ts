@@ -1,6 +1,8 @@
 /**
- * FindCoordinator: which node looks after a group.
+ * FindCoordinator: which node looks after a group or a transactional id.
  */
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { transactionsSince } from "@effectmq/schemas/rpc/TransactionRpcs"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -9,6 +11,8 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
 import { mayDoWithGroup } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
+import { maySeeTransactionalId } from "../internal/transactions/transactionCalls.js"
+import { hasTransactions } from "../internal/transactions/Transactions.js"
 
 const table = new ApiTable({
   key: 10,
@@ -48,9 +52,11 @@ type Coordinator = NonNullable<ResponseOf<typeof table>["coordinators"]>[number]
 const groupKey = 0
 const transactionKey = 1
 
+const tooOld = `transactions are refused until every node runs ${transactionsSince}`
+
 export const findCoordinator = api(
   table,
-  Effect.map(Broker, (broker): Handler<typeof table> => {
+  Effect.map(Effect.all([Broker, Metadata]), ([broker, metadata]): Handler<typeof table> => {
     return ({ coordinatorKeys, key, keyType }, call) => {
       const { client, session, version } = call
       const refused = (key: string, errorCode: number, errorMessage: string | null): Coordinator => {
@@ -58,13 +64,15 @@ export const findCoordinator = api(
       }
       const find = (key: string): Coordinator => {
         if (keyType === transactionKey) {
-          // librdkafka gives up at once only for want of rights: after other errors it asks again until its time is over.
-          return refused(key, ErrorCode.transactionalIdAuthorizationFailed, "this broker has no transactions")
-        }
-        if (keyType !== groupKey) {
-          return refused(key, ErrorCode.unsupportedVersion, "this broker has no coordinator for anything but groups")
-        }
-        if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
+          if (!maySeeTransactionalId(client, key)) return refused(key, ErrorCode.transactionalIdAuthorizationFailed, null)
+          if (!hasTransactions(metadata.image())) {
+            call.log("warn", tooOld, { transactionalId: key })
+            // librdkafka gives up at once only for want of rights: after other errors it asks again until its time is over.
+            return refused(key, ErrorCode.transactionalIdAuthorizationFailed, tooOld)
+          }
+        } else if (keyType !== groupKey) {
+          return refused(key, ErrorCode.unsupportedVersion, "this broker has coordinators only for groups and transactions")
+        } else if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
         const nodeId = broker.coordinatorOf(client.principal.tenant, key)
         const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
         if (found === undefined) {

@@ -1,11 +1,14 @@
 /**
- * InitProducerId: an idempotent producer gets an id that no other ever had.
+ * InitProducerId: an idempotent producer gets an id that no other ever had. A transactional one gets the next epoch of its id, which fences
+ * its predecessor and aborts what that has left open.
  */
 import * as Effect from "effect/Effect"
-import { plainApi } from "../Api.js"
+import { api, type Handler } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
+import { coordinate, mayUseTransactionalId } from "../internal/transactions/transactionCalls.js"
+import { Transactions } from "../internal/transactions/Transactions.js"
 
 const table = new ApiTable({
   key: 22,
@@ -30,11 +33,33 @@ const table = new ApiTable({
   }
 })
 
-export const initProducerId = plainApi(table, ({ transactionalId }, { client }) => {
-  // There are no transactions here.
-  if (transactionalId !== null) return { errorCode: ErrorCode.unsupportedVersion, producerEpoch: -1 }
-  return Effect.match(client.topics.newProducerId, {
-    onSuccess: (producerId) => ({ errorCode: ErrorCode.none, producerId, producerEpoch: 0 }),
-    onFailure: () => ({ errorCode: ErrorCode.coordinatorNotAvailable, producerEpoch: -1 })
-  })
-})
+const refused = (errorCode: number) => ({ errorCode, producerEpoch: -1 })
+
+export const initProducerId = api(
+  table,
+  Effect.map(
+    Transactions,
+    (transactions): Handler<typeof table> =>
+      (request, call) => {
+        const { client } = call
+        const { producerEpoch, producerId, transactionalId, transactionTimeoutMs: timeoutMs } = request
+        if (transactionalId === null) {
+          return Effect.match(client.topics.newProducerId, {
+            onSuccess: (given) => ({ errorCode: ErrorCode.none, producerId: given, producerEpoch: 0 }),
+            onFailure: () => refused(ErrorCode.coordinatorNotAvailable)
+          })
+        }
+        if (!mayUseTransactionalId(client, transactionalId)) return refused(ErrorCode.transactionalIdAuthorizationFailed)
+        if (transactionalId === "" || producerId < 0 !== producerEpoch < 0) return refused(ErrorCode.invalidRequest)
+        const { timeoutMsMax } = transactions.options()
+        if (timeoutMs <= 0 || timeoutMs > timeoutMsMax) {
+          call.log("info", "a producer's transaction timeout is refused", { transactionalId, timeoutMs, timeoutMsMax })
+          return refused(ErrorCode.invalidTransactionTimeout)
+        }
+        const command = { kind: "init", timeoutMs, producer: producerId < 0 ? undefined : { producerId, producerEpoch } } as const
+        return Effect.map(coordinate(transactions, call, { transactionalId, fencedSince: 4 }, command), (result) =>
+          typeof result === "number" ? refused(result) : { errorCode: ErrorCode.none, ...result.producer }
+        )
+      }
+  )
+)

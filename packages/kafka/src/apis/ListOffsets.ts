@@ -88,9 +88,16 @@ const find = (
     return (yield* found) ?? nothing
   })
 
+/** As a `read_committed` consumer is told. */
+const stable = (found: Found, timestamp: number, stableOffset: number): Found => {
+  if (timestamp === latest) return { offset: Math.min(found.offset, stableOffset) }
+  return timestamp >= 0 && found.offset >= stableOffset ? nothing : found
+}
+
 const answerOf = (
   name: string,
   wanted: Partition,
+  isCommittedOnly: boolean,
   search: TimestampSearch,
   call: Call
 ): Effect.Effect<PartitionAnswer> | PartitionAnswer => {
@@ -108,7 +115,11 @@ const answerOf = (
   if (epochError !== ErrorCode.none) return refused(epochError)
   const leaderEpoch = client.topics.leaderEpoch(topic, partitionIndex)
   return client.topics.open(topic, partitionIndex).pipe(
-    Effect.flatMap(({ shard }) => find(shard, timestamp, search, call)),
+    Effect.flatMap((partition) =>
+      Effect.map(find(partition.shard, timestamp, search, call), (found) =>
+        isCommittedOnly ? stable(found, timestamp, partition.stableOffset()) : found
+      )
+    ),
     Effect.match({
       onSuccess: (found): PartitionAnswer => ({
         partitionIndex,
@@ -125,14 +136,14 @@ export const listOffsets = api(
   table,
   Effect.sync((): Handler<typeof table> => {
     const search = new TimestampSearch()
-    return ({ topics }, call) =>
+    return ({ isolationLevel, topics }, call) =>
       answerList(call, table, {
         field: "topics",
         rest: {},
         items: topics,
         each: ({ name, partitions }) =>
           forEachInTurns(call, partitions, (wanted) => {
-            const answer = answerOf(name, wanted, search, call)
+            const answer = answerOf(name, wanted, isolationLevel === 1, search, call)
             return Effect.isEffect(answer) ? answer : Effect.succeed(answer)
           }).pipe(Effect.map((answers) => ({ name, partitions: answers })))
       })

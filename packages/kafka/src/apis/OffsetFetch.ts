@@ -1,7 +1,8 @@
 /**
  * OffsetFetch: how far groups have read. A group or partition that nothing is known of has offset -1, which is no error.
  */
-import { type Call, type Handler, plainApi } from "../Api.js"
+import * as Effect from "effect/Effect"
+import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import {
@@ -21,6 +22,7 @@ import {
 import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
+import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
 import { maySeeOffsets, quietly } from "../topics/rights.js"
 
 const table = new ApiTable({
@@ -151,22 +153,43 @@ const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call:
     : { groupId, topics: [], errorCode }
 }
 
-const handler: Handler<typeof table> = ({ groupId, groups, topics }, call) => {
-  if (call.version >= 8) {
-    return answerList(call, table, {
-      field: "groups",
-      rest: {},
-      items: groups,
-      each: (one) => fetchGroup(one.groupId, one.topics, call, one)
-    })
-  }
-  const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
-  const answer = fetchGroup(groupId, wanted, call)
-  const { errorCode } = answer
-  if (errorCode === undefined || call.version >= 2) return answer
-  // Version 1 has no field for the error of a group.
-  const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
-  return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
+/** Offsets that a transaction may be about to replace are held back [KIP-447]. The consumer asks again. */
+const stableOnly = (transactions: TransactionsService, answer: GroupAnswer, { client, version }: Call): GroupAnswer => {
+  const { tenant } = client.principal
+  const host = transactions.hostOf(tenant, answer.groupId)
+  const isLoading = host?.isLoading(tenant) !== false
+  const pending = host?.openByTenant.get(tenant)?.pending
+  const unstable = { committedOffset: -1, committedLeaderEpoch: -1, metadata: "", errorCode: ErrorCode.unstableOffsetCommit }
+  const topics = answer.topics.map((topic) => {
+    const name = version >= byIdSince ? (client.topics.byUuid(topic.topicId)?.name ?? "") : topic.name
+    const isUnstable = (index: number) => isLoading || pending?.has(answer.groupId, name, index) === true
+    const partitions = topic.partitions.map((one) =>
+      one.errorCode === ErrorCode.none && isUnstable(one.partitionIndex) ? { ...one, ...unstable } : one
+    )
+    return { ...topic, partitions }
+  })
+  return { ...answer, topics }
 }
 
-export const offsetFetch = plainApi(table, handler)
+const handlerOf =
+  (transactions: TransactionsService): Handler<typeof table> =>
+  ({ groupId, groups, requireStable, topics }, call) => {
+    const shown = (answer: GroupAnswer) => (requireStable ? stableOnly(transactions, answer, call) : answer)
+    if (call.version >= 8) {
+      return answerList(call, table, {
+        field: "groups",
+        rest: {},
+        items: groups,
+        each: (one) => shown(fetchGroup(one.groupId, one.topics, call, one))
+      })
+    }
+    const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
+    const answer = shown(fetchGroup(groupId, wanted, call))
+    const { errorCode } = answer
+    if (errorCode === undefined || call.version >= 2) return answer
+    // Version 1 has no field for the error of a group.
+    const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
+    return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
+  }
+
+export const offsetFetch = api(table, Effect.map(Transactions, handlerOf))

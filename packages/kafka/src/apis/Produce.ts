@@ -35,6 +35,8 @@ import { leaveFrame, lendRecords } from "../codec/FrameMemory.js"
 import { BatchAdmission, type Verdict } from "../internal/BatchAdmission.js"
 import { limits } from "../internal/limits.js"
 import { PassedBatch } from "../internal/passBatch.js"
+import { Enlistment, plainProblem } from "../internal/transactions/Enlistment.js"
+import { Transactions } from "../internal/transactions/Transactions.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import type { SequenceRefused } from "../producers/ProducerTable.js"
@@ -125,13 +127,29 @@ class Production {
     private readonly request: Request,
     private readonly call: Call,
     private readonly admission: BatchAdmission,
-    private readonly received: Counter
+    private readonly received: Counter,
+    /** Of a request with a transactional id. */
+    private readonly enlistment: Enlistment | undefined
   ) {}
 
   begin(): PendingAnswer<Response> {
     this.answer.isBlocking = true
-    this.proceed()
+    if (this.enlistment === undefined) this.proceed()
+    else this.enlist(this.enlistment)
     return this.answer
+  }
+
+  private enlist(enlistment: Enlistment): void {
+    const quiet = quietly(this.call.client)
+    for (const data of this.request.topicData) {
+      const topic = topicOf(data, this.call)
+      if (topic === undefined || !mayWrite(quiet, topic)) continue
+      for (const { index, records } of data.partitionData) {
+        const partition = quiet.topics.opened(topic.name, index)
+        if (partition !== undefined && records !== null) enlistment.want(partition, records)
+      }
+    }
+    enlistment.ask(() => this.proceed())
   }
 
   private cancel(): void {
@@ -236,6 +254,9 @@ class Production {
       this.recordErrorsLeft -= outcome.recordErrors.length
       return this.refuse(topic, outcome, verdict.errorCode, verdict.message)
     }
+    const problem =
+      this.enlistment === undefined ? plainProblem(partition, records) : this.enlistment.problemOf(partition, records)
+    if (problem !== undefined) return this.refuse(topic, outcome, problem.errorCode, problem.message)
     const logAppendTimeMs = batchHasAppendTime(records) ? batchMaxTimestampMs(records) : -1
     this.recordCount += batchRecordCount(records)
     this.bytes += records.length
@@ -289,10 +310,14 @@ const closedPartitions = (request: Request, call: Call): ReadonlyArray<readonly 
 
 export const produce = api(
   table,
-  Effect.map(Effect.all([Broker, Meters]), ([{ options }, meters]): Handler<typeof table> => {
+  Effect.map(Effect.all([Broker, Meters, Transactions]), ([{ options }, meters, transactions]): Handler<typeof table> => {
     const received = meters.counter("effectmq_kafka_records_in_total", "Records of Kafka clients")
     const admission = new BatchAdmission(() => options.current.batchBytesMax)
-    const begin = (request: Request, call: Call) => new Production(request, call, admission, received).begin()
+    const begin = (request: Request, call: Call) => {
+      const { transactionalId } = request
+      const enlistment = transactionalId === null ? undefined : new Enlistment(transactions, transactionalId, call)
+      return new Production(request, call, admission, received, enlistment).begin()
+    }
     return (request, call) => {
       const closed = closedPartitions(request, call)
       if (closed.length === 0) return begin(request, call)

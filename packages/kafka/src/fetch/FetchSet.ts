@@ -22,6 +22,7 @@ export class FetchEntry implements PartitionWatcher {
   /** What the client was told last. */
   toldEnd = -1
   toldStart = -1
+  toldStable = -1
 
   constructor(
     private readonly set: FetchSet,
@@ -30,6 +31,15 @@ export class FetchEntry implements PartitionWatcher {
     readonly topicId: string,
     readonly index: number
   ) {}
+
+  get isCommittedOnly(): boolean {
+    return this.set.isCommittedOnly
+  }
+
+  /** How far it may read now. */
+  get endOffset(): number | undefined {
+    return this.isCommittedOnly ? this.partition?.stableOffset() : this.partition?.shard.committedOffset()
+  }
 
   changed(): void {
     this.set.noteReady(this)
@@ -51,6 +61,8 @@ export class FetchEntry implements PartitionWatcher {
 export class FetchSet {
   /** Of an incremental session; the next request must bring it. */
   epoch = 1
+  /** The client reads with `read_committed`. */
+  isCommittedOnly = false
   private readonly entriesByKey = new Map<string, FetchEntry>()
   /** The one that had its turn longest ago first. */
   readonly ready = new Set<FetchEntry>()

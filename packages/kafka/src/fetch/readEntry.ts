@@ -1,14 +1,17 @@
 /**
  * Reads one partition for a fetch: whole batches as they are stored, or the error that the client is to hear.
  */
-import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { charge } from "../internal/turns.js"
 import type { Client } from "../Session.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
+import type { Partition } from "../topics/Partition.js"
 import { mayRead } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 import { emptyBatch } from "./emptyBatch.js"
@@ -19,6 +22,10 @@ export interface EntryRead {
   readonly startOffset: number
   /** One past the last record that can be read. */
   readonly endOffset: number
+  /** The last stable offset; absent: `endOffset`. */
+  readonly stableOffset?: number
+  /** For `read_committed`: the transactions among the batches that the client must pass over. */
+  readonly aborted?: ReadonlyArray<AbortedRange> | undefined
   readonly batches: ReadonlyArray<Uint8Array>
   readonly sizeBytes: number
   /** There are records behind these, which waiting would not add to them. */
@@ -50,15 +57,35 @@ const open = (entry: FetchEntry, client: Client): Effect.Effect<number> => {
   })
 }
 
+type Reading = Effect.Effect<ReadResult & Pick<EntryRead, "aborted">, StorageError | OffsetOutOfRange>
+
 const isEmpty = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0
 
 /** Passes over batches that compaction has emptied: kafkajs does not move on from an answer that holds only those. */
-const readRecords = (shard: Shard, offset: number, bytesMax: number, call: Call): ReturnType<Shard["read"]> =>
-  Effect.flatMap(shard.read(offset, { bytesMax }), (result: ReadResult) =>
-    result.batches.every(isEmpty) && result.nextOffset > offset && result.nextOffset < shard.committedOffset()
-      ? Effect.flatMap(charge(call), () => readRecords(shard, result.nextOffset, bytesMax, call))
+const readRecords = (source: Pick<Shard, "read">, offset: number, limit: number, bytesMax: number, call: Call): Reading =>
+  Effect.flatMap(source.read(offset, { bytesMax }), (result: ReadResult) =>
+    result.batches.every(isEmpty) && result.nextOffset > offset && result.nextOffset < limit
+      ? Effect.flatMap(charge(call), () => readRecords(source, result.nextOffset, limit, bytesMax, call))
       : Effect.succeed(result)
   )
+
+const before = (limit: number, result: ReadResult): ReadResult =>
+  result.nextOffset <= limit
+    ? result
+    : { batches: result.batches.filter((batch) => batchBaseOffset(batch) < limit), nextOffset: limit }
+
+/** Where the index reaches, the client drops what was aborted, as with Kafka. Before that, it is left out here. */
+const readStable = (partition: Partition, offset: number, limit: number, bytesMax: number, call: Call): Reading => {
+  const { transactions } = partition.producers
+  const sifted = () =>
+    Effect.map(readRecords(partition.committed, offset, limit, bytesMax, call), (result) => before(limit, result))
+  if (offset < transactions.startOffset) return sifted()
+  return Effect.flatMap(readRecords(partition.shard, offset, limit, bytesMax, call), (result) => {
+    if (offset < transactions.startOffset) return sifted()
+    const { batches, nextOffset } = before(limit, result)
+    return Effect.succeed({ batches, nextOffset, aborted: transactions.abortedIn(offset, nextOffset) })
+  })
+}
 
 const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<EntryRead> => {
   const { offset, partition } = entry
@@ -71,18 +98,41 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
   if (epochError !== ErrorCode.none) return Effect.succeed(failed(epochError, startOffset, endOffset))
   if (offset < startOffset || offset > endOffset)
     return Effect.succeed(failed(ErrorCode.offsetOutOfRange, startOffset, endOffset))
-  if (offset === endOffset || bytesMax <= 0) {
-    const hasMore = offset < endOffset
-    return Effect.succeed({ errorCode: ErrorCode.none, startOffset, endOffset, batches: none, sizeBytes: 0, hasMore })
+  const stableOffset = partition.stableOffset()
+  const limit = entry.isCommittedOnly ? stableOffset : endOffset
+  if (offset >= limit || bytesMax <= 0) {
+    const hasMore = offset < limit
+    return Effect.succeed({
+      errorCode: ErrorCode.none,
+      startOffset,
+      endOffset,
+      stableOffset,
+      batches: none,
+      sizeBytes: 0,
+      hasMore
+    })
   }
-  return Effect.match(readRecords(shard, offset, bytesMax, call), {
-    onSuccess: ({ batches: found, nextOffset }): EntryRead => {
+  const reading = entry.isCommittedOnly
+    ? readStable(partition, offset, limit, bytesMax, call)
+    : readRecords(shard, offset, limit, bytesMax, call)
+  return Effect.match(reading, {
+    onSuccess: ({ aborted, batches: found, nextOffset }): EntryRead => {
       const batches = found.length === 0 && nextOffset > offset ? [emptyBatch(nextOffset - 1)] : found
       let sizeBytes = 0
       for (const batch of batches) sizeBytes += batch.length
-      const hasMore = nextOffset < endOffset
+      const hasMore = nextOffset > offset && nextOffset < limit
       // Records that were committed during the read must not lie beyond the high watermark.
-      return { errorCode: ErrorCode.none, startOffset, endOffset: Math.max(endOffset, nextOffset), batches, sizeBytes, hasMore }
+      const highWatermark = Math.max(endOffset, nextOffset)
+      return {
+        errorCode: ErrorCode.none,
+        startOffset,
+        endOffset: highWatermark,
+        stableOffset,
+        aborted,
+        batches,
+        sizeBytes,
+        hasMore
+      }
     },
     onFailure: (error) => {
       if (error._tag === "OffsetOutOfRange") return failed(ErrorCode.offsetOutOfRange, startOffset, endOffset)

@@ -242,6 +242,18 @@ export class GroupCoordinator {
     commits: ReadonlyArray<OffsetCommit>,
     done: Done
   ): GroupError | undefined {
+    const problem = this.commitProblem(groupId, request, commits, false)
+    if (problem === undefined) this.storeOffsets(groupId, commits, done)
+    return problem
+  }
+
+  /** Why these offsets may not be committed. A transaction need not name a member, and may commit during a rebalance. */
+  commitProblem(
+    groupId: string,
+    request: MemberIdentity & { readonly generation: number },
+    commits: ReadonlyArray<OffsetCommit>,
+    isTransactional: boolean
+  ): GroupError | undefined {
     if (!isStorable(groupId)) return "invalidGroupId"
     const known = this.groupsById.get(groupId)
     if (known === undefined && request.generation >= 0) return "illegalGeneration"
@@ -251,13 +263,13 @@ export class GroupCoordinator {
     const problem = group.modern
       ? group.modern.commitProblem(request.memberId, request.generation, keys)
       : group.classic.commitProblem(request, this.uptimeMs())
-    if (problem !== undefined) return problem
-    if (!this.memory.allowsCommit(group, commits)) {
-      if (known === undefined) this.endIfUnused(group)
-      return "invalidCommitOffsetSize"
-    }
-    this.storeOffsets(groupId, commits, done)
-    return undefined
+    const isNameless = request.generation < 0 && request.memberId === "" && request.instanceId === undefined
+    const isExcused = isTransactional && (problem === "rebalanceInProgress" || (isNameless && problem === "unknownMemberId"))
+    if (problem !== undefined && !isExcused)
+      return isTransactional && problem === "staleMemberEpoch" ? "illegalGeneration" : problem
+    if (this.memory.allowsCommit(group, commits)) return undefined
+    if (known === undefined) this.endIfUnused(group)
+    return "invalidCommitOffsetSize"
   }
 
   /** Stores offsets that were checked before, also those of a transaction that has committed: nothing is refused any more. */

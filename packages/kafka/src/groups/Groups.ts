@@ -6,7 +6,7 @@ import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { shardGroupOf } from "./GroupSlots.js"
 import { Coordinators, type HostedCoordinator } from "../internal/Coordinators.js"
 import * as FiberSet from "effect/FiberSet"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { isOfDeletedTopic } from "../internal/isOfDeletedTopic.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -49,15 +49,8 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
     const groupsByTenant = new Map<string, HostedCoordinator>()
     const opening = yield* Effect.makeSemaphore(1)
 
-    const forgetTopics = (tenant: string, coordinator: GroupCoordinator) => {
-      const image = metadata.image()
-      // Metadata that were made anew over old data say nothing of the time before them.
-      const sinceMs = image.cluster?.createdAtMs ?? Number.POSITIVE_INFINITY
-      coordinator.forgetTopics((name, { committedMs }) => {
-        const topic = topicOf(image, tenant, name)
-        return topic === undefined || (committedMs > sinceMs && committedMs < topic.createdAtMs)
-      })
-    }
+    const forgetTopics = (tenant: string, coordinator: GroupCoordinator) =>
+      coordinator.forgetTopics((name, committed) => isOfDeletedTopic(metadata.image(), tenant, name, committed))
 
     const open = (tenant: string) =>
       Effect.gen(function* () {

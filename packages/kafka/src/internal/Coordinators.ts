@@ -72,6 +72,9 @@ export class Coordinators {
 
   readonly commit: GroupCoordinator["commit"] = (id, ...rest) => (this.has(id) ? this.of(id)?.commit(id, ...rest) : gone)
 
+  readonly commitProblem: GroupCoordinator["commitProblem"] = (id, ...rest) =>
+    this.has(id) ? this.of(id)?.commitProblem(id, ...rest) : gone
+
   /** Of a group that was looked up in this turn. */
   readonly storeOffsets: GroupCoordinator["storeOffsets"] = (id, ...rest) => this.of(id)?.storeOffsets(id, ...rest)
 

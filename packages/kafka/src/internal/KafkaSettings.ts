@@ -29,6 +29,13 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     batchBytesMax: settings["kafka.maxBatchBytes"],
     segmentBytes: settings["storage.segmentBytes"],
     idleMs: settings["kafka.idleSeconds"] * 1000,
+    transactions: {
+      version: settings["kafka.transactions.version"] === 1 ? 1 : 2,
+      timeoutMsMax: settings["kafka.transactions.timeoutMaxMs"],
+      idRetentionMs: settings["kafka.transactions.idRetentionSeconds"] * 1000,
+      idsMax: settings["kafka.transactions.idsMax"],
+      openMax: settings["kafka.transactions.openMax"]
+    },
     groups: {
       groupsMax: settings["kafka.groups.countMax"],
       bytesMax: settings["kafka.groups.bytesMax"],

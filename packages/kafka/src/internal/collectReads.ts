@@ -61,7 +61,7 @@ export const collectReads = Effect.fnUntraced(function* (set: FetchSet, call: Ca
     // One that was left out keeps its place; one that had something goes to the end of the line.
     if (read.sizeBytes === 0 && read.hasMore === true) continue
     set.ready.delete(entry)
-    const isBehind = entry.offset !== entry.partition?.shard.committedOffset()
+    const isBehind = entry.offset !== entry.endOffset
     if (isBehind || read.errorCode !== ErrorCode.none) set.ready.add(entry)
   }
   // The connection takes it again, until it is sent.

@@ -14,6 +14,9 @@ export const limits = {
   overlappingMax: 4096,
   recordsPerBatchMax: 1_000_000,
   headersPerRecordMax: 100_000,
+  /** In memory: one transaction, which is about 20,000 partitions; the ids of a tenant in a shard group, and again its pending offsets. */
+  transactionBytesMax: 4 * mebibyte,
+  transactionsBytesMax: 256 * mebibyte,
   /** Refused records that one answer names. */
   recordErrorsMax: 10_000,
   /** A fetch session that grows past this ends: its client names all partitions anew. */

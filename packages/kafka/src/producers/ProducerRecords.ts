@@ -6,10 +6,13 @@
  * | topic/partition | version, topicId, offset up to which this is known, producers: count, then of each                     |
  * |                 | producerId, epoch, seenMs, firstSequence, batches: count, then of each                                |
  * |                 | firstSequence, lastSequence, baseOffset, lastOffset                                                    |
+ * |                 | then, unless the partition never had a transaction: startOffset of their index, open: count, then of   |
+ * |                 | each producerId, firstOffset; aborted: count, then of each producerId, firstOffset, lastOffset         |
  * | /ids            | version, the first producer id that was never given                                                    |
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
 import type { ProducerState } from "./ProducerSequences.js"
 
 export interface ProducerSnapshot {
@@ -19,6 +22,14 @@ export interface ProducerSnapshot {
   readonly offset: number
   /** The longest silent first. */
   readonly producers: ReadonlyArray<ProducerState>
+  readonly transactions?: StoredTransactions | undefined
+}
+
+/** What a `TransactionIndex` holds. */
+export interface StoredTransactions {
+  readonly startOffset: number
+  readonly open: ReadonlyArray<readonly [producerId: number, firstOffset: number]>
+  readonly aborted: ReadonlyArray<AbortedRange>
 }
 
 const version = 1
@@ -26,7 +37,7 @@ const version = 1
 /** No topic has this name. */
 export const producerIdsKey = "/ids"
 
-export const encodeProducerSnapshot = ({ offset, producers, topicId }: ProducerSnapshot): Buffer => {
+export const encodeProducerSnapshot = ({ offset, producers, topicId, transactions }: ProducerSnapshot): Buffer => {
   const writer = new ByteWriter({ sizeBytes: 256 })
   writer.varlong(version)
   writer.varlong(topicId)
@@ -45,8 +56,23 @@ export const encodeProducerSnapshot = ({ offset, producers, topicId }: ProducerS
       writer.varlong(batch.lastOffset)
     }
   }
+  if (transactions !== undefined) {
+    const { aborted, open, startOffset } = transactions
+    const ranges = aborted.flatMap(({ firstOffset, lastOffset, producerId }) => [producerId, firstOffset, lastOffset])
+    for (const value of [startOffset, open.length, ...open.flat(), aborted.length, ...ranges]) writer.varlong(value)
+  }
   return writer.copy()
 }
+
+const readTransactions = (reader: ByteReader): StoredTransactions => ({
+  startOffset: reader.varlong(),
+  open: Array.from({ length: reader.varlong() }, () => [reader.varlong(), reader.varlong()] as const),
+  aborted: Array.from({ length: reader.varlong() }, () => ({
+    producerId: reader.varlong(),
+    firstOffset: reader.varlong(),
+    lastOffset: reader.varlong()
+  }))
+})
 
 /** undefined where the version is not known. */
 export const decodeProducerSnapshot = (value: Uint8Array): ProducerSnapshot | undefined => {
@@ -66,7 +92,7 @@ export const decodeProducerSnapshot = (value: Uint8Array): ProducerSnapshot | un
       lastOffset: reader.varlong()
     }))
   }))
-  return { topicId, offset, producers }
+  return { topicId, offset, producers, ...(reader.remaining === 0 ? {} : { transactions: readTransactions(reader) }) }
 }
 
 export const encodeNextProducerId = (next: number): Buffer => {

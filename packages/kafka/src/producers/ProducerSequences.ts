@@ -33,10 +33,12 @@ export interface ProducerState {
   epoch: number
   /** When it was last heard of, ms. */
   seenMs: number
-  /** The sequence with which `batches` begin, or are to begin. */
+  /** The sequence with which `batches` begin, or are to begin; -1: any. */
   firstSequence: number
   /** Oldest first. */
   batches: Array<SequencedBatch>
+  /** Of its last marker, if that came since the partition was opened. */
+  coordinatorEpoch?: number
 }
 
 /** `stale-epoch`: a newer instance of the producer is there. `unnumbered`: a producer's batch has no epoch or sequence. */
@@ -73,6 +75,10 @@ export class ProducerSequences {
     return this.producersById.values()
   }
 
+  epochOf(producerId: number): number | undefined {
+    return this.producersById.get(producerId)?.epoch
+  }
+
   /** Changes nothing. */
   check(header: BatchHeader): SequenceVerdict {
     const { baseSequence, producerEpoch, producerId } = header
@@ -85,27 +91,20 @@ export class ProducerSequences {
     const lastSequence = lastSequenceOf(header)
     const stored = producer.batches.find((batch) => batch.firstSequence === baseSequence && batch.lastSequence === lastSequence)
     if (stored !== undefined) return stored
-    return baseSequence === nextSequenceOf(producer) ? "append" : "out-of-order"
+    const next = nextSequenceOf(producer)
+    return baseSequence === next || next < 0 ? "append" : "out-of-order"
   }
 
   /** The shard gave a batch its offset. */
   appended(header: BatchHeader, baseOffset: number, nowMs: number): void {
     const { producerEpoch, producerId } = header
     if (producerId < 0) return
-    let producer = this.producersById.get(producerId)
-    if (producer === undefined) {
-      this.makeRoom(nowMs)
-      producer = { producerId, epoch: producerEpoch, seenMs: nowMs, firstSequence: header.baseSequence, batches: [] }
-    } else {
-      this.producersById.delete(producerId)
-    }
-    this.producersById.set(producerId, producer)
-    if (producerEpoch !== producer.epoch) {
+    const producer = this.heardOf(producerId, producerEpoch, header.baseSequence, nowMs)
+    if (producerEpoch !== producer.epoch || producer.firstSequence < 0) {
       producer.epoch = producerEpoch
       producer.firstSequence = header.baseSequence
       producer.batches = []
     }
-    producer.seenMs = nowMs
     producer.batches.push({
       firstSequence: header.baseSequence,
       lastSequence: lastSequenceOf(header),
@@ -115,6 +114,24 @@ export class ProducerSequences {
     if (producer.batches.length > batchesKept) {
       producer.firstSequence = following(producer.batches.shift() as SequencedBatch)
     }
+  }
+
+  /** A marker has ended the producer's transaction. A higher epoch shuts out what is still on its way. */
+  ended({ producerEpoch, producerId }: Pick<BatchHeader, "producerId" | "producerEpoch">, nowMs: number): ProducerState {
+    const producer = this.heardOf(producerId, producerEpoch, -1, nowMs)
+    if (producerEpoch > producer.epoch) {
+      producer.epoch = producerEpoch
+      producer.firstSequence = 0
+      producer.batches = []
+    }
+    return producer
+  }
+
+  /** The batch was turned away for now. If its producer is not known, those that it has sent behind it must not be taken for its first. */
+  expect({ baseSequence, producerEpoch, producerId }: BatchHeader, nowMs: number): void {
+    if (producerId < 0 || producerEpoch < 0 || baseSequence < 0) return
+    const producer = this.heardOf(producerId, producerEpoch, baseSequence, nowMs)
+    if (producer.firstSequence < 0 && producer.epoch === producerEpoch) producer.firstSequence = baseSequence
   }
 
   /** The shard could not store a batch after all: its producer may send it again. */
@@ -132,7 +149,8 @@ export class ProducerSequences {
   /** Takes in a batch that is in the log, read at start. */
   replay(batch: Uint8Array, nowMs: number): void {
     const header = readBatchHeader(batch)
-    if (header.producerId >= 0 && header.baseSequence >= 0) this.appended(header, header.baseOffset, nowMs)
+    if (header.control) this.ended(header, nowMs)
+    else if (header.producerId >= 0 && header.baseSequence >= 0) this.appended(header, header.baseOffset, nowMs)
   }
 
   expire(nowMs: number): void {
@@ -140,6 +158,17 @@ export class ProducerSequences {
       if (nowMs - seenMs < this.limits.producerExpirationMs) return
       this.producersById.delete(producerId)
     }
+  }
+
+  /** Its state, which begins so where it has none. */
+  private heardOf(producerId: number, epoch: number, firstSequence: number, nowMs: number): ProducerState {
+    const known = this.producersById.get(producerId)
+    if (known === undefined) this.makeRoom(nowMs)
+    else this.producersById.delete(producerId)
+    const producer = known ?? { producerId, epoch, seenMs: nowMs, firstSequence, batches: [] }
+    producer.seenMs = nowMs
+    this.producersById.set(producerId, producer)
+    return producer
   }
 
   private makeRoom(nowMs: number): void {

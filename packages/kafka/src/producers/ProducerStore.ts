@@ -16,7 +16,9 @@ import type { Time } from "@effectmq/messaging/Time"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
 import * as Effect from "effect/Effect"
+import { restoreIndex, storedIndexOf } from "../internal/transactions/storedIndex.js"
 import {
   decodeNextProducerId,
   decodeProducerSnapshot,
@@ -105,14 +107,22 @@ export class ProducerStore implements ProducerTableHost {
     for (const { table } of this.keptByKey.values()) table.sequences.limits = limits
   }
 
-  /** The table of a partition, rebuilt where it is opened for the first time. `isShared`: other nodes may have written it. */
-  table(topicId: number, shard: Shard, isShared = false): Effect.Effect<ProducerTable, StorageError | OffsetOutOfRange> {
+  /**
+   * The table of a partition, rebuilt where it is opened for the first time. `isShared`: other nodes may have written it.
+   * `isVolatile`: it may have been emptied since its snapshot.
+   */
+  table(
+    topicId: number,
+    shard: Shard,
+    isShared = false,
+    isVolatile = false
+  ): Effect.Effect<ProducerTable, StorageError | OffsetOutOfRange> {
     const key = keyOf(shard.id.topic, shard.id.partition)
     return this.opening.withPermits(1)(
       Effect.suspend(() => {
         const kept = this.keptByKey.get(key)
         if (kept !== undefined && kept.table.shard === shard && kept.table.topicId === topicId) return Effect.succeed(kept.table)
-        return this.rebuild(key, topicId, shard, isShared)
+        return this.rebuild(key, topicId, shard, isShared, isVolatile)
       })
     )
   }
@@ -140,6 +150,7 @@ export class ProducerStore implements ProducerTableHost {
     const due: Array<ProducerTable> = []
     for (const { table, offset } of this.keptByKey.values()) {
       table.sequences.expire(nowMs)
+      table.transactions.forgetBefore(table.transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const isFar = table.shard.committedOffset() - offset >= recordsPerSnapshot
       if (table.isKept && (isFar || table.bytesSinceSnapshot >= bytesPerSnapshot)) due.push(table)
     }
@@ -168,7 +179,7 @@ export class ProducerStore implements ProducerTableHost {
     if (this.builder.count > 0) this.shard.append(this.builder.finish(), () => {})
   }
 
-  private rebuild(key: string, topicId: number, shard: Shard, isShared: boolean) {
+  private rebuild(key: string, topicId: number, shard: Shard, isShared: boolean, isVolatile: boolean) {
     return Effect.gen(this, function* () {
       const sequences = new ProducerSequences(this.limits)
       const stored = this.snapshotsByKey.get(key)
@@ -177,18 +188,24 @@ export class ProducerStore implements ProducerTableHost {
       // Snapshots of other nodes are on their disks: the end of the log says what producers may send again.
       const tail = isShared ? { offset: tailOffset(shard), producers: [] } : undefined
       const snapshot = own !== undefined && own.offset >= (tail?.offset ?? 0) ? own : tail
+      const end = shard.committedOffset()
+      let transactions = new TransactionIndex(end)
       if (snapshot !== undefined) {
-        const end = shard.committedOffset()
         // A topic that does not wait for its disk may have lost its last records in a crash: their producers may begin anywhere.
         const isThere = ({ batches }: ProducerState) => batches.every(({ lastOffset }) => lastOffset < end)
         for (const producer of snapshot.producers) if (isThere(producer)) sequences.restore(producer)
         const from = Math.min(Math.max(snapshot.offset, shard.startOffset()), end)
         const nowMs = this.time.nowMs()
-        yield* replayShard(shard, from, (batch) => {
+        const isWhole = own !== undefined && snapshot === own && from === own.offset && !isVolatile
+        // Else the index begins anew, far enough back to find what is open. Before it, readers look ahead in the log.
+        const indexFrom = isWhole ? from : Math.max(shard.startOffset(), Math.min(from, tailOffset(shard)))
+        transactions = isWhole ? yield* restoreIndex(shard, own) : new TransactionIndex(indexFrom)
+        yield* replayShard(shard, indexFrom, (batch) => {
+          transactions.take(batch)
           if (batchBaseOffset(batch) >= from) sequences.replay(batch, nowMs)
         })
       }
-      const table = new ProducerTable(shard, topicId, sequences, this, own !== undefined)
+      const table = new ProducerTable(shard, topicId, sequences, this, own !== undefined && own.offset <= end, transactions)
       this.keptByKey.set(key, { table, offset: snapshot?.offset ?? 0 })
       this.snapshotsByKey.delete(key)
       return table
@@ -208,12 +225,17 @@ export class ProducerStore implements ProducerTableHost {
     for (const table of tables) {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
-      const offset = table.shard.committedOffset()
+      const offset = table.settledOffset
       const producers = [...table.sequences.states()].map((producer) => ({
         ...producer,
         batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
       }))
-      this.builder.append(this.time.nowMs(), key, encodeProducerSnapshot({ topicId: table.topicId, offset, producers }))
+      const transactions = storedIndexOf(table.transactions, offset)
+      this.builder.append(
+        this.time.nowMs(),
+        key,
+        encodeProducerSnapshot({ topicId: table.topicId, offset, producers, transactions })
+      )
       table.bytesSinceSnapshot = 0
       const kept = this.keptByKey.get(key)
       if (kept !== undefined) kept.offset = offset

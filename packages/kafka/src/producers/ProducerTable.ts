@@ -1,12 +1,15 @@
 /**
  * Appends to one partition for idempotent producers: a batch that is sent again is answered with where it is, and not stored twice.
+ * It also follows their transactions: one is open from the append of its first batch until its marker is durable.
  *
  * Use `append` where `Shard.append` would be used. What it knows is rebuilt at start from a snapshot and the log behind it
  * (`ProducerStore`).
  */
-import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
-import type { Shard } from "@effectmq/storage/Shard"
+import { type BatchHeader, readBatchHeader, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
+import { markerBatch, type TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
 import * as Data from "effect/Data"
 import type { ProducerSequences, SequencedBatch, SequenceProblem } from "./ProducerSequences.js"
 
@@ -14,6 +17,8 @@ import type { ProducerSequences, SequencedBatch, SequenceProblem } from "./Produ
 export class SequenceRefused extends Data.TaggedError("SequenceRefused")<{ readonly reason: SequenceProblem }> {}
 
 export type ProducedCallback = (error: StorageError | SequenceRefused | undefined, baseOffset: number) => void
+
+type Producer = Pick<BatchHeader, "producerId" | "producerEpoch">
 
 export interface ProducerTableHost {
   nowMs(): number
@@ -26,6 +31,10 @@ export class ProducerTable {
   bytesSinceSnapshot = 0
   /** Duplicates whose first copy is on its way, by its offset. */
   private readonly waitingByOffset = new Map<number, Array<ProducedCallback>>()
+  /** The producers that have enlisted the partition since it was opened, and have had no marker since. */
+  private readonly writersById = new Map<number, { readonly producerEpoch: number; readonly transactionalId: string }>()
+  /** Of markers that are on their way, in order. */
+  private readonly markerOffsets = new Set<number>()
 
   constructor(
     readonly shard: Shard,
@@ -33,8 +42,31 @@ export class ProducerTable {
     readonly sequences: ProducerSequences,
     private readonly host: ProducerTableHost,
     /** There is a snapshot to go on from after a restart. */
-    public isKept: boolean
+    public isKept: boolean,
+    readonly transactions = new TransactionIndex(shard.committedOffset())
   ) {}
+
+  /** Up to where the table has taken in what is durable. */
+  get settledOffset(): number {
+    const [firstMarker = Number.POSITIVE_INFINITY] = this.markerOffsets
+    return Math.min(firstMarker, this.shard.committedOffset())
+  }
+
+  /** Whether the producer is in a transaction that this partition is known to be part of. */
+  continues({ producerEpoch, producerId }: Producer, transactionalId: string): boolean {
+    const writer = this.writersById.get(producerId)
+    return writer?.producerEpoch === producerEpoch && writer.transactionalId === transactionalId
+  }
+
+  /** The coordinator has said so. It holds until the next marker. */
+  enlisted({ producerEpoch, producerId }: Producer, transactionalId: string): void {
+    this.writersById.set(producerId, { producerEpoch, transactionalId })
+  }
+
+  /** See `ProducerSequences.expect`. */
+  expect(header: BatchHeader): void {
+    this.sequences.expect(header, this.host.nowMs())
+  }
 
   /**
    * As `Shard.append`; `done` is called after it returns. For a batch that is there already `done` gets its first offset, once that
@@ -53,12 +85,38 @@ export class ProducerTable {
     if (!this.isKept) this.host.begins(this)
     let given = -1
     given = this.shard.append(batch, (error, baseOffset) => {
-      if (error !== undefined && given >= 0) this.sequences.refused(header, given)
+      if (error !== undefined && given >= 0) this.refused(header, given)
       done(error, baseOffset)
       if (this.waitingByOffset.size > 0) this.settle(given, error)
     })
-    if (given >= 0) this.sequences.appended(header, given, this.host.nowMs())
+    if (given < 0) return given
+    this.sequences.appended(header, given, this.host.nowMs())
+    if (header.transactional) this.transactions.begin(header.producerId, given)
     return given
+  }
+
+  /** Ends the producer's transaction, if it has one here. */
+  appendMarker(marker: TransactionMarker, leaderEpoch: number, done: AppendCallback): void {
+    const { coordinatorEpoch, isCommit, producerId } = marker
+    const nowMs = this.host.nowMs()
+    const batch = markerBatch(marker, nowMs)
+    setPartitionLeaderEpoch(batch, leaderEpoch)
+    this.bytesSinceSnapshot += batch.length
+    if (!this.isKept) this.host.begins(this)
+    this.writersById.delete(producerId)
+    this.sequences.ended(marker, nowMs).coordinatorEpoch = coordinatorEpoch
+    const given = this.shard.append(batch, (error, offset) => {
+      this.markerOffsets.delete(given)
+      if (error === undefined) this.transactions.end(producerId, offset, !isCommit)
+      done(error, offset)
+    })
+    if (given >= 0) this.markerOffsets.add(given)
+  }
+
+  private refused(header: BatchHeader, offset: number): void {
+    const { firstOffsetsByProducer } = this.transactions
+    this.sequences.refused(header, offset)
+    if (firstOffsetsByProducer.get(header.producerId) === offset) firstOffsetsByProducer.delete(header.producerId)
   }
 
   private answerDuplicate({ baseOffset, lastOffset }: SequencedBatch, done: ProducedCallback): void {

@@ -2,7 +2,9 @@
  * A partition that is open: its shard, its producers, and who waits for its next records.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
+import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import type { ProducerTable } from "../producers/ProducerTable.js"
 
 /** Told when there is more to read, or nothing any more. */
@@ -13,6 +15,7 @@ export interface PartitionWatcher {
 export class Partition {
   private readonly watchers = new Set<PartitionWatcher>()
   private stopListening: (() => void) | undefined = undefined
+  private reader: CommittedReader | undefined = undefined
   /** The topic was deleted, or the partition has left this node. */
   isClosed = false
   /** It is closed when its shard group has a new epoch. */
@@ -27,6 +30,25 @@ export class Partition {
     /** The leader epoch that new batches get. */
     public batchEpoch = -1
   ) {}
+
+  /** The last stable offset: every transaction before it has ended. */
+  stableOffset(): number {
+    const { producers, shard } = this
+    return Math.max(shard.startOffset(), Math.min(producers.transactions.firstOpenOffset, shard.committedOffset()))
+  }
+
+  /** For what lies before the index of transactions. */
+  get committed(): CommittedReader {
+    this.reader ??= new CommittedReader(this.shard)
+    return this.reader
+  }
+
+  appendMarker(marker: TransactionMarker, done: AppendCallback): void {
+    this.producers.appendMarker(marker, this.batchEpoch, (error, offset) => {
+      if (error === undefined) this.tell()
+      done(error, offset)
+    })
+  }
 
   watch(watcher: PartitionWatcher): void {
     this.watchers.add(watcher)

@@ -9,7 +9,9 @@ import {
   batchMagic,
   batchRecordCount,
   batchLastOffsetDelta,
-  batchSizeBytes
+  batchSizeBytes,
+  controlAttribute,
+  transactionalAttribute
 } from "@effectmq/schemas/record/RecordBatch"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { limits } from "../internal/limits.js"
@@ -29,7 +31,7 @@ const short = problem(ErrorCode.corruptMessage, "the record batch is cut off")
 const oldFormat = problem(ErrorCode.invalidRecord, "only record batches of version 2 are taken")
 const miscounted = problem(ErrorCode.invalidRecord, "the batch's count and its last offset do not agree")
 const control = problem(ErrorCode.invalidRecord, "clients may not write control records")
-const transactional = problem(ErrorCode.invalidTxnState, "this broker has no transactions")
+const anonymous = problem(ErrorCode.invalidRecord, "a transactional batch must have a producer id")
 const unknownCodec = problem(ErrorCode.unsupportedCompressionType, "the compression is not known")
 const zstdTooEarly = problem(ErrorCode.unsupportedCompressionType, "zstd needs version 7 of Produce")
 const reserved = problem(ErrorCode.invalidRecord, "the batch has attributes that nobody has given a meaning")
@@ -38,8 +40,6 @@ const linkedBlocks = problem(ErrorCode.invalidRecord, "Java consumers cannot rea
 const strangeProducer = problem(ErrorCode.invalidRecord, "the producer id is none that this broker gives")
 const tooLarge = problem(ErrorCode.messageTooLarge, "the batch is larger than the topic takes")
 
-const transactionalBit = 0x10
-const controlBit = 0x20
 const lz4FlagsAt = batchHeaderSizeBytes + 4
 const lz4IndependentBit = 0x20
 /** The first version of Produce whose batches may be compressed with zstd. */
@@ -62,8 +62,8 @@ export const checkBatch = (records: Buffer, version: number, bytesMax: number): 
   if (records.readInt32BE(batchLayout.producerId) >= 2 ** (53 - 32)) return strangeProducer
   if (count > limits.recordsPerBatchMax) return tooMany
   const attributes = records[batchLayout.attributes + 1] as number
-  if ((attributes & controlBit) !== 0) return control
-  if ((attributes & transactionalBit) !== 0) return transactional
+  if ((attributes & controlAttribute) !== 0) return control
+  if ((attributes & transactionalAttribute) !== 0 && records.readInt8(batchLayout.producerId) < 0) return anonymous
   if (compression === "unknown") return unknownCodec
   if (compression === "lz4" && (records[lz4FlagsAt] & lz4IndependentBit) === 0) return linkedBlocks
   return undefined

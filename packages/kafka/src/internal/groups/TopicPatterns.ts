@@ -22,7 +22,7 @@ const keptByTenant = new WeakMap<GroupTopics, Map<string, Matched>>()
 const namesByList = new WeakMap<ReadonlyArray<GroupTopic>, ReadonlySet<string>>()
 
 /** Fails with what is wrong with the pattern. */
-const compile = (pattern: string): Effect.Effect<RE2JS, string> =>
+export const compilePattern = (pattern: string): Effect.Effect<RE2JS, string> =>
   pattern.length > limits.patternCharactersMax
     ? Effect.fail(`it has more than ${limits.patternCharactersMax} characters`)
     : Effect.promise(() => import("re2js")).pipe(
@@ -38,7 +38,7 @@ export const matchTopics = Effect.fnUntraced(function* (call: Call, pattern: str
   const { topics } = call.client
   const kept = keptByTenant.get(topics) ?? new Map<string, Matched>()
   keptByTenant.set(topics, kept)
-  const matched = kept.get(pattern) ?? { expression: yield* compile(pattern), names: new Set(), matches: [] }
+  const matched = kept.get(pattern) ?? { expression: yield* compilePattern(pattern), names: new Set(), matches: [] }
   kept.delete(pattern)
   kept.set(pattern, matched)
   if (kept.size > keptMax) kept.delete(kept.keys().next().value as string)

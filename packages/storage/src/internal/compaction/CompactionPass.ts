@@ -7,7 +7,8 @@
  * - The pass that first keeps a tombstone removes the key's older records, and writes a delete horizon into the batch [KIP-534]. The
  *   tombstone goes from that time on, whatever its own timestamp: whoever has read an older value has the whole retention to reach it.
  * - Records of a transaction count from its commit on; those of an aborted one go. The pass ends before the first open transaction.
- * - A transaction's marker stays while any of its records does, and is treated as a tombstone from then on.
+ *   A record beyond that replaces nothing yet: a `read_committed` reader would find its key missing.
+ * - A transaction's marker stays while any of its records does, and for at least one more pass. It is treated as a tombstone then.
  * - A producer's last batch stays, if need be without records: its sequence is restored from there.
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
@@ -126,16 +127,17 @@ export class CompactionPass {
     const retained = new RetainedRecords(batch, plain ?? batch)
     const storedHorizonMs = batchDeleteHorizonMs(batch)
     const horizonMs = storedHorizonMs ?? this.horizonMs
-    const isExpired = !this.keepsTombstones && horizonMs <= this.options.nowMs
+    const isExpired = !this.keepsTombstones && horizonMs <= this.options.nowMs && !(control && storedHorizonMs === undefined)
     const endOffset = batchEndOffset(batch)
     const isClean = endOffset <= this.options.cleanEnd
-    const { leftoverKeys } = this
+    const { endOffset: passEnd, leftoverKeys } = this
     let tombstones = 0
     let coversLeftover = false
     const isReadable = await this.walk(plain, (record) => {
       if (!hasKey(record)) return retained.add(record)
       const key = keyOf(record)
-      if (!control && (this.newestByKey.get(key) ?? -1) > record.offset) return
+      const newest = control ? -1 : (this.newestByKey.get(key) ?? -1)
+      if (newest > record.offset) return newest < passEnd ? undefined : retained.add(record)
       if (!control && record.valueEnd >= record.valueStart) {
         if (isClean && producerId >= 0 && record.offset === endOffset - 1 && leftoverKeys.size < keysMax) leftoverKeys.add(key)
       } else if (isClean && storedHorizonMs === undefined && (leftoverKeys.has(key) || leftoverKeys.size >= keysMax)) {

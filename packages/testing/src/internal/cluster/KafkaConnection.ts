@@ -2,13 +2,16 @@
  * The Kafka requests that the simulated clients send, in one version each.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
-import { type ClientSocket, Disconnected } from "./ClientSocket.js"
-import type { Client } from "./Run.js"
+import { type ClientSocket, Disconnected, type FrameSize } from "./ClientSocket.js"
 import { type Bytes, int8, int16, int32, int64, sized, text16 } from "./wire.js"
 
 export interface Partition {
   readonly topic: string
   readonly index: number
+}
+
+export interface KafkaClient {
+  connect(port: number, frameSize: FrameSize, nodeId?: number): Pick<ClientSocket, "write" | "next">
 }
 
 const none = int16(-1)
@@ -28,9 +31,9 @@ const check = (request: string, errorCode: number): void => {
 }
 
 export class KafkaConnection {
-  private readonly socket: ClientSocket
+  private readonly socket: Pick<ClientSocket, "write" | "next">
 
-  constructor(client: Client, nodeId?: number) {
+  constructor(client: KafkaClient, nodeId?: number) {
     this.socket = client.connect(9092, (bytes) => (bytes.length < 4 ? undefined : 4 + bytes.readUInt32BE()), nodeId)
   }
 
@@ -146,7 +149,7 @@ export class KafkaConnection {
     return new ByteReader(await this.socket.next(), 8)
   }
 
-  private call(apiKey: number, version: number, ...body: ReadonlyArray<Bytes>): Promise<ByteReader> {
+  protected call(apiKey: number, version: number, ...body: ReadonlyArray<Bytes>): Promise<ByteReader> {
     this.send(apiKey, version, body)
     return this.answer()
   }

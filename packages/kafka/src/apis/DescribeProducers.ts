@@ -1,0 +1,78 @@
+/**
+ * DescribeProducers: the idempotent and transactional producers that partitions remember, and where their open transactions begin.
+ */
+import * as Effect from "effect/Effect"
+import { type Call, plainApi } from "../Api.js"
+import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, int16, int32, int64, nullable, optional, string } from "../codec/Field.js"
+import { answerList } from "../internal/answerList.js"
+import { openLed } from "../internal/openLed.js"
+import { forEachInTurns } from "../internal/turns.js"
+import type { Partition } from "../topics/Partition.js"
+import { mayRead } from "../topics/rights.js"
+
+const table = new ApiTable({
+  key: 61,
+  name: "DescribeProducers",
+  versions: [0, 0],
+  flexibleSince: 0,
+  request: { topics: array({ name: string, partitionIndexes: array(int32) }) },
+  response: {
+    throttleTimeMs: optional(int32),
+    topics: array({
+      name: string,
+      partitions: array({
+        partitionIndex: int32,
+        errorCode: int16,
+        errorMessage: optional(nullable(string), null),
+        activeProducers: optional(
+          array({
+            producerId: int64,
+            producerEpoch: int32,
+            lastSequence: int32,
+            lastTimestamp: int64,
+            coordinatorEpoch: int32,
+            currentTxnStartOffset: int64
+          })
+        )
+      })
+    })
+  }
+})
+
+type PartitionAnswer = ResponseOf<typeof table>["topics"][number]["partitions"][number]
+
+const producersOf = ({ producers: { sequences, transactions } }: Partition) =>
+  Array.from(sequences.states(), ({ batches, coordinatorEpoch = -1, epoch, producerId, seenMs }) => ({
+    producerId,
+    producerEpoch: epoch,
+    lastSequence: batches.at(-1)?.lastSequence ?? -1,
+    lastTimestamp: Math.round(seenMs),
+    coordinatorEpoch,
+    currentTxnStartOffset: transactions.firstOffsetsByProducer.get(producerId) ?? -1
+  }))
+
+const describe = (name: string, partitionIndex: number, { client, session }: Call): Effect.Effect<PartitionAnswer> => {
+  const topic = client.topics.get(name)
+  if (topic !== undefined && !mayRead(client, topic))
+    return Effect.succeed({ partitionIndex, errorCode: ErrorCode.topicAuthorizationFailed })
+  return Effect.map(openLed(client, topic, partitionIndex), (partition) => {
+    if (typeof partition === "number") return { partitionIndex, errorCode: partition }
+    session.budget.charge(partition.producers.sequences.size)
+    return { partitionIndex, errorCode: ErrorCode.none, activeProducers: producersOf(partition) }
+  })
+}
+
+export const describeProducers = plainApi(table, ({ topics }, call) =>
+  answerList(call, table, {
+    field: "topics",
+    rest: {},
+    items: topics,
+    each: ({ name, partitionIndexes }) =>
+      Effect.map(
+        forEachInTurns(call, new Set(partitionIndexes), (index) => describe(name, index, call)),
+        (partitions) => ({ name, partitions })
+      )
+  })
+)

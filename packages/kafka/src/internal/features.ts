@@ -1,0 +1,33 @@
+/**
+ * The feature levels that ApiVersions reports [KIP-584]. Clients choose protocols by them.
+ */
+import type { Image } from "@effectmq/metadata/core/Image"
+import type { KafkaOptions } from "../KafkaOptions.js"
+import { defaultTransactionOptions } from "../TransactionOptions.js"
+import { hasTransactions } from "./transactions/Transactions.js"
+
+interface Feature {
+  readonly name: string
+  readonly levelMax: number
+  /** 0: it is off. */
+  level(image: Image, options: KafkaOptions): number
+}
+
+const features: ReadonlyArray<Feature> = [
+  {
+    name: "transaction.version",
+    levelMax: 2,
+    level: (image, { transactions = defaultTransactionOptions }) => (hasTransactions(image) ? transactions.version : 0)
+  }
+]
+
+/** Version 3 of ApiVersions may not name a range that begins at 0. */
+const supportedFeatures = features.map(({ levelMax, name }) => ({ name, minVersion: 1, maxVersion: levelMax }))
+
+export const featuresOf = (image: Image, options: KafkaOptions) => ({
+  supportedFeatures,
+  finalizedFeaturesEpoch: image.version,
+  finalizedFeatures: features
+    .map(({ level, name }) => ({ name, maxVersionLevel: level(image, options), minVersionLevel: level(image, options) }))
+    .filter(({ maxVersionLevel }) => maxVersionLevel > 0)
+})

@@ -1,0 +1,123 @@
+/**
+ * Kafka's controller for transactions: the coordinators and the pending offsets of one shard group. A tenant's log is created by its first
+ * transactional request, and opened with the group from then on, since its transactions must end whether or not a client comes.
+ */
+import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import { systemTime } from "@effectmq/messaging/Time"
+import type { EngineName } from "@effectmq/schemas/Ids"
+import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Schedule from "effect/Schedule"
+import type { TransactionOptions } from "../../TransactionOptions.js"
+import { CoordinatorLog } from "../CoordinatorLog.js"
+import type { Transaction } from "./core/Transaction.js"
+import { decodeKey } from "./core/TransactionRecords.js"
+import { PendingOffsets } from "./PendingOffsets.js"
+import { TransactionCoordinator } from "./TransactionCoordinator.js"
+
+export interface TenantTransactions {
+  readonly coordinator: TransactionCoordinator
+  readonly pending: PendingOffsets
+}
+
+export interface TransactionGroup {
+  readonly openByTenant: ReadonlyMap<string, TenantTransactions>
+  /** Whether the tenant may have a log that is not open yet. */
+  isLoading(tenant: string): boolean
+  open(tenant: string): Effect.Effect<TenantTransactions, StorageError | OffsetOutOfRange>
+}
+
+export interface TransactionGroupHost {
+  readonly engine: EngineName
+  options(): TransactionOptions
+  newProducerId(tenant: string): Effect.Effect<number, unknown>
+  deliver(tenant: string, transactionalId: string, prepared: Transaction, from: ActiveGroup): Effect.Effect<void>
+}
+
+const reopenMs = 5000
+const expiryMs = 600_000
+
+export const activateTransactions = (group: ActiveGroup, host: TransactionGroupHost) =>
+  Effect.gen(function* () {
+    const engines = yield* ShardEngines
+    const run = yield* FiberSet.makeRuntime<never>()
+    const openByTenant = new Map<string, TenantTransactions & { readonly log: CoordinatorLog }>()
+    const opening = yield* Effect.makeSemaphore(1)
+    let isLeaving = false
+
+    const load = (tenant: string) =>
+      Effect.gen(function* () {
+        const known = openByTenant.get(tenant)
+        if (known !== undefined) return known
+        const engine = yield* engines.engine(host.engine)
+        const id = { tenant, topic: transactionsTopic, partition: 0 }
+        const log = new CoordinatorLog(yield* engine.open(id, { durability: "fsync", cleanup: "compact" }), systemTime)
+        const pending = new PendingOffsets(log)
+        const coordinator = new TransactionCoordinator(log, {
+          time: systemTime,
+          options: host.options,
+          newProducerId: (done) => {
+            const giving = run(host.newProducerId(tenant))
+            giving.addObserver((exit) => done(exit._tag === "Success" ? exit.value : undefined))
+          },
+          deliver: (transactionalId, prepared, done) =>
+            void run(Effect.map(host.deliver(tenant, transactionalId, prepared, group), done)),
+          timedOut: (transactionalId) =>
+            void run(
+              Effect.annotateLogs(Effect.logInfo("a transaction has timed out, and is aborted"), { tenant, transactionalId })
+            )
+        })
+        yield* log.replay("transactions", ({ key, value }) => {
+          const about = key && decodeKey(key)
+          if (about?.kind === "transaction") coordinator.restore(about.transactionalId, value)
+          else if (about !== undefined) pending.restore(about.groupId, about.producerId, value)
+        })
+        const opened = { coordinator, pending, log }
+        openByTenant.set(tenant, opened)
+        if (isLeaving) coordinator.close()
+        else coordinator.start()
+        const expire = Effect.sync(() => {
+          const { idRetentionMs, timeoutMsMax } = host.options()
+          pending.expire(systemTime.nowMs() - Math.max(idRetentionMs, 7 * 86_400_000) - timeoutMsMax)
+        })
+        run(Effect.forever(Effect.delay(expire, expiryMs)))
+        return opened
+      }).pipe(opening.withPermits(1))
+
+    const leave = () => {
+      isLeaving = true
+      for (const { coordinator, log } of openByTenant.values()) {
+        coordinator.close()
+        log.flush()
+      }
+    }
+    group.onLeave(leave)
+    yield* Effect.addFinalizer(() => Effect.sync(leave))
+
+    const insist = <A>(effect: Effect.Effect<A, StorageError | OffsetOutOfRange>) =>
+      effect.pipe(
+        Effect.tapError((error) => Effect.logError("stored transactions cannot be opened; trying again", error)),
+        Effect.retry(Schedule.spaced(reopenMs))
+      )
+    let stored: ReadonlySet<string> | undefined
+    const openStored = Effect.gen(function* () {
+      const engine = engines.all.find(({ name }) => name === host.engine)
+      const ids = engine === undefined ? [] : yield* insist(engine.list)
+      stored = new Set(ids.filter(({ topic }) => topic === transactionsTopic).map(({ tenant }) => tenant))
+      for (const tenant of stored) run(insist(load(tenant)))
+    })
+    yield* group.afterActivation(Effect.sync(() => void run(openStored)))
+
+    const service: TransactionGroup = {
+      openByTenant,
+      isLoading: (tenant) => stored === undefined || (stored.has(tenant) && !openByTenant.has(tenant)),
+      open: (tenant) => {
+        const known = openByTenant.get(tenant)
+        return known === undefined ? load(tenant) : Effect.succeed(known)
+      }
+    }
+    return service
+  })

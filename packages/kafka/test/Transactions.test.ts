@@ -1,0 +1,259 @@
+/**
+ * Transactions by single requests, with both protocols.
+ */
+import { transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
+import { describe, expect, it, onTestFinished } from "vitest"
+import { ErrorCode } from "../src/codec/ErrorCode.js"
+import { defaultTransactionOptions, type TransactionOptions } from "../src/TransactionOptions.js"
+import { batchOf, type Fields, KafkaWorld, type TestClient, type WorldOptions } from "./support/KafkaWorld.js"
+import { committedValues, fetchRequest, offsetOf, readCommitted, Transacting } from "./support/Transacting.js"
+
+const start = async (options: WorldOptions = {}, transactions: Partial<TransactionOptions> = {}) => {
+  const groups = { groupsMax: 2, membersPerGroupMax: 9, sessionTimeoutMsMin: 1, sessionTimeoutMsMax: 1e6, offsetRetentionMs: 1e9 }
+  const kafka = {
+    transactions: { ...defaultTransactionOptions, ...transactions },
+    groups: { ...groups, initialRebalanceDelayMs: 0 }
+  }
+  const world = await KafkaWorld.make({ ...options, kafka })
+  onTestFinished(() => world.close())
+  await world.createTopic("t", { partitions: 2 })
+  const client = world.connect()
+  const producer = async (id: string, protocol: 1 | 2 = 2, timeoutMs?: number) => {
+    const made = new Transacting(world.connect(), id, protocol)
+    expect(await made.init(timeoutMs)).toBe(0)
+    return made
+  }
+  return { world, client, producer }
+}
+
+const ends = async (client: TestClient) => {
+  const latest = async (isolationLevel: number) => {
+    const topics = [{ name: "t", partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
+    return (await client.call("ListOffsets", 7, { isolationLevel, topics })).topics[0].partitions[0].offset
+  }
+  return { stable: await latest(1), end: await latest(0) }
+}
+
+const unstable = `error ${ErrorCode.unstableOffsetCommit}`
+
+describe.each([1, 2] as const)("protocol %i", (protocol) => {
+  it("shows read_committed what has committed, and nothing behind an open transaction", async () => {
+    const { client, producer } = await start()
+    const [a, b] = [await producer("a", protocol), await producer("b", protocol)]
+    expect([await a.send("t", "a1"), await b.send("t", "b1"), await a.send("t", "a2")]).toEqual([0, 0, 0])
+    await client.produce("t", ["plain"])
+    expect([await readCommitted(client, "t"), await ends(client)]).toEqual([[], { stable: 0, end: 4 }])
+    const waiting = client.send("Fetch", 11, fetchRequest("t", 0, { maxWaitMs: 60_000, minBytes: 1 }))
+    expect(await a.end(true)).toBe(0)
+    const [woken] = (await client.answer("Fetch", 11, waiting)).responses[0].partitions
+    expect([committedValues(woken), woken.lastStableOffset, woken.highWatermark]).toEqual([["a1"], 1, 5])
+    expect([await b.end(false), await b.send("t", "b2"), await b.end(true)]).toEqual([0, 0, 0])
+    await b.settled()
+    expect(await readCommitted(client, "t")).toEqual(["a1", "a2", "plain", "b2"])
+    expect(await ends(client)).toEqual({ stable: 8, end: 8 })
+  })
+
+  it("gives a group its offsets with the commit, and says that they are unstable until then", async () => {
+    const { client, producer } = await start()
+    const a = await producer("a", protocol)
+    for (const [offset, isCommit] of [
+      [5, true],
+      [9, false]
+    ] as const) {
+      expect([await a.addGroup("g"), await a.offset("g", "t", offset)]).toEqual([0, 0])
+      expect([await offsetOf(client, "g", "t"), await offsetOf(client, "g", "t", false)]).toEqual([unstable, isCommit ? -1 : 5])
+      const all = await client.call("OffsetFetch", 8, { groups: [{ groupId: "g", topics: null }], requireStable: true })
+      expect(all.groups[0].topics[0]?.partitions[0].errorCode).toBe(isCommit ? undefined : ErrorCode.unstableOffsetCommit)
+      await a.end(isCommit)
+      await a.settled()
+      expect(await offsetOf(client, "g", "t")).toBe(5)
+    }
+  })
+
+  it("fences the instance before, and aborts what that left open", async () => {
+    const { client, producer } = await start()
+    const old = await producer("a", protocol)
+    expect([await old.send("t", "lost"), await old.addGroup("g"), await old.offset("g", "t", 1)]).toEqual([0, 0, 0])
+    const next = await producer("a", protocol)
+    const { invalidProducerEpoch, producerFenced } = ErrorCode
+    expect([await old.write("t", "late"), await old.write("t", "late", { index: 1 }), await old.offset("g", "t", 2)]).toEqual(
+      Array(3).fill(invalidProducerEpoch)
+    )
+    expect([await old.add("t"), await old.init(1000, old.identity)]).toEqual([producerFenced, producerFenced])
+    old.client = next.client
+    expect(await old.end(true)).toBe(producerFenced)
+    expect([await next.send("t", "kept"), await next.end(true)]).toEqual([0, 0])
+    await next.settled()
+    expect([await readCommitted(client, "t"), await offsetOf(client, "g", "t")]).toEqual([["kept"], -1])
+  })
+
+  it("aborts at the timeout; the producer cannot commit, and can go on under a new epoch", async () => {
+    const { client, producer } = await start()
+    const a = await producer("a", protocol, 1)
+    await a.send("t", "slow")
+    await client.produce("t", ["plain"])
+    const [fetched] = (await client.call("Fetch", 11, fetchRequest("t", 0, { maxWaitMs: 15_000, minBytes: 1 }))).responses[0]
+      .partitions
+    expect(committedValues(fetched)).not.toContain("slow")
+    expect(await readCommitted(client, "t")).toEqual(["plain"])
+    expect(await a.end(true)).toBe(protocol === 1 ? ErrorCode.producerFenced : ErrorCode.invalidTxnState)
+    expect([await a.init(60_000, a.identity), await a.send("t", "again"), await a.end(true)]).toEqual([0, 0, 0])
+  })
+
+  it("does not let an EndTxn that arrives late end the next transaction", async () => {
+    const { client, producer, world } = await start()
+    const a = await producer("a", protocol)
+    await a.send("t", "first")
+    const late = Object.assign(new Transacting(a.client, "a", protocol), a.identity)
+    a.client = world.connect()
+    expect([await a.end(true), await a.send("t", "second")]).toEqual([0, 0])
+    expect(await late.end(true)).toBe(protocol === 1 ? ErrorCode.notCoordinator : ErrorCode.producerFenced)
+    await a.end(false)
+    await a.settled()
+    expect(await readCommitted(client, "t")).toEqual(["first"])
+  })
+
+  it("refuses a batch or offsets that arrive after the end, and leaves nothing open", async () => {
+    const { client, producer } = await start()
+    const a = await producer("a", protocol)
+    await a.send("t", "first")
+    const late = Object.assign(new Transacting(client, "a", protocol), a.identity)
+    await a.end(false)
+    await a.settled()
+    const refusal = protocol === 1 ? ErrorCode.transactionAbortable : ErrorCode.invalidProducerEpoch
+    expect([await late.write("t", "late"), await late.offset("g", "t", 1)]).toEqual([refusal, refusal])
+    expect([await ends(client), await offsetOf(client, "g", "t")]).toEqual([{ stable: 2, end: 2 }, -1])
+  })
+})
+
+it("refuses offsets of a member that the group has replaced, and of more groups than there may be", async () => {
+  const { client, producer } = await start()
+  const protocols = [{ name: "range", metadata: Buffer.alloc(0) }]
+  const joining = { groupId: "g", sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 1000, protocolType: "consumer", protocols }
+  const { generationId, memberId } = await client.call("JoinGroup", 3, joining)
+  const a = await producer("a")
+  expect(await a.offset("g", "t", 1, { memberId, generationId: generationId - 1 })).toBe(ErrorCode.illegalGeneration)
+  expect(await a.offset("g", "t", 1, { memberId: "other", generationId })).toBe(ErrorCode.unknownMemberId)
+  expect([await a.offset("g", "t", 1, { memberId, generationId }), await a.offset("g", "t", 2)]).toEqual([0, 0])
+  expect([await a.offset("h", "t", 1), await a.offset("i", "t", 1)]).toEqual([0, ErrorCode.coordinatorNotAvailable])
+})
+
+it("leaves out what was aborted where the index does not reach", async () => {
+  const { client, world } = await start()
+  const shard = await world.shard("t")
+  const of = (producerId: number) => ({ producerId, producerEpoch: 0, baseSequence: 0, attributes: transactionalAttribute })
+  const marker = (producerId: number, isCommit: boolean) => markerBatch({ ...of(producerId), isCommit, coordinatorEpoch: 0 }, 0)
+  for (const batch of [
+    batchOf(["no"], of(1)),
+    batchOf(["yes"], of(2)),
+    marker(1, false),
+    marker(2, true),
+    batchOf(["open"], of(3))
+  ]) {
+    await new Promise((resolve) => shard.append(batch, resolve))
+  }
+  await client.produce("t", ["behind"])
+  expect([await readCommitted(client, "t"), await readCommitted(client, "t", 4)]).toEqual([["yes"], []])
+})
+
+it("ends a transaction whose topic was deleted", async () => {
+  const { client, producer, world } = await start()
+  await world.createTopic("gone")
+  const a = await producer("a")
+  expect([await a.send("gone", "x"), await a.send("t", "kept"), await a.offset("g", "gone", 1)]).toEqual([0, 0, 0])
+  await world.submit({ _tag: "DeleteTopic", tenant: "default", name: "gone" })
+  await a.end(true)
+  await a.settled()
+  expect([await readCommitted(client, "t"), await offsetOf(client, "g", "gone")]).toEqual([["kept"], -1])
+})
+
+it("describes and lists transactions and producers; an operator aborts one in a partition", async () => {
+  const { client, producer } = await start()
+  const [a, b] = [await producer("a"), await producer("b")]
+  await a.send("t", "open")
+  expect(await a.describe()).toMatchObject({
+    ...a.identity,
+    transactionState: "Ongoing",
+    topics: [{ topic: "t", partitions: [0] }]
+  })
+  expect((await new Transacting(client, "none").describe()).errorCode).toBe(ErrorCode.transactionalIdNotFound)
+  const listed = async (filters: Fields) =>
+    (await client.call("ListTransactions", 2, filters)).transactionStates.map((one: Fields) => one.transactionalId)
+  expect([await listed({}), await listed({ stateFilters: ["Ongoing"] })]).toEqual([["a", "b"], ["a"]])
+  expect(await listed({ transactionalIdPattern: "[b-z]+" })).toEqual(["b"])
+  expect((await client.call("ListTransactions", 2, { transactionalIdPattern: "(" })).errorCode).toBe(
+    ErrorCode.invalidRegularExpression
+  )
+  expect(await listed({ producerIdFilters: [b.producerId] })).toEqual(["b"])
+  expect(await listed({ stateFilters: ["Ongoing"], durationFilter: 600_000 })).toEqual([])
+  const topics = [{ name: "t", partitionIndexes: [0] }]
+  const active = async () => (await client.call("DescribeProducers", 0, { topics })).topics[0].partitions[0].activeProducers
+  expect(await active()).toMatchObject([{ producerId: a.producerId, lastSequence: 0, currentTxnStartOffset: 0 }])
+  const write = async (transactionResult: boolean) =>
+    (await client.call("WriteTxnMarkers", 1, { markers: [{ ...a.identity, transactionResult, topics }] })).markers[0].topics[0]
+      .partitions[0].errorCode
+  expect([await write(true), await write(false)]).toEqual([ErrorCode.invalidRequest, 0])
+  expect([(await active())[0].currentTxnStartOffset, await readCommitted(client, "t")]).toEqual([-1, []])
+})
+
+it("asks for the rights to the transactional id, the topic and the group", async () => {
+  const denied = new Set<string>()
+  const permissions = () => ({ publish: (name: string) => !denied.has(name), subscribe: (name: string) => !denied.has(name) })
+  const { client, producer } = await start({ permissions })
+  const a = await producer("a")
+  await a.send("t", "open")
+  denied.add("t").add("$groups/g")
+  const { groupAuthorizationFailed, topicAuthorizationFailed, transactionalIdAuthorizationFailed } = ErrorCode
+  expect([await a.add("t", [1]), await a.write("t", "x", { index: 1 }), await a.offset("h", "t", 1)]).toEqual(
+    Array(3).fill(topicAuthorizationFailed)
+  )
+  expect([await a.addGroup("g"), await a.offset("g", "t", 1)]).toEqual(Array(2).fill(groupAuthorizationFailed))
+  expect((await a.describe()).topics).toEqual([])
+  denied.clear()
+  expect((await a.describe()).topics).toEqual([{ topic: "t", partitions: [0] }])
+  denied.add("$transactions/a")
+  const found = (await client.call("FindCoordinator", 3, { key: "a", keyType: 1 })).errorCode
+  const nameless = (await client.produce("t", ["x"], { ...a.identity, baseSequence: 1, attributes: transactionalAttribute }))
+    .errorCode
+  const codes = [
+    await a.init(),
+    await a.add("t"),
+    await a.write("t", "x"),
+    await a.addGroup("g"),
+    await a.offset("g", "t", 1),
+    await a.end(true)
+  ]
+  expect([found, nameless, ...codes, (await a.describe()).errorCode]).toEqual(Array(9).fill(transactionalIdAuthorizationFailed))
+  expect((await client.call("ListTransactions", 1, {})).transactionStates).toEqual([])
+})
+
+it("does not let one transactional id write into the transaction of another", async () => {
+  const { client, producer } = await start()
+  const [a, b] = [await producer("a"), await producer("b")]
+  await a.send("t", "own")
+  Object.assign(b, { producerId: a.producerId }).sequencesByPartition.set("t/0", 1)
+  expect(await b.write("t", "foreign")).toBe(ErrorCode.invalidProducerIdMapping)
+  expect((await client.produce("t", ["plain"], { ...a.identity, baseSequence: 1 })).errorCode).toBe(ErrorCode.invalidTxnState)
+})
+
+it("refuses what is past its limits, and forgets ids that are not used", async () => {
+  const { client, producer } = await start({}, { idsMax: 2, openMax: 1, timeoutMsMax: 60_000, idRetentionMs: 1500 })
+  const [a, b, c] = [await producer("a"), await producer("b"), new Transacting(client, "c")]
+  const { invalidTransactionTimeout, policyViolation } = ErrorCode
+  expect([await a.send("t", "a"), await b.send("t", "b"), await c.init()]).toEqual([0, policyViolation, policyViolation])
+  expect([await c.init(60_001), await c.init(0)]).toEqual([invalidTransactionTimeout, invalidTransactionTimeout])
+  await expect.poll(() => c.init(), { timeout: 20_000 }).toBe(0)
+  expect([await b.send("t", "b"), await a.end(true)]).toEqual([ErrorCode.invalidProducerIdMapping, 0])
+})
+
+it("is refused, and not offered, while a node runs an earlier release", async () => {
+  const { client, world } = await start({ version: "0.6.0" })
+  const level = async () =>
+    (await client.call("ApiVersions", 3)).finalizedFeatures.find(({ name }: Fields) => name === "transaction.version")
+  expect(await level()).toMatchObject({ maxVersionLevel: 2 })
+  await world.registerNode({ nodeId: 2, name: "old", version: "0.3.0" })
+  expect(await level()).toBeUndefined()
+  expect((await client.call("FindCoordinator", 3, { key: "a", keyType: 1 })).errorMessage).toContain("every node runs 0.6.0")
+  expect(await new Transacting(client, "a").init()).toBe(ErrorCode.coordinatorNotAvailable)
+})

@@ -1,0 +1,41 @@
+/**
+ * Keys of Kafka's transactions. In brackets: Kafka's own name of a setting.
+ */
+import { integer } from "./Key.js"
+
+export const kafkaTransactionKeys = {
+  "kafka.transactions.version": integer({
+    fallback: 2,
+    min: 1,
+    max: 2,
+    doc: "The newest transaction protocol that clients are offered; both are always answered [transaction.version]."
+  }),
+  "kafka.transactions.timeoutMaxMs": integer({
+    fallback: 900_000,
+    min: 1,
+    max: 2_147_483_647,
+    unit: "ms",
+    doc: "Longest transaction timeout that a producer may ask for [transaction.max.timeout.ms]."
+  }),
+  "kafka.transactions.idRetentionSeconds": integer({
+    fallback: 7 * 86_400,
+    min: 1,
+    max: 100 * 365 * 86_400,
+    unit: "seconds",
+    doc: "How long an unused transactional id is kept [transactional.id.expiration.ms]."
+  }),
+  "kafka.transactions.idsMax": integer({
+    fallback: 200_000,
+    min: 1,
+    max: 10_000_000,
+    unit: "per tenant and shard group",
+    doc: "Transactional ids; another one is refused."
+  }),
+  "kafka.transactions.openMax": integer({
+    fallback: 20_000,
+    min: 1,
+    max: 10_000_000,
+    unit: "per tenant and shard group",
+    doc: "Transactions that are open at once; another one is refused."
+  })
+}
