@@ -21,6 +21,7 @@ import { FileHandles } from "./FileHandles.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
 import { FileShard, LogEntry, type ShardHost } from "./FileShard.js"
 import { LargeBatches } from "./LargeBatches.js"
+import { ReadAhead } from "./ReadAhead.js"
 import type { Segment } from "./Segment.js"
 import { SegmentReader } from "./SegmentReader.js"
 import { SegmentTables } from "./SegmentTables.js"
@@ -49,6 +50,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly wal: WriteAheadLog<LogEntry>
   readonly tables: SegmentTables
   readonly reader: SegmentReader
+  readonly readAhead: ReadAhead
   readonly writeBehind: WriteBehind
   readonly batchBytesMax: number
   nextShardNumber = 1
@@ -89,6 +91,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     this.handles = new FileHandles(disk, options.openFilesMax)
     this.tables = new SegmentTables(disk, this.handles, this.segmentsDirectory, options.tablesMax)
     this.reader = new SegmentReader(this.tables)
+    this.readAhead = new ReadAhead(this.reader)
     this.large = new LargeBatches(disk, this.handles, this.segmentsDirectory)
     this.#writer = new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large)
     this.#compactionWriter = new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large)
@@ -382,6 +385,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** To be called every second or so: tries again what found no space. */
   async tick(): Promise<void> {
+    this.readAhead.expire()
     if (this.wal.error !== undefined && this.wal.error.reason !== "full") return
     this.#missDirectory()
     if (this.#retryCheckpoint) await this.checkpoint()
@@ -473,6 +477,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     await this.#checkpoint
     await this.#flushing
     await this.#saving
+    await this.readAhead.close()
     this.large.close()
     this.handles.close()
   }

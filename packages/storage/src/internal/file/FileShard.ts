@@ -17,6 +17,7 @@ import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { BaseShard } from "../BaseShard.js"
 import { BatchTail } from "../BatchTail.js"
 import type { RetainedRun } from "../Retention.js"
+import type { ReadAhead } from "./ReadAhead.js"
 import type { Segment } from "./Segment.js"
 import type { SegmentReader } from "./SegmentReader.js"
 import { toReadError, toStorageError } from "./StorageFailure.js"
@@ -47,6 +48,7 @@ export class LogEntry {
 export interface ShardHost {
   readonly batchBytesMax: number
   readonly reader: SegmentReader
+  readonly readAhead: ReadAhead
   /** Why nothing can be appended now. */
   refusal(): StorageError | undefined
   isCongested(): boolean
@@ -135,7 +137,7 @@ export class FileShard extends BaseShard implements Shard {
         result = this.#readTail(Math.max(offset, this.stored), options)
       } else {
         try {
-          result = await this.host.reader.read(segment, offset, options)
+          result = await this.host.readAhead.read(segment, offset, options)
         } catch (error) {
           if (!segment.dropped) throw error
           // Retention or compaction took the segment while it was read.

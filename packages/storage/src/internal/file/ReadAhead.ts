@@ -1,0 +1,70 @@
+/**
+ * Reads what a consumer will ask for next while it is busy with the last answer. Most have one request under way at a time, so the time
+ * of the read and its checksums would else be added to every round trip.
+ *
+ * When the memory for it is taken nothing more is read ahead, so many readers do not push each other's batches out.
+ */
+import type { ReadOptions, ReadResult } from "../../Shard.js"
+import type { Segment } from "./Segment.js"
+import type { SegmentReader } from "./SegmentReader.js"
+
+/** Who asks for less is not in a hurry. */
+const readBytesMin = 256 * 1024
+const heldBytesMax = 32 * 1024 * 1024
+
+interface Ahead {
+  readonly bytesMax: number
+  /** undefined: it failed, and the reader will find out why. */
+  readonly result: Promise<ReadResult | undefined>
+  isOld: boolean
+}
+
+const keyOf = (segment: Segment, offset: number, bytesMax: number): string => `${segment.name} ${offset} ${bytesMax}`
+
+export class ReadAhead {
+  readonly #aheadByKey = new Map<string, Ahead>()
+  #heldBytes = 0
+  #isClosed = false
+
+  constructor(readonly reader: SegmentReader) {}
+
+  async read(segment: Segment, offset: number, options: ReadOptions): Promise<ReadResult> {
+    const { bytesMax } = options
+    if (bytesMax < readBytesMin || options.keyFilter !== undefined) return this.reader.read(segment, offset, options)
+    const result =
+      (await this.#take(keyOf(segment, offset, bytesMax))?.result) ?? (await this.reader.read(segment, offset, options))
+    if (result.batches.length > 0 && result.nextOffset < segment.endOffset) this.#begin(segment, result.nextOffset, bytesMax)
+    return result
+  }
+
+  #begin(segment: Segment, offset: number, bytesMax: number): void {
+    const key = keyOf(segment, offset, bytesMax)
+    if (this.#heldBytes + bytesMax > heldBytesMax || this.#aheadByKey.has(key)) return
+    // The answer at hand is sent first.
+    const result = new Promise((resolve) => setImmediate(resolve))
+      .then(() => (segment.dropped || this.#isClosed ? undefined : this.reader.read(segment, offset, { bytesMax })))
+      .catch(() => undefined)
+    this.#aheadByKey.set(key, { bytesMax, result, isOld: false })
+    this.#heldBytes += bytesMax
+  }
+
+  #take(key: string): Ahead | undefined {
+    const ahead = this.#aheadByKey.get(key)
+    this.#aheadByKey.delete(key)
+    this.#heldBytes -= ahead?.bytesMax ?? 0
+    return ahead
+  }
+
+  /** To be called every second or so: forgets what nobody has asked for since the last call. */
+  expire(): void {
+    for (const [key, ahead] of this.#aheadByKey) {
+      if (ahead.isOld) this.#take(key)
+      else ahead.isOld = true
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await Promise.all([...this.#aheadByKey.keys()].map((key) => this.#take(key)?.result))
+  }
+}
