@@ -13,7 +13,8 @@
  * `npm run bench -- cluster` with the same options: from one node to another, beside two Mosquittos with a bridge, see cluster/main.mjs.
  * `npm run bench -- replication`: three replicas beside one node, and the pauses of moves and failovers, see cluster/replication.mjs.
  * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
- * `npm run bench -- kafka` with the same options: Kafka beside a bare server that takes the same requests, see kafka/main.mjs.
+ * `npm run bench -- kafka` with the same options, the peers being effectmq and kafka: Kafka's perf tools, see kafka/main.mjs.
+ * `npm run bench -- kafka-limit` with the same options: Kafka beside a bare server that takes the same requests, see kafka-limit/main.mjs.
  * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
  *
@@ -51,6 +52,7 @@ const others = {
   amqp: async () => (await import("./amqp/main.mjs")).benchAmqp,
   kafka: async () => (await import("./kafka/main.mjs")).benchKafka,
   guards: async () => (await import("./guards/main.mjs")).benchGuards,
+  "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
 }
@@ -77,7 +79,7 @@ const seconds = Number(options.seconds)
 const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
 if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
   say(
-    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
+    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
   )
   if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
   process.exit(2)

@@ -1,91 +1,85 @@
 /**
- * The cases of `npm run bench -- kafka`. `must`: the least part of the limit program's figure, or a bound of its own.
- * `beside`: another case of the broker takes the place of the limit program.
+ * The cases of `npm run bench -- kafka`. `measure` gives one figure; a case with `fill` reads one topic in all its runs.
+ * `must`: the ratio to Apache Kafka to reach, or with `isLower` to stay below. `orWork`: or at most this share of its processor time.
  */
-const large = { kind: "produce", connections: 1, inFlight: 5, records: 1000, recordBytes: 1000 }
-const reading = { kind: "fetch", bytesMax: 4 * 1024 * 1024, recordsPerBatch: 1000, recordBytes: 1000 }
-const small = { kind: "produce", connections: 100, inFlight: 1, records: 1, recordBytes: 100 }
-const spread = { kind: "produce", connections: 1, inFlight: 5, records: 16, recordBytes: 1000, partitionsPerRequest: 10 }
-const tenThousand = { topics: 10, partitions: 1000 }
+import { randomBytes } from "node:crypto"
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+
+const largeBatches = ["batch.size=1000000", "linger.ms=10"]
+
+/** The payload comes from a file: the tool takes longer to make up a record than to send it. */
+const produce =
+  (records, recordBytes, properties = []) =>
+  async ({ folder, run, server, topic }) => {
+    const file = join(folder, "payload")
+    writeFileSync(file, randomBytes(recordBytes / 2).toString("hex"))
+    const load = ["--num-records", records, "--throughput", -1, "--payload-file", file]
+    const settings = ["--command-property", "acks=all", ...properties]
+    const output = await run("ProducerPerformance", "--bootstrap-server", server, "--topic", topic, ...load, ...settings)
+    const [, sent, perSecond] = /^(\d+) records sent, ([\d.]+) records\/sec.*99th/.exec(output.at(-1)) ?? []
+    if (Number(sent) !== records || output.some((line) => line.includes("Exception"))) throw new Error(output.join("\n"))
+    return Number(perSecond)
+  }
+
+/** The tool's table as an object. */
+const columnsOf = (output) => {
+  const at = output.findIndex((line) => line.startsWith("start.time"))
+  const values = output.at(-1).split(", ")
+  return Object.fromEntries(output[at].split(", ").map((name, index) => [name, Number(values[index])]))
+}
+
+let groups = 0
+
+/** Without the time that joining the group takes. */
+const consume =
+  (records) =>
+  async ({ run, server, topic }) => {
+    const what = ["--topic", topic, "--num-records", records, "--group", `group-${groups++}`]
+    const output = await run("ConsumerPerformance", "--bootstrap-server", server, ...what)
+    const columns = columnsOf(output)
+    if (!(columns["data.consumed.in.nMsg"] >= records)) throw new Error(output.join("\n"))
+    return columns["fetch.nMsg.sec"]
+  }
+
+const loop =
+  (command, count) =>
+  async ({ run, server, topic }) =>
+    Number((await run(command, server, topic, count)).at(-1))
 
 export const cases = {
-  "produce-os": {
-    title: "produce 1 KB records in batches of 1 MB, acks=all, durability `os`",
+  "produce-large": {
+    title: "produce 500 MB of 1 KiB records, batches of 1 MB",
     unit: "records/s",
-    sync: "os",
-    must: 0.7,
-    load: large
+    must: 1.3,
+    measure: produce(500_000, 1024, largeBatches)
   },
-  "produce-fsync": { title: "the same, durability `fsync`", unit: "records/s", sync: "fsync", must: 0.6, load: large },
-  "consume-tail": {
-    title: "consume what came last",
-    unit: "MiB/s",
-    sync: "os",
-    must: 0.7,
-    batches: 24,
-    load: { ...reading, source: "memory" }
-  },
-  "consume-cold": {
-    title: "consume from cold segments",
-    unit: "MiB/s",
-    sync: "os",
-    must: 0.7,
-    batches: 600,
-    readBatches: 200,
-    load: { ...reading, source: "file" }
-  },
-  "small-lz4": {
-    title: "produce 100-byte records in batches of 10,000, lz4, acks=all",
+  "produce-small": {
+    title: "produce 100-byte records, default batching",
     unit: "records/s",
-    sync: "fsync",
-    mustReach: 1_000_000,
-    load: { ...large, records: 10_000, recordBytes: 100, lz4: true }
+    must: 1.5,
+    orWork: 0.5,
+    measure: produce(1_500_000, 100)
   },
-  "one-record-os": {
-    title: "one record a request, 100 connections, durability `os`",
+  "consume-large": {
+    title: "consume 500 MB of 1 KiB records",
     unit: "records/s",
-    sync: "os",
-    must: 0.6,
-    load: small
+    must: 1,
+    fill: produce(500_000, 1024, largeBatches),
+    measure: consume(500_000)
   },
-  "one-record-fsync": { title: "the same, durability `fsync`", unit: "records/s", sync: "fsync", must: 0.6, load: small },
-  "latency-os": {
-    title: "from producer to consumer at 5,000 records/s, one a request, p99, durability `os`",
-    unit: "ms",
-    sync: "os",
-    mustStayBelow: 5,
-    load: { kind: "latency", perSecond: 5000, recordBytes: 100, warmUpMs: 4000 }
-  },
-  "latency-fsync": {
-    title: "the same, durability `fsync`",
-    unit: "ms",
-    sync: "fsync",
-    mustStayBelow: 10,
-    load: { kind: "latency", perSecond: 5000, recordBytes: 100, warmUpMs: 4000 }
-  },
-  partitions: {
-    title: "10,000 partitions, 1,000 of them busy, durability `os`; the limit is this broker with 10 partitions",
+  "consume-small": {
+    title: "consume 300 MB of 100-byte records",
     unit: "records/s",
-    sync: "os",
-    must: 0.7,
-    mebibytesMax: 1024,
-    ...tenThousand,
-    load: { ...spread, busyPartitions: 1000 },
-    beside: { sync: "os", partitions: 10, load: { ...spread, busyPartitions: 10 } }
+    must: 1,
+    fill: produce(3_000_000, 100),
+    measure: consume(3_000_000)
   },
-  checkpoints: {
-    title: "longest wait for an acknowledgement while 20 MB/s go to all of 10,000 partitions for 15 s, durability `fsync`",
+  latency: {
+    title: "from producer to consumer, one record at a time, p99",
     unit: "ms",
-    sync: "fsync",
-    ...tenThousand,
-    load: { kind: "steady", perSecond: 200, records: 10, recordBytes: 1000, partitionsPerRequest: 10, durationMs: 15_000 }
-  },
-  group: {
-    title: "group of 100 members, from the first join to stable, without a rebalance delay",
-    unit: "ms",
-    sync: "fsync",
-    mustStayBelow: 2000,
-    partitions: 100,
-    load: { kind: "group", members: 100 }
+    must: 1,
+    isLower: true,
+    measure: loop("latency", 4000)
   }
 }

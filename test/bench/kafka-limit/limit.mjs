@@ -8,7 +8,7 @@
  */
 import { closeSync, fdatasync, fstatSync, openSync, readSync, writevSync } from "node:fs"
 import { createServer } from "node:net"
-import { correlationAt, fetchAnswerHead, offsetAt, produceAnswer } from "./frames.mjs"
+import { correlationAt, fetchAnswerHead, offsetAt, produceAnswer } from "../kafka/frames.mjs"
 
 const [port, topic, path, sync, source] = process.argv.slice(2)
 const file = openSync(path, source === "file" ? "r" : "a+")

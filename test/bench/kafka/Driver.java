@@ -1,0 +1,88 @@
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Properties;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
+import org.apache.kafka.common.utils.Exit;
+
+/**
+ * Runs Kafka's perf tools one after another in one JVM, so that the client is warm. A command is a line of words separated by tabs.
+ * Its output ends with the line "done" or "failed".
+ */
+public class Driver {
+  public static void main(String[] none) throws Exception {
+    Exit.setExitProcedure((code, message) -> {
+      throw new IllegalStateException("the tool ended with " + code + ": " + message);
+    });
+    var input = new BufferedReader(new InputStreamReader(System.in));
+    for (String line; (line = input.readLine()) != null; ) {
+      var words = line.split("\t");
+      try {
+        run(words[0], Arrays.copyOfRange(words, 1, words.length));
+        System.out.println("\ndone");
+      } catch (Throwable error) {
+        error.printStackTrace(System.out);
+        System.out.println("\nfailed");
+      }
+    }
+  }
+
+  static void run(String command, String[] args) throws Exception {
+    switch (command) {
+      case "create", "delete" -> administer(command, args);
+      case "latency" -> latency(args[0], args[1], Integer.parseInt(args[2]));
+      default -> Class.forName("org.apache.kafka.tools." + command).getMethod("main", String[].class).invoke(null, (Object) args);
+    }
+  }
+
+  static Properties properties(String server, String... pairs) {
+    var properties = new Properties();
+    properties.put("bootstrap.servers", server);
+    for (int at = 0; at < pairs.length; at += 2) properties.put(pairs[at], pairs[at + 1]);
+    return properties;
+  }
+
+  static KafkaProducer<byte[], byte[]> producer(String server, String... pairs) {
+    return new KafkaProducer<>(properties(server, pairs), new ByteArraySerializer(), new ByteArraySerializer());
+  }
+
+  /** Arguments: the server, the topic, and for a new topic its configs as names and values. */
+  static void administer(String command, String[] args) throws Exception {
+    try (var admin = Admin.create(properties(args[0]))) {
+      if (command.equals("delete")) admin.deleteTopics(List.of(args[1])).all().get();
+      else {
+        var configs = new HashMap<String, String>();
+        for (int at = 2; at < args.length; at += 2) configs.put(args[at], args[at + 1]);
+        admin.createTopics(List.of(new NewTopic(args[1], 1, (short) 1).configs(configs))).all().get();
+      }
+    }
+  }
+
+  /** The loop of Kafka's EndToEndLatency, which rounds its percentiles down to whole milliseconds. */
+  static void latency(String server, String topic, int count) throws Exception {
+    var settings = properties(server, "auto.offset.reset", "earliest", "fetch.max.wait.ms", "0");
+    try (var producer = producer(server, "linger.ms", "0");
+        var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+      consumer.assign(List.of(new TopicPartition(topic, 0)));
+      var nanos = new long[count];
+      for (int index = 0; index < count; index++) {
+        long begin = System.nanoTime();
+        producer.send(new ProducerRecord<>(topic, new byte[100])).get();
+        if (consumer.poll(Duration.ofSeconds(60)).count() != 1) throw new IllegalStateException("the record did not arrive");
+        nanos[index] = System.nanoTime() - begin;
+      }
+      Arrays.sort(nanos);
+      System.out.println(nanos[count * 99 / 100] / 1e6);
+    }
+  }
+}

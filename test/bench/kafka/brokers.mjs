@@ -1,0 +1,70 @@
+/**
+ * The brokers, each on the same one core. Apache Kafka is the one of test/peers, but with its defaults and the JVM options of its start
+ * script: the suites run it with the optimizing compiler off.
+ */
+import { readdirSync, writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import { peers, remove, startEffectmq, temporaryFolder } from "../peers.mjs"
+import { freePort, start, stop, untilAccepts } from "../processes.mjs"
+import { classPath } from "./driver.mjs"
+
+const brokerCore = 0
+const jvmOptions = ["-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"]
+
+/** Gigabytes must not stay behind when a run is interrupted. */
+export const folderUntilExit = () => {
+  const folder = temporaryFolder()
+  process.on("exit", () => remove(folder))
+  return folder
+}
+
+const propertiesOf = (port, controllerPort, folder) => `process.roles=broker,controller
+node.id=1
+listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@127.0.0.1:${controllerPort}
+log.dirs=${join(folder, "data")}
+offsets.topic.replication.factor=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
+group.initial.rebalance.delay.ms=0
+log.segment.delete.delay.ms=0
+log.initial.task.delay.ms=0
+`
+
+const kafka = {
+  name: "Apache Kafka",
+  version: () => /kafka_[\d.]+-([\d.]+)\.jar/.exec(readdirSync(dirname(classPath())).join())[1],
+  topicConfigs: [],
+  start: async () => {
+    const [port, folder] = [await freePort(), folderUntilExit()]
+    const file = join(folder, "server.properties")
+    writeFileSync(file, propertiesOf(port, await freePort(), folder))
+    const format = ["kafka.tools.StorageTool", "format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", file]
+    const formatting = start(undefined, "java", ["-XX:TieredStopAtLevel=1", "-cp", classPath(), ...format])
+    if ((await formatting.ended) !== 0) throw new Error(`Kafka's folder could not be formatted: ${formatting.errors}`)
+    const child = start(brokerCore, "java", [...jvmOptions, "-XX:MaxInlineLevel=15", "-cp", classPath(), "kafka.Kafka", file])
+    await untilAccepts(child, port)
+    return { port, pid: child.pid, stop: () => stop(child, "SIGKILL") }
+  }
+}
+
+const effectmq = {
+  name: "EffectMQ",
+  version: peers.effectmq.version,
+  topicConfigs: ["effectmq.durability", "os"],
+  start: async () => {
+    const port = await freePort()
+    const settings = {
+      "kafka.tcp.port": port,
+      "kafka.groups.initialDelayMs": 0,
+      "mqtt.tcp.enabled": false,
+      "amqp.tcp.enabled": false
+    }
+    return { ...(await startEffectmq({ settings, dataDir: folderUntilExit() })), port }
+  }
+}
+
+export const brokers = { effectmq, kafka }
