@@ -11,7 +11,7 @@
  *
  * `npm run bench -- amqp` with the same options, the peers being effectmq, rabbitmq and bare: queues, see amqp/main.mjs.
  * `npm run bench -- cluster` with the same options: from one node to another, beside two Mosquittos with a bridge, see cluster/main.mjs.
- * `npm run bench -- replication`: three replicas beside one node, and the pauses of moves and failovers, see cluster/replication.mjs.
+ * `npm run bench -- replication`: the part of `cluster` with three replicas beside Kafka, RabbitMQ or one node, and the pauses of moves and failovers, see cluster/replication.mjs.
  * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
  * `npm run bench -- kafka` with the same options, the peers being effectmq and kafka: Kafka's perf tools, see kafka/main.mjs.
  * `npm run bench -- kafka-limit` with the same options: Kafka beside a bare server that takes the same requests, see kafka-limit/main.mjs.

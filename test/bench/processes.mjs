@@ -111,6 +111,9 @@ export const cpuSeconds = (pid) => {
 /** Resident memory in bytes. */
 export const residentBytes = (pid) => Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1024
 
+/** The most that it has been. */
+export const peakResidentBytes = (pid) => Number(/VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1024
+
 /** Processor time that a process has used so far; the kernel counts it in hundredths of a second. */
 export const cpuMicroseconds = (pid) => {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1).split(" ")

@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- cluster [options]`: publish on one node, receive on another, beside two Mosquittos joined by a bridge; options as for
- * `mqtt`.
+ * `mqtt`. Then the cases of replication.mjs.
  *
  * Rates are messages per second of processor time of all brokers together, so that other work on the machine does not count.
  */
@@ -9,6 +9,7 @@ import { cases as mqttCases } from "../cases.mjs"
 import { cpuSeconds, start, stop } from "../processes.mjs"
 import { median, number, table, writePage } from "../report.mjs"
 import { brokers } from "./brokers.mjs"
+import { benchReplication, replicationCases } from "./replication.mjs"
 
 const generatorCore = 1
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
@@ -80,13 +81,8 @@ const rowOf = (name, one, results) => {
   }
 }
 
-export const benchCluster = async ({ chosen = Object.keys(cases), asked, runs, seconds, write, say, machine }) => {
+const benchForwarding = async ({ chosen, asked, runs, seconds, write, say, machine }) => {
   const among = (asked ?? Object.keys(brokers)).filter((name) => brokers[name]?.version() !== undefined)
-  const unknown = chosen.filter((name) => !(name in cases))
-  if (unknown.length > 0) {
-    say(`unknown: ${unknown.join(", ")}; there are ${Object.keys(cases).join(", ")}`)
-    return 2
-  }
   let failures = 0
   const rows = []
   for (const name of chosen) {
@@ -115,4 +111,17 @@ export const benchCluster = async ({ chosen = Object.keys(cases), asked, runs, s
   const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${versions}; ${machine}`
   if (write) writePage(here("../../../docs/benchmarks.md"), rows, about, "cluster results")
   return failures === 0 ? 0 : 1
+}
+
+export const benchCluster = async (options) => {
+  const names = [...Object.keys(cases), ...replicationCases]
+  const { chosen = names, say } = options
+  const unknown = chosen.filter((name) => !names.includes(name))
+  if (unknown.length > 0) {
+    say(`unknown: ${unknown.join(", ")}; there are ${names.join(", ")}`)
+    return 2
+  }
+  const [forwarding, replication] = [chosen.filter((name) => name in cases), chosen.filter((name) => !(name in cases))]
+  const code = forwarding.length > 0 ? await benchForwarding({ ...options, chosen: forwarding }) : 0
+  return Math.max(code, replication.length > 0 ? await benchReplication({ ...options, chosen: replication }) : 0)
 }

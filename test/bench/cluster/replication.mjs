@@ -1,55 +1,41 @@
 /**
- * `npm run bench -- replication`: three replicas beside one node that keeps one copy, and how long clients pause when a shard group changes its owner.
+ * `npm run bench -- replication`, also part of `cluster`: three replicas beside Apache Kafka, RabbitMQ or one node, and how long clients pause
+ * when a shard group changes its owner. `--peers effectmq` leaves the other systems out.
  *
  * Rates are per second of processor time of the busiest node, which is what limits a cluster with a core for each node. Here all share one core and one disk.
  */
 import { setTimeout as sleep } from "node:timers/promises"
 import { fileURLToPath } from "node:url"
 import { connectAsync } from "mqtt"
+import { install } from "../../peers/installs.mjs"
 import { cases as amqpCases } from "../amqp/cases.mjs"
 import { cases as mqttCases } from "../cases.mjs"
-import { cases as kafkaCases } from "../kafka-limit/cases.mjs"
-import { startEffectmq } from "../peers.mjs"
-import { cpuSeconds, freePort, start } from "../processes.mjs"
+import { folderUntilExit } from "../kafka/brokers.mjs"
+import { largeBatches, produce } from "../kafka/cases.mjs"
+import { startDriver } from "../kafka/driver.mjs"
+import { cpuSeconds, peakResidentBytes, start } from "../processes.mjs"
 import { median, number, table, writePage } from "../report.mjs"
+import { withKafka, withNodes, withRabbit } from "./nodes.mjs"
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
-
-const withNodes = async (count, more, use) => {
-  const all = []
-  for (let id = 1; id <= count; id++) all.push({ id, rpc: await freePort(), kafka: await freePort(), amqp: await freePort() })
-  const cluster = count === 1 ? {} : { "cluster.nodes": all.map(({ id, rpc }) => `${id}@127.0.0.1:${rpc}`).join(","), ...more }
-  const nodes = await Promise.all(
-    all.map(async (one) => {
-      const settings = {
-        ...cluster,
-        "node.id": one.id,
-        "cluster.rpc.port": one.rpc,
-        "kafka.tcp.port": one.kafka,
-        "amqp.tcp.port": one.amqp
-      }
-      return { ...one, ...(await startEffectmq({ settings })) }
-    })
-  )
-  try {
-    return await use(nodes)
-  } finally {
-    await Promise.all(nodes.map((node) => node.stop(process.env.BENCH_PROFILES === undefined ? "SIGKILL" : "SIGTERM")))
-  }
-}
 
 const ask = async ({ adminPort }, path, body) => {
   const post = body && { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) }
   return (await fetch(`http://127.0.0.1:${adminPort}/api/v1/cluster/${path}`, post)).json()
 }
 
+/** Returns how to get the processor time of the busiest node since now. */
+const busiestSince = (nodes) => {
+  const from = nodes.map(({ pid }) => cpuSeconds(pid))
+  return () => Math.max(...nodes.map(({ pid }, at) => cpuSeconds(pid) - from[at]))
+}
+
 const generate = async (nodes, program, options) => {
-  const used = () => nodes.map(({ pid }) => cpuSeconds(pid))
-  let from
+  let used
   let busiest
   const onLine = (line) => {
-    if (line === "measuring") from = used()
-    else if (line === "measured") busiest = Math.max(...used().map((seconds, at) => seconds - from[at]))
+    if (line === "measuring") used = busiestSince(nodes)
+    else if (line === "measured") busiest = used()
   }
   const child = start(1, process.execPath, [here(program), JSON.stringify(options)], { onLine })
   if ((await child.ended) !== 0) throw new Error(`the generator failed: ${child.errors}`)
@@ -57,26 +43,91 @@ const generate = async (nodes, program, options) => {
   return { value: (value * options.durationMs) / 1000 / busiest, arrived: value }
 }
 
+let driver
+/** Runs a command of Kafka's Java clients. */
+const java = (...words) => {
+  if (driver === undefined) install("kafka")
+  driver ??= startDriver()
+  return driver.run(...words)
+}
+
+const serversOf = (nodes) => nodes.map(({ kafka }) => `127.0.0.1:${kafka}`).join(",")
+const createTopic = (nodes, topic, partitions) => java("create", serversOf(nodes), topic, partitions, 3, "min.insync.replicas", 2)
+
+/** Each run is so many records of 1 KiB. The first warms up. */
+const produceRuns = async (nodes, records, properties, runs) => {
+  const context = { folder: folderUntilExit(), run: java, server: serversOf(nodes), topic: "bench" }
+  const results = []
+  for (let run = 0; run <= runs; run++) {
+    const used = busiestSince(nodes)
+    const arrived = await produce(records, 1024, properties)(context)
+    results.push({
+      value: records / used(),
+      arrived,
+      memory: Math.max(...nodes.map(({ pid }) => peakResidentBytes(pid))) / 2 ** 20
+    })
+  }
+  return results.slice(1)
+}
+
+const kafkaRate = (runs) => async (nodes) => {
+  await createTopic(nodes, "bench", 1)
+  return produceRuns(nodes, 300_000, largeBatches, runs)
+}
+
+/** All partitions hold a record; those of the first topic are busy. */
+const shardsRate = (topics, partitions, runs) =>
+  withNodes(3, {}, async (nodes) => {
+    for (let index = 0; index < topics; index++) {
+      const topic = index === 0 ? "bench" : `quiet-${index}`
+      await createTopic(nodes, topic, partitions)
+      await java("touch", serversOf(nodes), topic)
+    }
+    return produceRuns(nodes, 100_000, [], runs)
+  })
+
+const quorumRate = (timing) => (nodes) =>
+  generate(nodes, "../amqp/load.mjs", { ...amqpCases.fsync, ...timing, queueType: "quorum", port: nodes[0].amqp })
+
+const mqttRate = (timing) => (nodes) => {
+  const one = Object.values(mqttCases).find(({ persistent }) => persistent)
+  return generate(nodes, "../load.mjs", { ...one, ...timing, port: nodes[0].port, run: "replicated" })
+}
+
+const repeat = async (runs, run) => {
+  const results = []
+  while (results.length < runs) results.push(await run())
+  return results
+}
+
+/** `ours` and `beside` give the results of their runs. `peer` names the other system. */
 const rates = {
   kafka: {
-    title: "Kafka: 1 KB records in batches of 1 MB, acks=all",
-    run: async (nodes, timing) => {
-      const options = { topic: "bench", ...kafkaCases["produce-fsync"].load, ...timing }
-      await generate(nodes, "../kafka/load.mjs", { ...options, port: nodes[0].kafka, kind: "fill", batches: 0, configs: {} })
-      const { owner = 1 } = (await ask(nodes[0], "groups")).find(({ partitions }) => partitions > 0) ?? {}
-      return generate(nodes, "../kafka/load.mjs", { ...options, port: nodes[owner - 1].kafka })
-    }
+    title: "Kafka: 1 KiB records in batches of 1 MB, acks=all; beside Apache Kafka, which does not sync",
+    must: 0.8,
+    peer: "kafka",
+    ours: (runs) => withNodes(3, {}, kafkaRate(runs)),
+    beside: (runs) => withKafka(kafkaRate(runs))
   },
   amqp: {
-    title: "AMQP: 10 durable queues with confirms and acks",
-    run: (nodes, timing) => generate(nodes, "../amqp/load.mjs", { ...amqpCases.fsync, ...timing, port: nodes[0].amqp })
+    title: "AMQP: 10 quorum queues with confirms and acks; beside RabbitMQ",
+    must: 10,
+    peer: "rabbitmq",
+    ours: (runs, timing) => repeat(runs, () => withNodes(3, {}, quorumRate(timing))),
+    beside: (_, timing) => repeat(1, () => withRabbit(quorumRate(timing)))
   },
   mqtt: {
-    title: "MQTT: QoS 1 into persistent sessions",
-    run: (nodes, timing) => {
-      const one = Object.values(mqttCases).find(({ persistent }) => persistent)
-      return generate(nodes, "../load.mjs", { ...one, ...timing, port: nodes[0].port, run: "replicated" })
-    }
+    title: "MQTT: QoS 1 into persistent sessions; beside one node",
+    must: 0.25,
+    ours: (runs, timing) => repeat(runs, () => withNodes(3, {}, mqttRate(timing))),
+    beside: (runs, timing) => repeat(runs, () => withNodes(1, {}, mqttRate(timing)))
+  },
+  shards: {
+    title: "10,000 partitions, 1,000 of them busy; beside 10 partitions",
+    must: 0.7,
+    mebibytesMax: 512,
+    ours: (runs) => shardsRate(10, 1000, runs),
+    beside: (runs) => shardsRate(1, 10, runs)
   }
 }
 
@@ -110,57 +161,95 @@ const longestPause = async ([first, second], disturb) => {
 }
 
 const drain = (node) => ask(node, "drain", { nodeId: 1 })
-const pauses = {
-  move: { title: "pause while a node is drained", msMax: 1000, disturb: drain },
-  "move-one": { title: "the same with one replica", msMax: 1000, disturb: drain, settings: { "cluster.replicas": 1 } },
-  kill: { title: "pause after `kill -9` of the owner", msMax: 5000, disturb: ({ pid }) => process.kill(pid, "SIGKILL") },
-  stop: { title: "pause after SIGSTOP of the owner", msMax: 5000, disturb: ({ pid }) => process.kill(pid, "SIGSTOP") }
+const signal = (name) => (node) => process.kill(node.pid, name)
+const mqttPause = (disturb, settings) => () => withNodes(3, settings, (nodes) => longestPause(nodes, disturb))
+
+const pauseWithSessions = () =>
+  withNodes(3, {}, async (nodes) => {
+    const fleet = { kind: "fleetLeaves", clients: 100_000, messages: 0, port: nodes[0].port }
+    await generate(nodes, "../load.mjs", fleet)
+    return longestPause(nodes, signal("SIGKILL"))
+  })
+
+const kafkaFailover = (name) => {
+  const pause = async (nodes) => {
+    await createTopic(nodes, "bench", 1)
+    return Number((await java("failover", serversOf(nodes), "bench", name, nodes.map(({ pid }) => pid).join())).at(-1))
+  }
+  return { msMax: 5000, peer: "kafka", ours: () => withNodes(3, {}, pause), beside: () => withKafka(pause) }
 }
 
-const rateRow = async ({ run, title }, runs, timing) => {
-  const [three, one] = [[], []]
-  for (let left = runs; left > 0; left--) {
-    three.push(await withNodes(3, {}, (nodes) => run(nodes, timing)))
-    one.push(await withNodes(1, {}, (nodes) => run(nodes, timing)))
+/** `ours` and `beside` give the pause of one run. Apache Kafka gets one run: its pause is a time-out, and it takes long to start. */
+const pauses = {
+  move: { title: "pause while a node is drained", msMax: 1000, runsMax: 2, ours: mqttPause(drain) },
+  "move-one": { title: "the same with one replica", msMax: 1000, runsMax: 2, ours: mqttPause(drain, { "cluster.replicas": 1 }) },
+  kill: { title: "MQTT: pause after `kill -9` of the owner", msMax: 5000, ours: mqttPause(signal("SIGKILL")) },
+  stop: { title: "the same after SIGSTOP", msMax: 5000, ours: mqttPause(signal("SIGSTOP")) },
+  "kafka-kill": { title: "Kafka: pause after `kill -9` of the leader; beside Apache Kafka", ...kafkaFailover("KILL") },
+  "kafka-stop": { title: "the same after SIGSTOP", ...kafkaFailover("STOP") },
+  sessions: {
+    title: "MQTT: pause after `kill -9` of the owner of 100,000 sessions",
+    msMax: 10_000,
+    runsMax: 1,
+    ours: pauseWithSessions
   }
+}
+
+export const replicationCases = Object.keys({ ...rates, ...pauses })
+const rateRunsMax = 3
+
+const rateRow = async ({ beside, mebibytesMax, must, ours }, hasBeside, runs, timing) => {
+  const own = await ours(Math.min(runs, rateRunsMax), timing)
+  const other = hasBeside ? await beside(Math.min(runs, rateRunsMax), timing) : []
   const of = (results, key) => median(results.map((result) => result[key]))
   const cell = (results) => `${number(of(results, "value"))} msg/s (arrived ${number(of(results, "arrived"))})`
-  const ratio = (key) => `${(of(three, key) / of(one, key)).toFixed(2)}x`
+  const ratio = (key) => of(own, key) / of(other, key)
+  const memory = mebibytesMax && own.at(-1).memory
   return {
-    what: title,
-    "three nodes": cell(three),
-    "one node": cell(one),
-    result: `${ratio("value")} (arrived ${ratio("arrived")})`
+    EffectMQ: `${cell(own)}${memory ? `, ${number(memory)} MiB a node` : ""}`,
+    beside: hasBeside ? cell(other) : "",
+    ratio: hasBeside ? `${ratio("value").toFixed(2)}x (arrived ${ratio("arrived").toFixed(2)}x)` : "",
+    goal: `${must}x${memory ? `, below ${mebibytesMax} MiB` : ""}`,
+    met: hasBeside ? (ratio("value") >= must && !(memory >= mebibytesMax) ? "yes" : "no") : ""
   }
 }
 
-const pauseRow = async ({ disturb, msMax, settings, title }, runs) => {
-  const all = []
-  for (let left = runs; left > 0; left--) all.push(await withNodes(3, settings, (nodes) => longestPause(nodes, disturb)))
+const pauseRow = async ({ beside, msMax, ours, runsMax }, hasBeside, runs) => {
+  const all = await repeat(Math.min(runs, runsMax ?? runs), ours)
   const worst = Math.max(...all)
+  const other = hasBeside ? await beside() : undefined
   return {
-    what: title,
-    "three nodes": `${number(median(all))} ms, worst ${number(worst)}`,
-    "one node": "",
-    result: `${worst < msMax ? "below" : "NOT below"} ${number(msMax)} ms`
+    EffectMQ: `${number(median(all))} ms, worst of ${all.length}: ${number(worst)}`,
+    beside: hasBeside ? `${number(other)} ms` : "",
+    ratio: hasBeside ? `${(worst / other).toFixed(2)}x` : "",
+    goal: `below ${number(msMax)} ms${hasBeside ? " and below Kafka" : ""}`,
+    met: worst < Math.min(msMax, other ?? msMax) ? "yes" : "no"
   }
 }
 
-export const benchReplication = async ({ chosen, runs, seconds, write, say, machine }) => {
-  const names = Object.keys({ ...rates, ...pauses })
-  const unknown = chosen?.filter((name) => !names.includes(name)) ?? []
+export const benchReplication = async ({ chosen = replicationCases, asked, runs, seconds, write, say, machine }) => {
+  const unknown = chosen.filter((name) => !replicationCases.includes(name))
   if (unknown.length > 0) {
-    say(`unknown: ${unknown.join(", ")}; there are ${names.join(", ")}`)
+    say(`unknown: ${unknown.join(", ")}; there are ${replicationCases.join(", ")}`)
     return 2
   }
   const timing = { warmUpMs: 2000, durationMs: seconds * 1000 }
   const rows = []
-  for (const name of chosen ?? names) {
-    rows.push({ case: name, ...(await (name in rates ? rateRow(rates[name], runs, timing) : pauseRow(pauses[name], runs))) })
-    say(`${name}: ${rows.at(-1).result}`)
+  for (const name of chosen) {
+    const one = rates[name] ?? pauses[name]
+    const hasBeside = one.beside !== undefined && (one.peer === undefined || asked?.includes(one.peer) !== false)
+    try {
+      const row = await (name in rates ? rateRow : pauseRow)(one, hasBeside, runs, timing)
+      rows.push({ case: name, what: one.title, ...row })
+      say(`${name}: ${row.EffectMQ}${hasBeside ? `; beside it ${row.beside}` : ""}`)
+    } catch (error) {
+      say(`${name}: ${error.message}`)
+    }
   }
+  await driver?.stop()
+  if (rows.length === 0) return 1
   say(`\n${table(rows)}`)
-  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs; ${machine}`
+  const about = `${new Date().toISOString().slice(0, 10)}; ${machine}`
   if (write) writePage(here("../../../docs/benchmarks.md"), rows, about, "replication results")
-  return 0
+  return rows.length === chosen.length ? 0 : 1
 }

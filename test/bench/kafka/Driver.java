@@ -41,6 +41,8 @@ public class Driver {
     switch (command) {
       case "create", "delete" -> administer(command, args);
       case "latency" -> latency(args[0], args[1], Integer.parseInt(args[2]));
+      case "touch" -> touch(args[0], args[1]);
+      case "failover" -> failover(args[0], args[1], args[2], args[3].split(","));
       default -> Class.forName("org.apache.kafka.tools." + command).getMethod("main", String[].class).invoke(null, (Object) args);
     }
   }
@@ -56,15 +58,43 @@ public class Driver {
     return new KafkaProducer<>(properties(server, pairs), new ByteArraySerializer(), new ByteArraySerializer());
   }
 
-  /** Arguments: the server, the topic, and for a new topic its configs as names and values. */
+  /** Arguments: the server, the topic, and for a new topic its partitions, its replicas and its configs as names and values. */
   static void administer(String command, String[] args) throws Exception {
     try (var admin = Admin.create(properties(args[0]))) {
       if (command.equals("delete")) admin.deleteTopics(List.of(args[1])).all().get();
       else {
         var configs = new HashMap<String, String>();
-        for (int at = 2; at < args.length; at += 2) configs.put(args[at], args[at + 1]);
-        admin.createTopics(List.of(new NewTopic(args[1], 1, (short) 1).configs(configs))).all().get();
+        for (int at = 4; at < args.length; at += 2) configs.put(args[at], args[at + 1]);
+        admin.createTopics(List.of(new NewTopic(args[1], Integer.parseInt(args[2]), Short.parseShort(args[3])).configs(configs))).all().get();
       }
+    }
+  }
+
+  /** Stores a record in each partition. */
+  static void touch(String server, String topic) throws Exception {
+    try (var producer = producer(server)) {
+      var partitions = producer.partitionsFor(topic).stream();
+      var sent = partitions.map(one -> producer.send(new ProducerRecord<>(topic, one.partition(), null, new byte[1000]))).toList();
+      for (var one : sent) one.get();
+    }
+  }
+
+  /** The longest wait for an acknowledgement, in ms, after the leader got the signal. `pids` are those of the nodes 1, 2, ... */
+  static void failover(String servers, String topic, String signal, String[] pids) throws Exception {
+    try (var producer = producer(servers, "linger.ms", "0", "request.timeout.ms", "1000", "retry.backoff.max.ms", "100",
+        "socket.connection.setup.timeout.ms", "1000", "socket.connection.setup.timeout.max.ms", "1000")) {
+      long longest = 0;
+      for (int index = 0; index < 300; index++) {
+        if (index == 200) {
+          var pid = pids[producer.partitionsFor(topic).get(0).leader().id() - 1];
+          if (new ProcessBuilder("sh", "-c", "kill -" + signal + " " + pid).start().waitFor() != 0) throw new IllegalStateException("no signal");
+          longest = 0;
+        }
+        long begin = System.nanoTime();
+        producer.send(new ProducerRecord<>(topic, new byte[100])).get();
+        longest = Math.max(longest, System.nanoTime() - begin);
+      }
+      System.out.println(longest / 1e6);
     }
   }
 

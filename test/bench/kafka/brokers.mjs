@@ -18,12 +18,12 @@ export const folderUntilExit = () => {
   return folder
 }
 
-const propertiesOf = (port, controllerPort, folder) => `process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}
+const propertiesOf = (node, nodes) => `process.roles=broker,controller
+node.id=${node.id}
+listeners=PLAINTEXT://127.0.0.1:${node.kafka},CONTROLLER://127.0.0.1:${node.controller}
 controller.listener.names=CONTROLLER
-controller.quorum.voters=1@127.0.0.1:${controllerPort}
-log.dirs=${join(folder, "data")}
+controller.quorum.voters=${nodes.map(({ controller, id }) => `${id}@127.0.0.1:${controller}`).join(",")}
+log.dirs=${join(node.folder, "data")}
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
@@ -34,20 +34,32 @@ log.segment.delete.delay.ms=0
 log.initial.task.delay.ms=0
 `
 
+/** So many nodes of Apache Kafka, each broker and controller. */
+export const startKafkaNodes = async (count) => {
+  const nodes = []
+  for (let id = 1; id <= count; id++) {
+    nodes.push({ id, kafka: await freePort(), controller: await freePort(), folder: folderUntilExit() })
+  }
+  const startNode = async (node) => {
+    const file = join(node.folder, "server.properties")
+    writeFileSync(file, propertiesOf(node, nodes))
+    const format = ["kafka.tools.StorageTool", "format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", file]
+    const formatting = start(undefined, "java", ["-XX:TieredStopAtLevel=1", "-cp", classPath(), ...format])
+    if ((await formatting.ended) !== 0) throw new Error(`Kafka's folder could not be formatted: ${formatting.errors}`)
+    const child = start(brokerCore, "java", [...jvmOptions, "-XX:MaxInlineLevel=15", "-cp", classPath(), "kafka.Kafka", file])
+    await untilAccepts(child, node.kafka)
+    return { ...node, pid: child.pid, stop: () => stop(child, "SIGKILL").then(() => remove(node.folder)) }
+  }
+  return Promise.all(nodes.map(startNode))
+}
+
 const kafka = {
   name: "Apache Kafka",
   version: () => /kafka_[\d.]+-([\d.]+)\.jar/.exec(readdirSync(dirname(classPath())).join())[1],
   topicConfigs: [],
   start: async () => {
-    const [port, folder] = [await freePort(), folderUntilExit()]
-    const file = join(folder, "server.properties")
-    writeFileSync(file, propertiesOf(port, await freePort(), folder))
-    const format = ["kafka.tools.StorageTool", "format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", file]
-    const formatting = start(undefined, "java", ["-XX:TieredStopAtLevel=1", "-cp", classPath(), ...format])
-    if ((await formatting.ended) !== 0) throw new Error(`Kafka's folder could not be formatted: ${formatting.errors}`)
-    const child = start(brokerCore, "java", [...jvmOptions, "-XX:MaxInlineLevel=15", "-cp", classPath(), "kafka.Kafka", file])
-    await untilAccepts(child, port)
-    return { port, pid: child.pid, stop: () => stop(child, "SIGKILL") }
+    const [node] = await startKafkaNodes(1)
+    return { ...node, port: node.kafka }
   }
 }
 

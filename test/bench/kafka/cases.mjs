@@ -6,10 +6,10 @@ import { randomBytes } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 
-const largeBatches = ["batch.size=1000000", "linger.ms=10"]
+export const largeBatches = ["batch.size=1000000", "linger.ms=10"]
 
 /** The payload comes from a file: the tool takes longer to make up a record than to send it. */
-const produce =
+export const produce =
   (records, recordBytes, properties = []) =>
   async ({ folder, run, server, topic }) => {
     const file = join(folder, "payload")

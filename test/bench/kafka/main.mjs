@@ -3,10 +3,9 @@
  * A case is a fixed amount of work, so `--seconds` has no say.
  */
 import { spawnSync } from "node:child_process"
-import { readFileSync } from "node:fs"
 import { fileURLToPath } from "node:url"
 import { install } from "../../peers/installs.mjs"
-import { cpuSeconds } from "../processes.mjs"
+import { cpuSeconds, peakResidentBytes } from "../processes.mjs"
 import { median, number, table, writePage } from "../report.mjs"
 import { brokers, folderUntilExit } from "./brokers.mjs"
 import { cases } from "./cases.mjs"
@@ -14,8 +13,6 @@ import { startDriver } from "./driver.mjs"
 
 const warmUpRuns = 2
 const memory = { title: "peak resident memory over these cases", unit: "MiB", must: 0.5, isLower: true }
-
-const peakMebibytes = (pid) => Number(/VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) / 1024
 
 /** The medians of a case for each broker: its figure, and the broker's processor time for a run. */
 const measureCase = async (name, running, { folder, run, runs, say }) => {
@@ -27,7 +24,7 @@ const measureCase = async (name, running, { folder, run, runs, say }) => {
       const topic = one.fill === undefined ? `${name}-${round + warmUpRuns}` : name
       const context = { folder, run, server, topic }
       if (one.fill === undefined || round === -warmUpRuns) {
-        await run("create", server, topic, ...broker.topicConfigs)
+        await run("create", server, topic, 1, 1, ...broker.topicConfigs)
         await one.fill?.(context)
       }
       // Nobody is measured while the system writes what the other left in its cache.
@@ -80,7 +77,7 @@ export const benchKafka = async ({ chosen = Object.keys(cases), asked = Object.k
     for (const name of chosen) {
       rows.push(rowOf(name, cases[name], running, await measureCase(name, running, { folder, run: driver.run, runs, say })))
     }
-    const peaks = running.map(({ pid }) => ({ value: peakMebibytes(pid) }))
+    const peaks = running.map(({ pid }) => ({ value: peakResidentBytes(pid) / 1024 / 1024 }))
     rows.push(rowOf("memory", memory, running, peaks))
   } finally {
     await Promise.all([driver, ...running].map((one) => one.stop()))
