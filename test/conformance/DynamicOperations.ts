@@ -2,6 +2,7 @@
  * Dynamic keys of what an operator sees.
  */
 import { describe, expect } from "vitest"
+import { MockCollector } from "../support/MockCollector.js"
 import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { clockPast, unique } from "./RawClient.js"
@@ -22,6 +23,23 @@ export const dynamicOperations = ({ shows, request, api, set, unset, connect, li
       await takeOver(told)
       await until(() => takenOver(told) === 1, "the line is there")
       expect(takenOver(quiet)).toBe(0)
+    })
+
+    shows(["tracing.url", "tracing.sampleRatio"], "spans are exported or not", async () => {
+      const collector = await MockCollector.start()
+      const [topic, client] = [unique(), await connect()]
+      await client.subscribe(topic)
+      await set("tracing.sampleRatio", 1)
+      await set("tracing.url", collector.url)
+      const traceparent = async () => {
+        await client.publish(topic, "x")
+        return (await client.expectPublish(topic)).properties?.userProperties?.["traceparent"]
+      }
+      await until(async () => (await traceparent()) !== undefined, "the exporter is loaded")
+      await collector.span(`deliver ${topic}`)
+      await unset("tracing.url")
+      expect(await traceparent()).toBeUndefined()
+      collector.stop()
     })
 
     shows("metrics.enabled", "they are served or not", async () => {

@@ -61,7 +61,7 @@ const startProcess = async (settings: Settings): Promise<Broker> => {
   return { port, wsPort, adminPort, tlsPort, stop: () => broker.remove() }
 }
 
-const startInProcess = async (settings: Settings, onLog?: (line: string) => void): Promise<Broker> => {
+export const startInProcess = async (settings: Settings, onLog?: (line: string) => void, replaced?: Server.Replaced) => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-conformance-"))
   const all: Settings = {
     "data.dir": folder,
@@ -82,7 +82,7 @@ const startInProcess = async (settings: Settings, onLog?: (line: string) => void
     const serverSettings = ServerSettings.make(resolved)
     const level = serverSettings.live.map((now) => now["log.level"])
     const log = Log.layer({ level, format: "json", ...(onLog === undefined ? {} : { write: onLog }) })
-    const build = Layer.buildWithScope(Server.layer(serverSettings), scope)
+    const build = Layer.buildWithScope(Server.layer(serverSettings, replaced), scope)
     const context = await Effect.runPromise(Effect.provide(build, log))
     const { listeners } = Context.get(context, NodeState)
     const portOf = (name: string): number => listeners.find((listener) => listener.name === name)?.port ?? 0
@@ -91,6 +91,8 @@ const startInProcess = async (settings: Settings, onLog?: (line: string) => void
       wsPort: portOf("mqtt.ws"),
       adminPort: portOf("admin.http"),
       tlsPort: portOf("mqtt.tls"),
+      kafkaPort: portOf("kafka.tcp"),
+      amqpPort: portOf("amqp.tcp"),
       stop
     }
   } catch (error) {

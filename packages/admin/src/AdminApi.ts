@@ -6,6 +6,7 @@ import type * as HttpApp from "@effect/platform/HttpApp"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { Spans } from "@effectmq/metrics/Spans"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -22,6 +23,8 @@ import * as BacklogResource from "./BacklogResource.js"
 import * as BansResource from "./BansResource.js"
 import * as ChangesResource from "./ChangesResource.js"
 import * as ClientErrorsResource from "./ClientErrorsResource.js"
+import { withSpans } from "./AdminSpans.js"
+import * as ClientTraces from "./ClientTraces.js"
 import * as ClusterResource from "./ClusterResource.js"
 import * as ConfigResource from "./ConfigResource.js"
 import * as ConnectionsResource from "./ConnectionsResource.js"
@@ -38,6 +41,7 @@ import * as StatusResource from "./StatusResource.js"
 import * as StorageResource from "./StorageResource.js"
 import * as TenantsResource from "./TenantsResource.js"
 import * as TopicsResource from "./TopicsResource.js"
+import * as TraceResource from "./TraceResource.js"
 import * as UsersResource from "./UsersResource.js"
 import * as Watches from "./Watches.js"
 import * as WholeChanges from "./WholeChanges.js"
@@ -45,6 +49,7 @@ import * as WholeChanges from "./WholeChanges.js"
 const ownRouter = HttpRouter.concatAll(
   SignInResource.router,
   EventsResource.router,
+  TraceResource.router,
   StatusResource.router,
   ClusterResource.router,
   BackupResource.router,
@@ -98,7 +103,8 @@ const ownWords = [
   "/api/v1/status",
   "/api/v1/cluster",
   "/api/v1/history",
-  "/api/v1/backup"
+  "/api/v1/backup",
+  "/api/v1/trace"
 ]
 
 /**
@@ -159,6 +165,7 @@ export const layer = Layer.scopedDiscard(
       Context.merge(context, request)
     )
     const api = yield* OtherNodes.make(own, resources, served.routes)
-    yield* server.mount(api)
+    // The HTTP server is older than the exporter.
+    yield* server.mount(Effect.provideService(withSpans(api, Object.keys(served.routes)), Spans, yield* Spans))
   })
-).pipe(Layer.provide(HistoryResource.layer))
+).pipe(Layer.provide(Layer.merge(HistoryResource.layer, ClientTraces.layer)))

@@ -22,7 +22,7 @@ const toLines = (path: string, { status, text }: Answer): string =>
   `data: {"watch":${JSON.stringify(path)},"status":${status},"body":${text === "" ? "null" : text}}\n\n`
 
 /** Whether who asked may still: a sign-in ends while they watch. */
-const stillIn = Effect.gen(function* () {
+export const stillIn = Effect.gen(function* () {
   const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
   const { gate } = yield* AdminServer
   const caller = yield* AdminCaller

@@ -36,6 +36,7 @@ import { faultOf, NodeState } from "./NodeState.js"
 import { processStep } from "./ProcessLayout.js"
 import { AdminCaller, type AdminCallerService, administrator } from "./AdminCaller.js"
 import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
+import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
 import { byClientId, type ListOrder, mergedLists } from "./ListOrder.js"
 import type { Resources } from "./Protocol.js"
@@ -49,6 +50,7 @@ interface Asked {
   readonly body: string
   /** Whose role holds on the node that answers; absent: a node asks for itself. */
   readonly caller?: AdminCallerService
+  readonly traceparent?: string | undefined
   /** To be answered for the whole cluster. */
   readonly isForwarded?: boolean
 }
@@ -163,18 +165,22 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
     // Until the routing below exists.
     let ofCluster = app
     const questions = yield* NodeQuestions.make(nodes.transport, channel, (asked, _, answer) => {
-      const { isForwarded, url } = asked as Asked
+      const { isForwarded, traceparent, url } = asked as Asked
       if (url === "/fault") return answer({ status: 200, body: (state && faultOf(state)) ?? "" })
       run(
         Effect.map(
-          url === "/metrics" ? metrics : answerOf(isForwarded === true && resources.length > 0 ? ofCluster : app, asked as Asked),
+          url === "/metrics"
+            ? metrics
+            : tracedAnswer(answerOf(isForwarded === true && resources.length > 0 ? ofCluster : app, asked as Asked), traceparent),
           answer
         )
       )
     })
     const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> =>
-      Effect.async<Answered | undefined>((resume) =>
-        questions.ask(target, asked, (answer) => resume(Effect.succeed(answer as Answered | undefined)))
+      Effect.flatMap(currentTraceparent, (traceparent) =>
+        Effect.async<Answered | undefined>((resume) =>
+          questions.ask(target, { ...asked, traceparent }, (answer) => resume(Effect.succeed(answer as Answered | undefined)))
+        )
       ).pipe(Effect.timeoutOption(waitMsMax), Effect.map(Option.getOrUndefined))
     const others = () => nodes.alive().filter(({ nodeId }) => nodeId !== nodes.transport.nodeId)
 

@@ -3,6 +3,7 @@
  */
 import { ConnectionProtocol } from "@effectmq/schemas/admin/Connections"
 import { watchesMax } from "@effectmq/schemas/admin/Events"
+import { traceSecondsMax } from "@effectmq/schemas/admin/Trace"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Schema from "effect/Schema"
 
@@ -16,6 +17,8 @@ const namesMax = 10_000
 const tenant = Schema.optionalWith(Schema.String, { default: () => defaultTenant as string })
 
 export const TenantQuery = Schema.Struct({ tenant })
+
+export const TraceQuery = Schema.Struct({ client: Schema.NonEmptyString, seconds: limit(60, traceSecondsMax) })
 
 const page = {
   /** A part of the name, in small or capital letters; the list is then in the order of names. */

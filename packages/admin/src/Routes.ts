@@ -68,6 +68,11 @@ export const routes: Routes = {
     contentType: "text/event-stream"
   }),
 
+  "GET /trace": administrator("The packets of one client as they come and go, a line of JSON for each", {
+    query: Queries.TraceQuery,
+    contentType: "application/x-ndjson"
+  }),
+
   "GET /status": viewer("The node: phase, listeners, memory, all meters", { answer: Status.Status }),
   "GET /history": viewer("Figures of the last half hour", { answer: History.History }),
   "GET /alarms": viewer("Alarms that hold, and those that held", { answer: Alarms.AlarmList }),

@@ -55,7 +55,12 @@ describe("a record of a bound topic", () => {
     expect(message.properties).toEqual({
       contentType: "text/plain",
       correlationData: Buffer.from([0, 255]),
-      userProperties: [["site", "north"]]
+      // MQTT has no binary user property; other protocols get the headers as they came.
+      userProperties: [
+        ["trace", "AAE="],
+        ["site", "north"]
+      ],
+      originalHeaders: expect.arrayContaining([{ name: "trace", value: new Uint8Array([0, 1]) }])
     })
   })
 })

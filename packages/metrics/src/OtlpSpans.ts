@@ -24,6 +24,10 @@ export const layer = (given: Options<OtlpSpansOptions>, resource: Attributes = {
       const live = liveOf(given)
       const firstUrl = live.current.url
       const meters = yield* Meters
+      const counters = {
+        exported: meters.counter("effectmq_tracing_spans_exported_total", "Spans that the collector took"),
+        dropped: meters.counter("effectmq_tracing_spans_dropped_total", "Spans lost because the collector was slow or down")
+      }
       const scope = yield* Effect.scope
       const run = yield* FiberSet.makeRuntime<never>()
       let start: SpansService["start"] | undefined
@@ -34,7 +38,7 @@ export const layer = (given: Options<OtlpSpansOptions>, resource: Attributes = {
       }
       const load = yield* Effect.cached(
         Effect.promise(() => import("./internal/SpanExporter.js")).pipe(
-          Effect.flatMap(({ make }) => make({ url: () => live.current.url, firstUrl, resource, meters })),
+          Effect.flatMap(({ make }) => make({ url: () => live.current.url, firstUrl, resource, counters })),
           Scope.extend(scope)
         )
       )

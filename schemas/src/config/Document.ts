@@ -18,6 +18,7 @@ const sections: ReadonlyArray<readonly [prefix: string, title: string]> = [
   ["auth.", "Authentication and authorization"],
   ["admin.", "Admin API"],
   ["metrics.", "Metrics"],
+  ["tracing.", "Tracing"],
   ["sys.", "$SYS topics"],
   ["log.", "Logs"]
 ]

@@ -15,6 +15,7 @@ import { mqttKeys } from "./MqttKeys.js"
 import { nodeKeys } from "./NodeKeys.js"
 import { s3Keys } from "./S3Keys.js"
 import { tierKeys } from "./TierKeys.js"
+import { tracingKeys } from "./TracingKeys.js"
 
 export const keys = {
   ...nodeKeys,
@@ -30,5 +31,6 @@ export const keys = {
   ...kafkaTransactionKeys,
   ...amqpKeys,
   ...limitKeys,
+  ...tracingKeys,
   ...alarmKeys
 }

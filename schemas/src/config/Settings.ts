@@ -12,6 +12,7 @@ import type { Key, KeyType } from "./Key.js"
 import { keys } from "./Keys.js"
 import { nearest } from "./Nearest.js"
 import { contradictions } from "./Contradictions.js"
+import { otelSettings } from "./TracingKeys.js"
 
 export type Settings = { readonly [Name in keyof typeof keys]: KeyType<(typeof keys)[Name]> }
 export type KeyName = keyof Settings
@@ -119,6 +120,11 @@ const fromEnvironment = (
   return given
 }
 
+const fromOtel = (environment: Readonly<Record<string, string | undefined>>): Map<string, Given> =>
+  new Map(
+    otelSettings(environment).map(({ key, value, variable }) => [key, { value, source: { kind: "environment", name: variable } }])
+  )
+
 const fromFlags = (flags: ReadonlyArray<string>, problems: Array<ConfigProblem>): Map<string, Given> => {
   const given = new Map<string, Given>()
   for (const flag of flags) {
@@ -150,6 +156,7 @@ export const resolve = (input: SettingsInput): Either.Either<Resolved, ConfigErr
   const problems: Array<ConfigProblem> = []
   // A wrong value is reported even where a stronger source hides it.
   const layers = [
+    fromOtel(input.environment ?? {}),
     input.file === undefined ? new Map<string, Given>() : fromFile(input.file.path, input.file.content, problems),
     fromEnvironment(input.environment ?? {}, problems),
     fromFlags(input.flags ?? [], problems)

@@ -19,6 +19,7 @@ import { storage } from "./commands/Storage.js"
 import { sub } from "./commands/Sub.js"
 import { tenant } from "./commands/Tenant.js"
 import { topic } from "./commands/Topic.js"
+import { trace } from "./commands/Trace.js"
 import { user } from "./commands/User.js"
 
 /** As they are listed: what one starts with first. */
@@ -39,6 +40,7 @@ export const commands = [
   acl,
   ban,
   session,
+  trace,
   retained,
   delayed,
   alarm,

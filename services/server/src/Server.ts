@@ -12,6 +12,9 @@ import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import * as Alarms from "@effectmq/metrics/Alarms"
 import type { Meters } from "@effectmq/metrics/Meters"
+import * as OtlpSpans from "@effectmq/metrics/OtlpSpans"
+import * as PacketTraces from "@effectmq/network/PacketTraces"
+import { version } from "@effectmq/schemas/Version"
 import * as ProcessMeters from "@effectmq/metrics/ProcessMeters"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
@@ -65,6 +68,12 @@ const admin = (settings: Settings, live: Live<Settings>) =>
     tls: adminTls(settings),
     metrics: live.map((now) => now["metrics.enabled"])
   })
+
+const tracing = (live: Live<Settings>) =>
+  OtlpSpans.layer(
+    live.map((now) => ({ url: now["tracing.url"], sampleRatio: now["tracing.sampleRatio"] })),
+    { "service.version": version, "service.instance.id": String(live.current["node.id"]) }
+  )
 
 /** 0 is no limit. */
 const connectionLimits = (protocols: ReadonlyArray<ServerProtocol>) => (settings: Settings) => ({
@@ -125,7 +134,7 @@ const roles = (
     Layer.provideMerge(Cluster.layer(settings)),
     Layer.provideMerge(Storage.layer(live, shared)),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),
-    Layer.provideMerge(Alarms.layer())
+    Layer.provideMerge(Layer.mergeAll(Alarms.layer(), tracing(live), PacketTraces.layer))
   )
 }
 

@@ -62,15 +62,15 @@ describe("the example of docs/composing.md", () => {
   })
 
   it("has further code that compiles: each row of the table, and each piece of more than one line", async () => {
-    const [page, source] = await Promise.all(
-      ["../../../docs/composing.md", "composing.parts.ts"].map((path) => readFile(new URL(path, import.meta.url), "utf8"))
-    )
+    const paths = ["../../../docs/composing.md", "composing.parts.ts", "composing.interceptor.ts"]
+    const [page, ...sources] = await Promise.all(paths.map((path) => readFile(new URL(path, import.meta.url), "utf8")))
+    const source = sources.join("\n")
     const plain = (text = "") => text.replace(/export /g, "").replace(/\s+/g, " ")
     const rows = [...(page ?? "").matchAll(/^\| (?!for |---).* \| (.*) \|$/gm)].map(([, cell = ""]) => cell)
     expect(rows.length).toBeGreaterThan(8)
     const inRows = rows.flatMap((cell) => [...cell.matchAll(/(``?)(.+?)\1/g)].map(([, , code = ""]) => code))
     const pieces = [...(page ?? "").matchAll(/```ts\n([\s\S]*?)```/g)].slice(2).map(([, code = ""]) => code.trim())
-    expect(pieces).toHaveLength(2)
+    expect(pieces).toHaveLength(3)
     const missing = [...inRows.filter((code) => code.includes("(") || code.includes("{")), ...pieces].filter(
       (code) => !plain(source).includes(plain(code))
     )

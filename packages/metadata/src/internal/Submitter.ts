@@ -17,6 +17,7 @@ import type { ImageView } from "./ImageView.js"
 import type { Leader, Leaders } from "./Leaders.js"
 import { notLeader } from "./Outcomes.js"
 import { uptimeMs } from "./uptime.js"
+import { tracedCommand } from "./tracedCommand.js"
 
 export interface SubmitterOptions {
   /** A command is answered within this time. */
@@ -176,6 +177,7 @@ export const make = (parts: SubmitterParts): ControllerService => {
 
   return {
     // The decider answers every tag with its own reply (core/Outcome).
-    submit: <C extends MetadataCommand>(command: C) => submit(command) as Effect.Effect<ReplyOf<C["_tag"]>, MetadataError>
+    submit: <C extends MetadataCommand>(command: C) =>
+      tracedCommand(command, submit(command)) as Effect.Effect<ReplyOf<C["_tag"]>, MetadataError>
   }
 }

@@ -6,6 +6,7 @@ import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
 import type { Leadership } from "../Controller.js"
 import type { MetadataMachine } from "../MetadataMachine.js"
+import { tracedCommand } from "./tracedCommand.js"
 import { uptimeMs } from "./uptime.js"
 
 const submitMsMax = 5_000
@@ -30,6 +31,6 @@ export const leadershipOf = (machine: MetadataMachine, members: ReadonlyArray<Me
           })
           return Effect.sync(takeBack)
         })
-      )
+      ).pipe((submit) => tracedCommand(command, submit))
   }
 }

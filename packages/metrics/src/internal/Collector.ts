@@ -5,18 +5,23 @@
  * - At most `requestsMax` batches are under way, each for `timeoutMs` at most. A batch beyond that, or one that fails, is dropped.
  * - Nobody waits for the collector. After a failure no span is started for a moment, so that one that is down costs little.
  */
-import type { Counter, MetersService } from "../Meters.js"
+import type { Counter } from "../Meters.js"
 
 const requestsMax = 8
 const restMs = 1000
 const warningEveryMs = 60_000
+
+export interface SpanCounters {
+  readonly exported: Counter
+  readonly dropped: Counter
+}
 
 export interface CollectorOptions {
   readonly url: () => string | undefined
   /** Of a request to that URL. */
   readonly headers: (url: string) => Readonly<Record<string, string>>
   readonly timeoutMs: number
-  readonly meters: MetersService
+  readonly counters: SpanCounters
   readonly warn: (problem: string) => void
 }
 
@@ -31,9 +36,8 @@ export class Collector {
   private warnedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly options: CollectorOptions) {
-    const { meters } = options
-    this.exported = meters.counter("effectmq_tracing_spans_exported_total", "Spans that the collector took")
-    this.dropped = meters.counter("effectmq_tracing_spans_dropped_total", "Spans lost because the collector was slow or down")
+    this.exported = options.counters.exported
+    this.dropped = options.counters.dropped
   }
 
   hasRoom(): boolean {

@@ -18,16 +18,15 @@ import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import * as Tracer from "effect/Tracer"
-import type { MetersService } from "../Meters.js"
 import { type Attributes, type SpansService, spanTimeMs } from "../Spans.js"
-import { Collector } from "./Collector.js"
+import { Collector, type SpanCounters } from "./Collector.js"
 
 export interface SpanExporterOptions {
   readonly url: () => string | undefined
   /** Headers hold secrets: only the collector that was named at the start gets them. */
   readonly firstUrl: string | undefined
   readonly resource: Attributes
-  readonly meters: MetersService
+  readonly counters: SpanCounters
 }
 
 const spansPerRequestMax = 512
@@ -97,7 +96,7 @@ const withStatus = (data: TraceData): number => {
 
 export const make = ({
   firstUrl,
-  meters,
+  counters,
   resource,
   url
 }: SpanExporterOptions): Effect.Effect<SpansService["start"], never, Scope> =>
@@ -108,7 +107,7 @@ export const make = ({
       url,
       headers: (now) => (firstUrl !== undefined && new URL(now).origin === new URL(firstUrl).origin ? headers : {}),
       timeoutMs: millisecondsOf(yield* variable("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"), 10_000),
-      meters,
+      counters,
       warn: (problem) =>
         void run(Effect.annotateLogs(Effect.logWarning("spans are dropped: the collector takes none"), { problem }))
     })

@@ -1,0 +1,69 @@
+/**
+ * `effectmq trace`: the packets of one client, as they come and go.
+ */
+import process from "node:process"
+import { type TracedPacket, TraceLine, traceSecondsMax } from "@effectmq/schemas/admin/Trace"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { nodeOptions, receive } from "../AdminClient.js"
+import { failed, unreachable } from "../CliFailure.js"
+import { line } from "../Output.js"
+
+const note = (text: string) => Effect.sync(() => void process.stderr.write(`effectmq: ${text}\n`))
+
+const packetLine = ({ address, atMs, direction, fields, nodeId, protocol, sizeBytes, type }: TracedPacket): string => {
+  const time = new Date(atMs).toISOString().slice(11, 23)
+  return `${time} node ${nodeId} ${protocol} ${address} ${direction.padEnd(3)} ${type} ${sizeBytes} B ${JSON.stringify(fields)}`
+}
+
+const show = (told: TraceLine, seconds: number): Effect.Effect<void> => {
+  switch (told.event) {
+    case "started":
+      return note(`tracing on node ${told.nodeIds.join(", ")} for ${seconds} s`)
+    case "packet":
+      return line(packetLine(told))
+    case "missed":
+      return note(`${told.count} packets on node ${told.nodeId} are not shown: the client is faster than the trace`)
+    case "unreachable":
+      return note(`node ${told.nodeId} does not take part: packets there are not shown`)
+    case "ended":
+      return Effect.void
+  }
+}
+
+const decodeLine = Schema.decode(Schema.parseJson(TraceLine))
+const cutOff = () => unreachable("the broker has ended the trace early")
+
+export const trace = Command.make(
+  "trace",
+  {
+    client: Options.text("client").pipe(Options.withDescription("the client id of MQTT or Kafka, or AMQP's connection name")),
+    seconds: Options.integer("seconds").pipe(
+      Options.withDescription(`for how long, at most ${traceSecondsMax}`),
+      Options.withDefault(60)
+    ),
+    ...nodeOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const { client, json, seconds } = options
+      const content = yield* receive(options, { path: ["trace"], query: { client, seconds } })
+      let hasEnded = false
+      yield* Stream.fromReadableStream(() => content, cutOff).pipe(
+        Stream.decodeText(),
+        Stream.splitLines,
+        Stream.filter((text) => text !== ""),
+        Stream.runForEach((text) =>
+          Effect.gen(function* () {
+            const told = yield* Effect.mapError(decodeLine(text), () => failed("the answer of the admin API is not understood"))
+            hasEnded = told.event === "ended"
+            yield* json ? line(text) : show(told, seconds)
+          })
+        )
+      )
+      if (!hasEnded) yield* Effect.fail(cutOff())
+    })
+).pipe(Command.withDescription("show one client's packets as they come and go"))
