@@ -182,7 +182,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
         const logShards = yield* openLog(engine, tenant, sourceCount)
         const routes = new RouteTable(sourceCount, routeTimer)
         const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish), arrivals)
-        const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained)
+        const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained, peers !== undefined)
         const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options.delayed)
         const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)
         const positions = yield* StreamPositions.open(yield* shard("__streams"), time)

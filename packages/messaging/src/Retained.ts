@@ -15,6 +15,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { isBridgeState } from "./core/TopicFilter.js"
 import { type TopicCursor, TopicIndex } from "./core/TopicIndex.js"
+import { Removals } from "./internal/Removals.js"
 import { Message } from "./Message.js"
 import type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
 import { type RetainedLookup, type RetainedRange, RetainedReplay } from "./RetainedReplay.js"
@@ -65,7 +66,9 @@ export class Retained {
     private readonly shard: Shard,
     private readonly time: Time,
     /** May be replaced; what is over a bound that was lowered stays. */
-    public limits: RetainedLimits
+    public limits: RetainedLimits,
+    /** Only among other nodes. */
+    private readonly removals: Removals | undefined
   ) {
     this.writer = new ValueWriter<RetainedEntry>(shard, time, {
       get: (topic) => this.entries.get(topic),
@@ -77,15 +80,20 @@ export class Retained {
   }
 
   /** Replays the shard. */
-  static open(shard: Shard, time: Time, limits: RetainedLimits): Effect.Effect<Retained, StorageError | OffsetOutOfRange> {
+  static open(
+    shard: Shard,
+    time: Time,
+    limits: RetainedLimits,
+    hasPeers = false
+  ): Effect.Effect<Retained, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const retained = new Retained(shard, time, limits)
+      const retained = new Retained(shard, time, limits, hasPeers ? new Removals() : undefined)
       yield* replayShard(shard, shard.startOffset(), (batch) =>
         readMessages(
           batch,
           undefined,
           (message, offset) => retained.put(ownCopy(message), offset),
-          (topic) => retained.remove(topic)
+          (topic, atMs) => retained.remove(topic, atMs)
         )
       )
       return retained
@@ -141,7 +149,7 @@ export class Retained {
       return true
     }
     if (size === 0) {
-      if (!this.remove(message.topic) && done === undefined) return true
+      if (!this.remove(message.topic, atMs) && done === undefined) return true
       this.writer.write({ key: message.topic, value: undefined, atMs, done })
       return true
     }
@@ -157,7 +165,7 @@ export class Retained {
 
   /** Removes a topic's message by hand; answers whether there was one. */
   delete(topic: string): boolean {
-    if (!this.remove(topic)) return false
+    if (!this.remove(topic, this.entries.get(topic)?.message.publishedAtMs)) return false
     if (!isVolatile(topic)) this.writer.write({ key: topic, value: undefined, atMs: this.time.nowMs(), done: undefined })
     return true
   }
@@ -167,16 +175,15 @@ export class Retained {
   /** Whether what there is of the topic is newer than a message of another node. */
   hasNewer({ topic, publishedAtMs, publisher }: Pick<Message, "topic" | "publishedAtMs" | "publisher">): boolean {
     const before = this.entries.get(topic)?.message
-    if (before === undefined || isVolatile(topic)) return false
+    if (isVolatile(topic)) return false
+    if (before === undefined) return (this.removals?.atMs(topic) ?? -1) >= publishedAtMs
     return before.publishedAtMs === publishedAtMs ? before.publisher > publisher : before.publishedAtMs > publishedAtMs
   }
 
   /** A message of this node's clients is newer than what there is, whatever the clocks of the nodes say. */
   asNewest(message: Message): Message {
-    const before = this.entries.get(message.topic)?.message
-    return before === undefined || before.publishedAtMs < message.publishedAtMs
-      ? message
-      : message.with({ publishedAtMs: before.publishedAtMs + 1 })
+    const beforeMs = this.entries.get(message.topic)?.message.publishedAtMs ?? this.removals?.atMs(message.topic)
+    return beforeMs === undefined || beforeMs < message.publishedAtMs ? message : message.with({ publishedAtMs: beforeMs + 1 })
   }
 
   /** One past the newest change. */
@@ -207,7 +214,8 @@ export class Retained {
       },
       (topic, atMs) => {
         const before = this.entries.get(topic)?.message
-        if (before !== undefined && before.publishedAtMs <= atMs) this.delete(topic)
+        if (before !== undefined && before.publishedAtMs > atMs) return
+        if (this.remove(topic, atMs)) this.writer.write({ key: topic, value: undefined, atMs, done: undefined })
       }
     )
   }
@@ -311,12 +319,15 @@ export class Retained {
   private put(message: Message, offset: number): RetainedEntry {
     const entry = { message, offset, sequence: ++this.lastSequence }
     const before = this.entries.set(message.topic, entry)
+    this.removals?.forget(message.topic)
     if (before !== undefined) this.countIn(before, -1)
     this.countIn(entry, 1)
     return entry
   }
 
-  private remove(topic: string): boolean {
+  /** `atMs`: copies that are no newer stay out from now on. */
+  private remove(topic: string, atMs?: number): boolean {
+    if (atMs !== undefined && !isVolatile(topic)) this.removals?.add(topic, atMs)
     const before = this.entries.delete(topic)
     if (before === undefined) return false
     this.countIn(before, -1)

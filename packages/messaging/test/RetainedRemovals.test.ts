@@ -1,0 +1,48 @@
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { Message } from "../src/Message.js"
+import { appendMessage, appendRemoval } from "../src/MessageRecord.js"
+import { Retained } from "../src/Retained.js"
+
+const message = (payload: string, atMs: number) =>
+  new Message("t", Buffer.from(payload), 0, payload.length, 1, true, undefined, atMs, 0, "publisher", undefined)
+
+/** Changes of another node. */
+const changes = (...messages: ReadonlyArray<Message>) => {
+  const builder = new RecordBatchBuilder()
+  for (const one of messages) {
+    if (one.payload.length === 0) appendRemoval(builder, one.topic, one.publishedAtMs)
+    else appendMessage(builder, one)
+  }
+  return builder.finish()
+}
+
+const open = () =>
+  Effect.runSync(
+    Retained.open(new ManualShard(), new ManualTime(), { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }, true)
+  )
+
+const valueOf = (retained: Retained) => retained.get("t")?.message.payload.toString()
+
+it.each([
+  ["a client", (retained: Retained) => retained.publish(message("", 20), undefined)],
+  ["an operator", (retained: Retained) => retained.delete("t")],
+  ["another node", (retained: Retained) => retained.merge(changes(message("", 20)))]
+])("what %s removed does not come back with the older copy of a node that was away", (_, remove) => {
+  const retained = open()
+  retained.publish(message("old", 10), undefined)
+  remove(retained)
+  retained.merge(changes(message("old", 10)))
+  expect(valueOf(retained)).toBeUndefined()
+  retained.merge(changes(message("new", 21)))
+  expect(valueOf(retained)).toBe("new")
+})
+
+it("a publish after a removal is newer than that, whatever the clocks say", () => {
+  const retained = open()
+  retained.merge(changes(message("", 20)))
+  expect(retained.asNewest(message("new", 5)).publishedAtMs).toBe(21)
+})
