@@ -6,6 +6,7 @@ import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { CurrentSpan } from "@effectmq/metrics/Spans"
 import { Audit } from "@effectmq/security/Audit"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
@@ -145,13 +146,15 @@ export const audited = (tenantId: string, change: string, target: string, detail
   Effect.gen(function* () {
     const { user } = yield* AdminCaller
     const by = user === undefined ? "admin API" : `admin API, user ${user}`
+    const span = yield* CurrentSpan
     ;(yield* Audit).record({
       kind: "admin-change",
       tenant: tenantId,
       by,
       change,
       target,
-      ...(detail === undefined ? {} : { detail })
+      ...(detail === undefined ? {} : { detail }),
+      ...(span?.sampled === true ? { trace: { traceId: span.traceId, spanId: span.spanId } } : {})
     })
   })
 

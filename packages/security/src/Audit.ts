@@ -43,6 +43,8 @@ export type AuditEvent =
       readonly target: string
       /** What it is now, in words. */
       readonly detail?: string
+      /** Of the admin call, where that is traced. */
+      readonly trace?: { readonly traceId: string; readonly spanId: string }
     }
 
 export type AuditKind = AuditEvent["kind"]

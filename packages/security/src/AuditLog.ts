@@ -55,11 +55,12 @@ export const layer = (options: AuditLogOptions = {}): Layer.Layer<Audit, never, 
           }
           const { leftOut } = state
           state.leftOut = 0
-          const { kind, ...details } = event
+          const { kind, trace, ...details } = { trace: undefined, ...event }
           const line = event.kind === "admin-change" || event.kind === "ban-made" ? Effect.logInfo : Effect.logWarning
           run(
             line(`audit: ${kind}`).pipe(
-              Effect.annotateLogs(leftOut === 0 ? { audit: details } : { audit: details, leftOutBefore: leftOut })
+              Effect.annotateLogs(leftOut === 0 ? { audit: details } : { audit: details, leftOutBefore: leftOut }),
+              Effect.annotateLogs({ ...trace })
             )
           )
         }

@@ -66,7 +66,7 @@ export const layer: Layer.Layer<RecentChanges> = Layer.effect(
 
 const changeOf = (event: AuditEvent): Omit<RecentChange, "atMs" | "count"> | undefined => {
   if (event.kind === "admin-change") {
-    const { kind, ...change } = event
+    const { kind, trace: _, ...change } = event
     return change
   }
   // What the broker does by itself; bans that people make are their changes.
