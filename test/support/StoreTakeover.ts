@@ -2,6 +2,7 @@
  * A topic in S3 or HDFS in a cluster whose nodes are lost, over whatever server is there.
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
+import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import type { TopicRecords } from "@effectmq/schemas/admin/Topics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -13,8 +14,12 @@ import { until } from "./Until.js"
 
 const partitions = [0, 1, 2, 3, 4, 5]
 
-const ownersOf = async (cluster: ClusterProcesses, name = "logs") =>
-  ((await cluster.call(1, "GET", `topics/${name}`)).body as Topic).owners ?? []
+/** The nodes that serve its partitions. A topic names their shard groups. */
+const ownersOf = async (cluster: ClusterProcesses, name = "logs") => {
+  const { owners = [] } = (await cluster.call(1, "GET", `topics/${name}`)).body as Topic
+  const groups = (await cluster.call(1, "GET", "cluster/groups")).body as ReadonlyArray<GroupStatus>
+  return owners.map((id) => groups.find(({ groupId }) => groupId === id)?.owner ?? id)
+}
 
 /** One record of an idempotent producer, sent to the partition's leader until it is taken. */
 const produce = (cluster: ClusterProcesses, index: number, baseSequence: number) =>
@@ -49,7 +54,8 @@ export const isTakenOver = async (
   store: Readonly<Record<string, string | number | boolean>>
 ): Promise<void> => {
   const definition = { engine, partitions: partitions.length, mqttFilter: "logs/#" }
-  const settings = { ...store, "kafka.tcp.port": 0, "amqp.tcp.port": 0, "log.level": "info" }
+  // Without replicas only the store has the records.
+  const settings = { ...store, "cluster.replicas": 1, "kafka.tcp.port": 0, "amqp.tcp.port": 0, "log.level": "info" }
   let cluster = await ClusterProcesses.start({ nodes: 3, settings })
   const written: Array<string> = []
   const write = async (round: number) => {
@@ -79,7 +85,7 @@ export const isTakenOver = async (
       return isSpread
     }, "all nodes get partitions")
     await cluster.call(1, "PUT", "topics/logs", definition)
-    await cluster.call(1, "PUT", "topics/on-disk", { partitions: 3 })
+    await cluster.call(1, "PUT", "topics/on-disk", { partitions: partitions.length })
     await cluster.call(1, "PUT", "topics/moved", { ...definition, engine: "file" })
     await write(0)
     await cluster.call(1, "PATCH", "topics/moved", { engine })

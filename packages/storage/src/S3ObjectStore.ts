@@ -82,7 +82,7 @@ class S3Bucket implements ObjectStoreService {
   put(key: string, bytes: Uint8Array, condition?: PutCondition): Effect.Effect<ObjectVersion, ObjectStoreError> {
     if (condition === undefined) return this.putWith(key, bytes, {})
     if (condition === "absent") return this.putWith(key, bytes, { "if-none-match": "*" })
-    return Effect.suspend(() => {
+    const replaced = Effect.suspend(() => {
       const { isBare } = this
       const replace = (asBare: boolean) =>
         this.putWith(key, bytes, { "if-match": asBare ? bare(condition.version) : condition.version })
@@ -94,6 +94,11 @@ class S3Bucket implements ObjectStoreService {
         )
       )
     })
+    // MinIO ignores `If-Match` where there is no object: a former owner would bring a deleted manifest back.
+    const exists = Effect.mapError(this.head(key), (error) =>
+      error.reason === "absent" ? new ObjectStoreError({ reason: "conflict", message: error.message }) : error
+    )
+    return Effect.suspend(() => (this.client.isMinio ? Effect.zipRight(exists, replaced) : replaced))
   }
 
   private putWith(

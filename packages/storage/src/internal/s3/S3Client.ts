@@ -86,6 +86,8 @@ export class S3Client {
   private readonly root: string
   /** How far the server's clock is ahead of this one's, once it has complained. */
   private skewMs = 0
+  /** As its last answer said. */
+  isMinio = false
 
   constructor(
     private readonly options: S3ClientOptions,
@@ -120,6 +122,7 @@ export class S3Client {
     })
     const bytes = await read(answer.body)
     const given = flat(answer.headers)
+    this.isMinio = given["server"]?.startsWith("MinIO") === true
     const length = given["content-length"]
     if (method !== "HEAD" && length !== undefined && Number(length) !== bytes.length)
       throw new Error(`the answer ended after ${bytes.length} of ${length} bytes`)
