@@ -28,6 +28,8 @@ import type { SharedTopics } from "./VirtualHosts.js"
 import { DueMessages } from "./internal/DueMessages.js"
 import { limits } from "./internal/limits.js"
 import { work, workUnits } from "./internal/Work.js"
+import { indirectWork } from "@effectmq/network/ConnectionBudget"
+import type { WritePressure } from "./queue/WritePressure.js"
 
 /** The user property of a waiting message that names a key under which it may not enter `amq.topic`. */
 const deniedKey = "denied-key"
@@ -73,14 +75,16 @@ class Joined implements SharedTopics {
 
   constructor(
     private readonly space: TenantSpace,
-    private readonly run: (effect: Effect.Effect<void>) => void
+    private readonly run: (effect: Effect.Effect<void>) => void,
+    private readonly pressure: WritePressure | undefined
   ) {
     this.handover = new QueueHandover(
       space.time,
       (name) => this.host?.topology.queue(name),
-      () => space.streams.isStopped
+      () => space.streams.isStopped,
+      pressure
     )
-    this.dueMessages = new DueMessages(space.time, () => space.streams.isStopped)
+    this.dueMessages = new DueMessages(space.time, () => space.streams.isStopped, pressure)
   }
 
   rewritten(topic: string): string | undefined {
@@ -166,14 +170,19 @@ class Joined implements SharedTopics {
     }
     this.last = message
     this.isTaking = true
+    const workBefore = work.units
+    this.pressure?.takeHigh()
     try {
       const taken = fromTopicMessage(message, this.space.time.nowMs())
       const route = routeOfTopic(host, message.topic, taken)
       if (message.origin?.startsWith(delayedPrefix) === true) this.deliverDelayed(message, taken, route, pending)
       else if (pending?.isAccepted === true) this.handover.deliver(taken, route.queues, new Taken(pending))
       else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
+      const high = route.queues.length === 0 ? undefined : this.pressure?.takeHigh()
+      if (high !== undefined) this.space.streams.noteCongested(message.publisher, { isCongested: () => high.isHigh })
     } finally {
       this.isTaking = false
+      indirectWork.units += work.units - workBefore
     }
   }
 
@@ -248,9 +257,13 @@ const routeOfTopic = (host: VirtualHost, topic: string, message: AmqpMessage): R
   })
 }
 
-export const openTopics = (messaging: typeof Messaging.Service, tenant: string): Effect.Effect<SharedTopics> =>
+export const openTopics = (
+  messaging: typeof Messaging.Service,
+  tenant: string,
+  pressure?: WritePressure
+): Effect.Effect<SharedTopics> =>
   Effect.zipWith(
     Effect.orDie(messaging.space(tenant)),
     Effect.runtime(),
-    (space, runtime) => new Joined(space, Runtime.runFork(runtime))
+    (space, runtime) => new Joined(space, Runtime.runFork(runtime), pressure)
   )

@@ -255,7 +255,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
 
     const stopFollowing = metadata.onChange((delta) => {
       if (delta.before.topicsByName === delta.after.topicsByName) return
-      for (const space of spacesByTenant.values()) run(followStreams(space))
+      for (const space of spacesByTenant.values()) if (space.streams.noteChange(delta.topics)) run(followStreams(space))
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {

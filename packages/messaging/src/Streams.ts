@@ -19,6 +19,7 @@ import { StreamPartition, type StreamReaders } from "./StreamPartition.js"
 import type { StreamPositions } from "./StreamPositions.js"
 import type { Time } from "./Time.js"
 import type { TopicPartitionsService } from "./TopicPartitions.js"
+import type { TableDelta } from "@effectmq/metadata/core/Delta"
 
 interface Bound {
   topic: Topic
@@ -49,10 +50,10 @@ export class Streams {
   private readonly boundByTopic = new Map<string, Bound>()
   private readonly openingByTopic = new Map<string, OpeningTopic>()
   /** Topics of the tenant when the metadata were last looked at; undefined before that. */
-  private knownTopicIds: ReadonlySet<number> | undefined
+  private knownTopicIds: Set<number> | undefined
   private readers: StreamReaders | undefined
   /** The last shard that was behind when it got a message, and whose message that was. */
-  private congested: Shard | undefined
+  private congested: Pick<Shard, "isCongested"> | undefined
   private congestedBy = ""
   /** Topics with a filter, as the metadata were last seen. */
   private wantedByName: ReadonlyMap<string, Topic> = new Map()
@@ -100,10 +101,16 @@ export class Streams {
   }
 
   /** To be called after a publisher's messages: a shard that got one of them and is behind. The publisher should wait for it. */
-  takeCongested(publisher: string): Shard | undefined {
+  takeCongested(publisher: string): Pick<Shard, "isCongested"> | undefined {
     const { congested } = this
     this.congested = undefined
     return publisher === this.congestedBy ? congested : undefined
+  }
+
+  /** A message of this publisher went to a store that is behind. */
+  noteCongested(publisher: string, store: Pick<Shard, "isCongested">): void {
+    this.congested = store
+    this.congestedBy = publisher
   }
 
   /** Appends to the stream's partition for the message's topic; `publish.done` follows where one is given. */
@@ -120,10 +127,7 @@ export class Streams {
       return
     }
     const partition = partitions[topicHash(message.topic) % partitions.length] as StreamPartition
-    if (partition.shard.isCongested?.() === true) {
-      this.congested = partition.shard
-      this.congestedBy = message.publisher
-    }
+    if (partition.shard.isCongested?.() === true) this.noteCongested(message.publisher, partition.shard)
     partition.append(message, publish)
   }
 
@@ -183,6 +187,19 @@ export class Streams {
     }
     for (const partition of bound?.partitions ?? []) partition.place = binding
     this.routes.bindStream(binding)
+  }
+
+  /** Takes note of a change of topics. False where no filter is involved: then `follow`, which reads all topics, is not needed. */
+  noteChange({ added, changed, removed }: TableDelta<Topic>): boolean {
+    const touched = [
+      ...added.values(),
+      ...removed.values(),
+      ...[...changed.values()].flatMap(({ after, before }) => [before, after])
+    ]
+    if (touched.some(({ mqttFilter, tenant }) => tenant === this.tenant && mqttFilter !== undefined)) return true
+    for (const { topicId } of removed.values()) this.knownTopicIds?.delete(topicId)
+    for (const { tenant, topicId } of added.values()) if (tenant === this.tenant) this.knownTopicIds?.add(topicId)
+    return false
   }
 
   /** Makes the routes what the image says at once, then opens the topics. One that is slow or fails holds up no other. Calls may overlap. */

@@ -7,6 +7,7 @@ import { Connection } from "../amqp/Connection.mjs"
 import * as amqp from "../amqp/frames.mjs"
 import { batchOf, createOf, metadataOf, produceOf } from "../kafka/frames.mjs"
 import { cpuMicroseconds, sleep } from "../processes.mjs"
+import { connectAsync } from "mqtt"
 
 const ignore = () => {}
 const open = async ({ amqpPort }) => (await connect(`amqp://127.0.0.1:${amqpPort}`, { noDelay: true })).on("error", ignore)
@@ -66,6 +67,27 @@ export const cases = {
       await fanOut(broker)
       await (await channelOf(broker)).assertQueue("source", { maxLength: 0, deadLetterExchange: "amq.fanout" })
       return () => Promise.all([flood(broker, "", "source"), sleep(10_000)]).then(ignore)
+    }
+  },
+  "from-mqtt": {
+    title: "MQTT: 50,000 publishes to a topic that 1,000 queues are bound to",
+    prepare: async (broker) => {
+      await fanOut(broker)
+      await (await channelOf(broker)).bindExchange("amq.fanout", "amq.topic", "t")
+      const client = (await connectAsync(`mqtt://127.0.0.1:${broker.port}`, { reconnectPeriod: 0 })).on("error", ignore)
+      return () => {
+        for (let count = 0; count < 50_000; count++) client.publish("t", x)
+        return sleep(10_000)
+      }
+    }
+  },
+  "from-kafka": {
+    title: "Kafka: the same as one batch of records",
+    prepare: async (broker) => {
+      await fanOut(broker)
+      await (await channelOf(broker)).bindExchange("amq.fanout", "amq.topic", "t")
+      await put(broker, "topics/t", { mqttFilter: "t" })
+      return () => kafkaOf(broker)(produceOf("t", [0], batchOf(50_000, 1))).then(() => sleep(10_000))
     }
   },
   unfinished: {

@@ -77,7 +77,7 @@ export const queueRules: Readonly<Record<string, Rule>> = {
   },
   "a stored message that comes back is delivered before lower priorities, and before a length limit drops it": async (world) => {
     const { channel, confirms } = world
-    for (const fields of [{ "x-max-priority": 3 }, { "x-max-length": 1 }]) {
+    for (const fields of [{ "x-max-priority": 3 }, { "x-queue-type": "quorum", "x-max-length": 1 }]) {
       const queue = await declare(world, fields)
       const got: Array<ConsumeMessage> = []
       await channel.prefetch(1)
@@ -102,6 +102,13 @@ export const queueRules: Readonly<Record<string, Rule>> = {
     expect(await channel.get(short)).toMatchObject({ content: Buffer.from("3") })
     channel.sendToQueue(brief, Buffer.from("1"))
     expect(await channel.get(brief)).toBe(false)
+  },
+  "get does not count what has expired behind its message": async (world) => {
+    const queue = await declare(world)
+    await send(world.confirms, queue, "1")
+    world.confirms.sendToQueue(queue, Buffer.from("2"), { expiration: "0" })
+    await world.confirms.waitForConfirms()
+    expect(await world.channel.get(queue)).toMatchObject({ fields: { messageCount: 0 } })
   },
   "a returned message does not show BCC, and a CC that is no array is refused": async (world) => {
     const returned = new Promise<ConsumeMessage>((resolve) => world.channel.once("return", resolve))

@@ -6,6 +6,7 @@ import { connect } from "amqplib"
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { frameOf, headerFrame, methodFrame, publishFrames, RawAmqpClient } from "./RawAmqpClient.js"
+import { connectAsync } from "mqtt"
 
 const mebibyte = 1024 * 1024
 
@@ -31,7 +32,7 @@ const times = (count: number, frame: (index: number) => Buffer) =>
 const countOf = async (client: RawAmqpClient, queue: string) =>
   (await client.call(1, "queue.declare", { queue, passive: true }))["messageCount"]
 
-it.each(["publishes", "a commit", "dead letters"])("others are served in the middle of a fan-out by %s", async (way) => {
+it.each(["publishes", "a commit", "dead letters", "MQTT"])("others are served in the middle of a fan-out by %s", async (way) => {
   const [publisher, other] = [await open(), await open()]
   const exchange = `wide ${way}`
   const short = tableOf({ "x-max-length": { type: "I", value: 0 } })
@@ -47,13 +48,19 @@ it.each(["publishes", "a commit", "dead letters"])("others are served in the mid
     times(1000, (at) => bound(`${way} ${at}`)),
     bound(way, new Map())
   )
+  await publisher.call(1, "exchange.bind", { source: "amq.topic", destination: exchange, routingKey: way })
   await publisher.call(1, way === "a commit" ? "tx.select" : "confirm.select")
   const target = way === "dead letters" ? { routingKey: `source ${way}` } : { exchange }
+  const device = await connectAsync(`mqtt://127.0.0.1:${broker.port}`)
+  onTestFinished(() => device.endAsync(true))
   // Less than one read from the socket.
-  publisher.send(
-    times(500, () => publishFrames(1, target, "x")),
-    way === "a commit" ? methodFrame(1, "tx.commit") : Buffer.alloc(0)
-  )
+  const commit = way === "a commit" ? [methodFrame(1, "tx.commit")] : []
+  if (way === "MQTT") device.stream.write(times(500, () => Buffer.from("\x30\x07\x00\x04MQTTx")))
+  else
+    publisher.send(
+      times(500, () => publishFrames(1, target, "x")),
+      ...commit
+    )
   const counts = new Set<unknown>()
   while (!counts.has(500)) counts.add(await countOf(other, way))
   expect(counts.size).toBeGreaterThan(4)

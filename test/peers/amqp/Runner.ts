@@ -17,6 +17,8 @@ export type Seen = Record<string, Array<Fields>>
 
 class ChannelState {
   published = 0
+  /** Each consumer has a tag of its own: RabbitMQ credits a new one with what an old one of its tag acknowledges. */
+  consumers = 0
   unconfirmed: Array<number> = []
   /** Tags of deliveries that are not settled. */
   open: Array<number> = []
@@ -89,12 +91,15 @@ export class Runner {
       return [methodFrame(channel, name, { ...given, deliveryTag })]
     }
     if (name === "basic.consume" && state.consumer !== undefined) return []
-    if (name === "basic.consume") state.consumer = { noAck: given["noAck"] === true }
+    if (name === "basic.consume") {
+      state.consumer = { noAck: given["noAck"] === true }
+      state.consumers++
+    }
     if (name === "basic.cancel") state.consumer = undefined
     if (name === "basic.get") state.noAckGets.push(given["noAck"] === true)
     if (name === "basic.recover") state.open = []
     state.awaited++
-    return [methodFrame(channel, name, given)]
+    return [methodFrame(channel, name, { ...given, consumerTag: `c${state.consumers}` })]
   }
 
   private note({ channel, properties, replyText, ...method }: Received): void {
@@ -124,13 +129,14 @@ export class Runner {
   private async drain(operations: ReadonlyArray<Operation>): Promise<Seen> {
     const left: Seen = {}
     const names = operations.filter(({ name }) => name === "queue.declare").map(({ fields }) => String(fields["queue"]))
-    for (const channel of [1, 2, 3]) await this.step([{ channel, name: "basic.cancel", fields: { consumerTag: "c" } }])
+    for (const channel of [1, 2, 3]) await this.step([{ channel, name: "basic.cancel", fields: {} }])
+    await this.step([{ channel: 3, name: "basic.qos", fields: { global: true } }])
     for (const queue of [...new Set(names)].sort()) {
-      const consume = { queue, consumerTag: "c", noAck: true }
+      const consume = { queue, noAck: true }
       if (queue !== "~s")
         left[queue] = (await this.step([{ channel: 3, name: "basic.consume", fields: consume }]))["3 basic.deliver"] ?? []
       await this.step([
-        { channel: 3, name: "basic.cancel", fields: { consumerTag: "c" } },
+        { channel: 3, name: "basic.cancel", fields: {} },
         { channel: 3, name: "queue.delete", fields: { queue } }
       ])
     }

@@ -22,22 +22,28 @@ beforeAll(async () => {
 })
 afterAll(() => Promise.all([rabbit?.stop(), broker?.remove()]))
 
-const differences = (rabbit: unknown, ours: unknown, path: string): ReadonlyArray<Difference> => {
-  if (typeof rabbit !== "object" || typeof ours !== "object") return rabbit === ours ? [] : [{ path, rabbit, ours }]
+const differences = (
+  rabbit: unknown,
+  ours: unknown,
+  path: string,
+  within: Difference["within"] = []
+): ReadonlyArray<Difference> => {
+  if (typeof rabbit !== "object" || typeof ours !== "object") return rabbit === ours ? [] : [{ path, rabbit, ours, within }]
   const [left, right] = [rabbit, ours] as [Record<string, unknown>, Record<string, unknown>]
-  return Object.keys({ ...left, ...right }).flatMap((key) => differences(left[key], right[key], `${path}.${key}`))
+  return Object.keys({ ...left, ...right }).flatMap((key) => differences(left[key], right[key], `${path}.${key}`, [left, right]))
 }
 
-/** Behind publishes of its own channel a get is in order. What the other methods see then is a race in RabbitMQ. */
+/** Behind publishes of its own channel a get from a classic queue is in order. What the other methods see then is a race in RabbitMQ. */
 const stepsOf = (operations: ReadonlyArray<Operation>, isPipelined: boolean): ReadonlyArray<ReadonlyArray<Operation>> => {
   const steps: Array<Array<Operation>> = []
   const isRouting = operations[0]?.name === "exchange.declare"
   const hasPriorities = JSON.stringify(operations).includes("x-max-priority")
+  const inOrder = JSON.stringify(operations).includes("quorum") ? /publish|commit/ : /publish|get|commit/
   for (const operation of operations) {
     const last = steps.at(-1)?.at(-1)
     const follows = isRouting
       ? !operation.name.startsWith("queue.de") && last?.name !== "queue.delete"
-      : last?.name === "basic.publish" && /publish|get|commit/.test(operation.name) && !hasPriorities
+      : last?.name === "basic.publish" && inOrder.test(operation.name) && !hasPriorities
     if (isPipelined && follows && last?.channel === operation.channel) steps.at(-1)?.push(operation)
     else steps.push([operation])
   }
@@ -72,7 +78,9 @@ const shrunk = async (operations: ReadonlyArray<Operation>, isPipelined: boolean
       if (still?.found[0]?.path === failure.found[0]?.path) failure = still ?? failure
     }
   }
-  return [...failure.found, ...failure.operations].map((line) => JSON.stringify(line)).join("\n")
+  return [...failure.found.map(({ within: _, ...shown }) => shown), ...failure.operations]
+    .map((line) => JSON.stringify(line))
+    .join("\n")
 }
 
 describe.each(Object.entries(mixes))("%s", (_, mix) => {

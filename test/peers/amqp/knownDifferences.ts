@@ -1,13 +1,15 @@
 /**
  * Where EffectMQ differs from RabbitMQ 4.2 on purpose. `documented` is a phrase of the row in docs/protocols/amqp.md that gives the reason.
  */
-import type { Operation } from "./operations.js"
+import type { Fields, Operation } from "./operations.js"
 
 export interface Difference {
   /** As in `3 basic.deliver.0.redelivered`. */
   readonly path: string
   readonly rabbit: unknown
   readonly ours: unknown
+  /** The two objects that have these values. */
+  readonly within: ReadonlyArray<Fields>
 }
 
 interface KnownDifference {
@@ -38,10 +40,48 @@ export const knownDifferences: ReadonlyArray<KnownDifference> = [
       declares(operations, "quorum", "reject-publish", "x-max-length") &&
       ((rabbit === "basic.ack" && ours === "basic.nack") || (rabbit === "tx.commit-ok" && ours === "channel.close"))
   },
+  {
+    documented: "in the order in which they came back",
+    diverges: true,
+    applies: ({ path, within }, operations) =>
+      declares(operations, "quorum") && path.endsWith(".body") && within.every(({ redelivered }) => redelivered === true)
+  },
+  {
+    documented: "drops it before a waiting consumer gets it",
+    diverges: true,
+    applies: ({ ours, path, within }, operations) =>
+      declares(operations, "classic", "x-max-length") &&
+      path.includes("basic.deliver") &&
+      JSON.stringify(typeof ours === "object" ? ours : within[1]).includes('"redelivered":true')
+  },
+  {
+    documented: "delivers its publishes before its acknowledgements count",
+    diverges: true,
+    applies: ({ path }, operations) => {
+      const own = operations.filter(({ channel }) => channel === 2)
+      const committed = own.slice(
+        own
+          .slice(0, -1)
+          .map(({ name }) => name.startsWith("tx."))
+          .lastIndexOf(true) + 1
+      )
+      const hasBoth = committed.some(({ body }) => body !== undefined) && committed.some(({ delivery }) => delivery !== undefined)
+      return operations.at(-1)?.name === "tx.commit" && path.includes("basic.deliver") && hasBoth
+    }
+  },
   { documented: "counts more than the bodies" },
   { documented: "are under the prefetch too" },
   { documented: "counts what `basic.get` holds" },
-  { documented: "may stay in the count" },
+  {
+    documented: "may stay in the count",
+    applies: ({ ours, path, rabbit }, operations) =>
+      declares(operations, "quorum") &&
+      path.endsWith(".messageCount") &&
+      Number(rabbit) > Number(ours) &&
+      operations.some(({ properties }) => properties?.["expiration"] === "0")
+  },
+  { documented: "removes the channel-wide prefetch" },
+  { documented: "become dead letters in another order" },
   { documented: "gets them in the order of publishing" },
   { documented: "skips messages until that offset" },
   { documented: "adds delivery mode 1" }

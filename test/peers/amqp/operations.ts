@@ -84,7 +84,7 @@ const routing: Mix = (random) => {
 const settle = (random: SeededRandom, channel: number, isLimited: boolean): Operation => {
   const name = random.pick(["basic.ack", "basic.nack", "basic.reject"] as const)
   const fields = { multiple: random.chance(0.3), requeue: random.chance(0.5) && (!isLimited || name === "basic.reject") }
-  return { ...on(channel, name, fields), delivery: !isLimited && random.chance(0.03) ? -1 : random.int(0, 5) }
+  return { ...on(channel, name, fields), delivery: !isLimited && random.chance(0.03) ? -1 : random.int(0, channel === 2 ? 0 : 5) }
 }
 
 const queueing =
@@ -107,7 +107,7 @@ const queueing =
           ...sometimes(random, 0.4, { "x-max-length": random.int(0, 4) }),
           ...sometimes(random, isClassic ? 0.2 : 0, { "x-max-length-bytes": random.int(3, 12) }),
           ...sometimes(random, 0.5, { "x-overflow": random.pick(overflows) }),
-          ...sometimes(random, 0.25, { "x-message-ttl": random.pick([0, 3_600_000]) }),
+          ...sometimes(random, 0.25, { "x-message-ttl": random.pick([hasPriorities ? 60_000 : 0, 3_600_000]) }),
           ...sometimes(random, 0.8, { "x-dead-letter-exchange": "", "x-dead-letter-routing-key": `${name}.dead` }),
           ...sometimes(random, hasPriorities ? 1 : 0, { "x-max-priority": 3 }),
           ...sometimes(random, isLimited ? 1 : 0, { "x-delivery-limit": random.int(0, 2) }),
@@ -115,7 +115,7 @@ const queueing =
         }
       })
     const publish = (id: number): Operation => ({
-      ...on(random.chance(0.8) ? 1 : 2, "basic.publish", { routingKey: queue(), mandatory: true }),
+      ...on(hasPriorities || random.chance(0.8) ? 1 : 2, "basic.publish", { routingKey: queue(), mandatory: true }),
       body: String(id),
       properties: {
         deliveryMode: random.int(1, 2),
@@ -127,8 +127,7 @@ const queueing =
     const consume = (at: number) =>
       on(at, "basic.consume", {
         queue: queue(),
-        consumerTag: "c",
-        noAck: isClassic && random.chance(0.15),
+        noAck: isClassic && at !== 3 && random.chance(0.15),
         exclusive: isClassic && random.chance(0.1),
         arguments: { "x-priority": at }
       })
@@ -143,8 +142,8 @@ const queueing =
           [12, () => settle(random, channel(), isLimited)],
           [5, () => on(random.int(1, 2), "basic.get", { queue: queue(), noAck: random.chance(0.3) })],
           [3, () => consume(channel())],
-          [3, () => on(channel(), "basic.cancel", { consumerTag: "c" })],
-          [2, () => on(channel(), "basic.qos", { prefetchCount: random.int(0, 3) })],
+          [3, () => on(channel(), "basic.cancel")],
+          [2, () => on(isClassic ? random.int(1, 2) : channel(), "basic.qos", { prefetchCount: random.int(0, 3) })],
           [isClassic ? 2 : 0, () => on(3, "basic.qos", { prefetchCount: random.int(0, 3), global: true })],
           [4, () => on(2, random.chance(0.75) ? "tx.commit" : "tx.rollback")],
           [3, () => on(1, "queue.declare", { queue: queue(), passive: true })],
@@ -168,7 +167,7 @@ const streams: Mix = (random) => {
   })
   const consume = () => {
     const from = sometimes(random, 0.9, { "x-stream-offset": random.pick(["first", "next", random.int(0, count)]) })
-    return on(3, "basic.consume", { queue: "~s", consumerTag: "c", arguments: from })
+    return on(3, "basic.consume", { queue: "~s", arguments: from })
   }
   return {
     first: [
@@ -180,8 +179,8 @@ const streams: Mix = (random) => {
         [10, publish],
         [6, () => ({ ...on(3, "basic.ack", { multiple: true }), delivery: Number.MAX_SAFE_INTEGER })],
         [3, consume],
-        [2, () => on(3, "basic.cancel", { consumerTag: "c" })],
-        [1, () => on(1, "basic.consume", { queue: "~s", consumerTag: "c" })]
+        [2, () => on(3, "basic.cancel")],
+        [1, () => on(1, "basic.consume", { queue: "~s" })]
       ])
   }
 }

@@ -11,6 +11,8 @@ import { Gathering } from "./Gathering.js"
 import { findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
 import { RoutedMessage } from "./RoutedMessage.js"
 import { work, workUnits } from "../internal/Work.js"
+import { systemTime } from "@effectmq/messaging/Time"
+import { PacedTasks } from "../internal/PacedTasks.js"
 
 export interface PublisherRights extends TopicRights {
   /** The same without a trace in the audit log. */
@@ -36,9 +38,12 @@ export interface RouterPorts {
 /** About 8 bytes each: what the kept routes of a virtual host may weigh before all are forgotten. */
 const keptWeightMax = 2_000_000
 
+const wideRouteMin = 100
+
 export class Router {
   private readonly keepers = new Set<Exchange>()
   private keptWeight = 0
+  private readonly replays = new PacedTasks(systemTime)
 
   constructor(
     private readonly topology: Topology,
@@ -151,7 +156,9 @@ export class Router {
 
   /** A message that an exchange has remembered goes to one that is bound to it now. */
   replay(exchange: Exchange, message: AmqpMessage): void {
-    this.deliver(message, this.forAnybody(this.allowedRoute(exchange, message, [], this.ports.anybody)), undefined, 0)
+    this.replays.run(() =>
+      this.deliver(message, this.forAnybody(this.allowedRoute(exchange, message, [], this.ports.anybody)), undefined, 0)
+    )
   }
 
   /** Rights keep a dead letter from other protocols, not from queues: a rule against one user must not lose the letters of all. */
@@ -223,7 +230,9 @@ export class Router {
       return shared
     }
     const all = publisher === undefined ? undefined : new Gathering(length, publisher, tag)
-    for (let index = 0; index < length; index++) (queues[index] as Queue).publish(message, all, 0)
+    // One copy for all, where else each queue that keeps it would make its own.
+    const kept = length < wideRouteMin ? message : message.compact()
+    for (let index = 0; index < length; index++) (queues[index] as Queue).publish(kept, all, 0)
     return length
   }
 

@@ -30,7 +30,7 @@ const partsOf = (common: CommonParts) =>
       ...common,
       definitions,
       queues,
-      topics: (tenant) => openTopics(messaging, tenant)
+      topics: (tenant) => openTopics(messaging, tenant, queues.pressure)
     })
   )
 

@@ -5,6 +5,9 @@
 import type { Time } from "@effectmq/messaging/Time"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { Publisher, Queue } from "../queue/Queue.js"
+import type { WritePressure } from "../queue/WritePressure.js"
+import { PacedTasks } from "./PacedTasks.js"
+import { work, workUnits } from "./Work.js"
 
 const retryMs = 1000
 
@@ -32,18 +35,25 @@ class Handover implements Publisher {
 
 export class QueueHandover {
   private readonly failed: Array<readonly [Handover, number]> = []
+  private readonly tasks: PacedTasks
 
   constructor(
     private readonly time: Time,
     private readonly queueNamed: (name: string) => Queue | undefined,
-    private readonly isStopped: () => boolean
-  ) {}
+    private readonly isStopped: () => boolean,
+    pressure?: WritePressure
+  ) {
+    this.tasks = new PacedTasks(time, isStopped, pressure)
+  }
 
   /** `source` is told once, when each queue has the message or has refused it by a rule of its own. */
   deliver(message: AmqpMessage, queues: ReadonlyArray<Queue>, source: Publisher): void {
     if (queues.length === 0) source.settled(0, true)
     const handover = new Handover(this, message, queues, source)
-    for (let index = 0; index < queues.length; index++) (queues[index] as Queue).publish(message, handover, index)
+    this.tasks.run(() => {
+      work.units += (workUnits.enqueue + (message.bodySize >> 10)) * queues.length
+      for (let index = 0; index < queues.length; index++) (queues[index] as Queue).publish(message, handover, index)
+    })
   }
 
   retryLater(handover: Handover, index: number): void {

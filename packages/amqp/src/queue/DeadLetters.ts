@@ -14,6 +14,7 @@ import { noProgress } from "./Progress.js"
 import type { Progress, Publisher, QueueHost } from "./Queue.js"
 import type { QueueSettings } from "./QueueSettings.js"
 import { work, workUnits } from "../internal/Work.js"
+import type { WritePressure } from "./WritePressure.js"
 
 /** Letters on their way at a time, at least once. */
 const sentMax = 64
@@ -48,13 +49,15 @@ export class DeadLetters implements Publisher {
   private refused: Array<Letter> = []
   private nextTag = 0
   private isFetching = false
-  /** The last turn's work budget ran out before all letters were sent. */
+  /** The last turn ended before all letters were sent: its work budget was spent, or storage is behind. */
   isBehind = false
+  private waitsForStorage = false
 
   constructor(
     private readonly owner: DeadLetterOwner,
     private readonly host: QueueHost,
-    private readonly time: Time
+    private readonly time: Time,
+    private readonly pressure?: WritePressure
   ) {}
 
   private get waitingCount(): number {
@@ -99,12 +102,23 @@ export class DeadLetters implements Publisher {
       this.hand(letter.message, letter, nowMs, isAwaited ? this.nextTag : 0)
       if (!isAwaited && letter.entry !== undefined) this.owner.settle(letter.entry)
       work.units += workUnits.rewrite
-      if (work.isTickSpent && this.waiting.length > 0 && this.waiting.length < postponedMax) {
-        this.isBehind = true
-        this.owner.wake()
-        return
-      }
+      if (this.waiting.length > 0 && this.waiting.length < postponedMax && this.postpones()) return
     }
+  }
+
+  private postpones(): boolean {
+    const { pressure } = this
+    this.isBehind = pressure?.isHigh === true || work.isTickSpent
+    if (pressure?.isHigh !== true) {
+      if (this.isBehind) this.owner.wake()
+    } else if (!this.waitsForStorage) {
+      this.waitsForStorage = true
+      pressure.wait(() => {
+        this.waitsForStorage = false
+        this.owner.wake()
+      })
+    }
+    return this.isBehind
   }
 
   private hand(message: AmqpMessage, { progress, reason }: Letter, timeMs: number, tag: number): void {

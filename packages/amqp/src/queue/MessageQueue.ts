@@ -85,7 +85,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.settings = declaration.settings
     this.consumers = new Consumers(this.settings.singleActiveConsumer, this.kind === "quorum")
     this.timeouts = new ConsumerTimeouts(this, this.consumers)
-    this.deadLetters = new DeadLetters(this, host, turns.time)
+    this.deadLetters = new DeadLetters(this, host, turns.time, turns.pressure)
     this.timer = new QueueTimer(turns.time, () => this.wake())
     this.timer.used(turns.now())
     for (const priority of storage.priorities) this.lane(priority)
@@ -193,7 +193,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       this.keepWithinLimits(nowMs)
       for (const lane of this.lanes) lane.endTurn()
       this.deadLetters.send(nowMs)
-      if (wasBehind) this.wake()
+      if (wasBehind && !this.deadLetters.isBehind) this.wake()
       this.lookAhead(nowMs)
     }
     this.receipts.send()
@@ -354,7 +354,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     const isRedelivered = entry.deliveryCount > 0
     if (noAck) this.settle(entry)
     else this.hold(entry, undefined, this.turns.now())
-    // The next message is at the head now, and may expire.
+    // The next message is at the head now, and may have expired: then it is not among those that are left.
+    this.first(this.turns.now())
     this.wake()
     callback(message, isRedelivered, noAck ? undefined : entry, this.readyCount)
     entry.deliveryCount++

@@ -56,8 +56,8 @@ export class NodeQueues {
 
   static open(options: NodeQueuesOptions): Effect.Effect<NodeQueues, StorageError> {
     const { durability = "fsync", engine, engines, memoryBytesMax, run, time = systemTime } = options
-    const turns = new Turns(time)
     const pressure = options.pressure ?? new WritePressure()
+    const turns = new Turns(time, pressure)
     return StoredQueues.open({ engine, engines, turns, durability: liveOf(durability), run, pressure }).pipe(
       Effect.map((stored) => new NodeQueues(options, turns, new MemoryBudget(memoryBytesMax), stored, pressure))
     )

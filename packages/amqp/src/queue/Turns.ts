@@ -3,6 +3,7 @@
  */
 import type { Time } from "@effectmq/messaging/Time"
 import { work } from "../internal/Work.js"
+import type { WritePressure } from "./WritePressure.js"
 
 export interface TurnTaker {
   /** `nowMs`: wall clock. */
@@ -21,7 +22,11 @@ export class Turns {
   private isScheduled = false
   private readonly task = () => this.run()
 
-  constructor(readonly time: Time) {}
+  constructor(
+    readonly time: Time,
+    /** What queues publish by themselves waits for it. */
+    readonly pressure?: WritePressure
+  ) {}
 
   /** The time of this tick: read once. */
   now(): number {

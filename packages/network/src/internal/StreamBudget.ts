@@ -4,7 +4,7 @@
  * Invariant: input that arrives while the protocol has yielded (chunks, the peer's end) is replayed in order after it has resumed. A client that
  * sends and hangs up loses nothing by a yield.
  */
-import type { ConnectionBudget } from "../ConnectionBudget.js"
+import { type ConnectionBudget, indirectWork } from "../ConnectionBudget.js"
 import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"
 import type { HeldBack } from "./LargeTurns.js"
 import type { WorkTurns } from "./WorkTurns.js"
@@ -47,7 +47,8 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
   }
 
   charge(units: number): boolean {
-    this.uncheckedUnits += units
+    this.uncheckedUnits += units + indirectWork.units
+    indirectWork.units = 0
     return (this.uncheckedUnits >= unitsPerCheck || this.isSpent) && this.check()
   }
 

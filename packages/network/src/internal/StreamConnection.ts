@@ -9,6 +9,7 @@
 import { Buffer } from "node:buffer"
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import type { CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "../Connection.js"
+import { indirectWork } from "../ConnectionBudget.js"
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { largeSlabBytes, noSlab, releaseSlab, scrapSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
@@ -273,6 +274,7 @@ export class StreamConnection implements Connection {
     }
     const { flush } = this.home
     const { deferrals } = flush.large
+    indirectWork.units = 0
     flush.beginChunk()
     try {
       if (typeof input === "function") input()
