@@ -25,8 +25,13 @@ it("is confirmed through any node, and outlives the node of its queue", async ()
       .then((channel) => channel.assertQueue("large", { arguments: { "x-queue-type": "quorum" } }))
       .then(Boolean, () => false)
   await until(() => serves(1), "the queue is declared", 60_000)
-  const nodes = (await cluster.status(1))?.nodes ?? []
-  const home = nodes.find(({ holds }) => holds?.virtualHosts.includes("default"))?.nodeId as number
+  const probe = await channelAt(1)
+  probe.publish("amq.direct", "", Buffer.from("x"))
+  await probe.waitForConfirms()
+  const metrics = await Promise.all(
+    cluster.nodeIds.map(async (id) => (await fetch(`${cluster.node(id).adminUrl}/metrics`)).text())
+  )
+  const home = cluster.nodeIds[metrics.findIndex((text) => /^effectmq_amqp_\w*published_total\S* 1$/m.test(text))]
   const other = cluster.nodeIds.find((nodeId) => nodeId !== home) as number
   const body = randomBytes(sizeBytes)
   const publisher = await channelAt(other)
