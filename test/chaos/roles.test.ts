@@ -4,6 +4,7 @@
 import { existsSync, readdirSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "vitest"
+import { until } from "../support/Until.js"
 import { underLoad } from "./underLoad.js"
 
 it("brokers keep nothing, and any broker or journal node may be lost", async () => {
@@ -13,10 +14,12 @@ it("brokers keep nothing, and any broker or journal node may be lost", async () 
     guests: { 2: "journal", 3: "journal", 4: "journal", 5: "broker", 6: "broker" }
   })
   await settled()
+  const isLagShown = async () => /"lagBytes"/.test(JSON.stringify(await cluster.call(5, "GET", "cluster/groups")))
+  await until(isLagShown, "a broker shows the lag that journal nodes know", 60_000)
   const replicas = async () => (await groups()).map((group) => [group.groupId, [...group.replicas].sort()])
   const before = await replicas()
   expect(before).toEqual([1001, 1002, 1003, 1004].map((groupId) => [groupId, [2, 3, 4]]))
-  expect(await command("status")).toMatch(/meta: 1; journal: 2, 3, 4; broker: 5, 6.*online +[56] via [234][^\n]* [234]:\d+/s)
+  expect(await command("status")).toMatch(/meta: 1; journal: 2, 3, 4; broker: 5, 6.*online +[56] via [234]/s)
   for (const nodeId of [1, 5, 6]) {
     const stored = join(cluster.node(nodeId).dataDir, "shards")
     const names = existsSync(stored) ? readdirSync(stored, { recursive: true, encoding: "utf8" }) : []

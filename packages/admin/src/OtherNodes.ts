@@ -70,6 +70,7 @@ const unavailable = (message: string) => new AdminError({ status: 503, error: "N
 const answerMsMax = 10_000
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
+const progressMsMax = 2_000
 
 const importMsMax = 600_000
 
@@ -225,7 +226,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
             : []
         })
         const reportOf = (target: NodeTarget) =>
-          Effect.map(ask(target, asked, faultMsMax), (answer) =>
+          Effect.map(ask(target, asked, progressMsMax), (answer) =>
             groupsIn(answer).filter(({ primary }) => primary === target.nodeId)
           )
         const reported = (yield* Effect.forEach(primaries, reportOf, { concurrency: "unbounded" })).flat()

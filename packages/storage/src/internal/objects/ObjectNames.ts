@@ -18,13 +18,17 @@ export const segmentFolder = "segments/"
 export const logFolder = "log/"
 export const definitionFolder = "topics/"
 
-export const manifestKey = (id: ShardId): string => `${manifestFolder}${shardIdToString(id)}`
+/** Keys cannot have the `~` before a shard group's number. */
+const keyOf = (id: ShardId): string => shardIdToString(id).replace("~", "=")
+
+export const manifestKey = (id: ShardId): string => `${manifestFolder}${keyOf(id)}`
 
 export const definitionKey = (tenant: string, topic: string): string => `${definitionFolder}${tenant}/${topic}`
 
-export const shardOfManifest = (key: string): ShardId | undefined => shardIdFromString(key.slice(manifestFolder.length))
+export const shardOfManifest = (key: string): ShardId | undefined =>
+  shardIdFromString(key.slice(manifestFolder.length).replace("=", "~"))
 
-export const segmentsKey = (id: ShardId): string => `${segmentFolder}${shardIdToString(id)}/`
+export const segmentsKey = (id: ShardId): string => `${segmentFolder}${keyOf(id)}/`
 
 export const logObject = (log: string, number: number): string => `${log}/${String(number).padStart(12, "0")}`
 
