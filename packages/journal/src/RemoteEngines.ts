@@ -14,12 +14,12 @@ import type {
   RemoteOwnerMessage,
   RemoteShardState
 } from "@effectmq/schemas/journal/RemoteShards"
-import type { ShardOptions } from "@effectmq/storage/Shard"
+import { compacts, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { congestedBytes, entryBytes, pendingBytesMax } from "./core/limits.js"
-import { fromFailure, type Run } from "./internal/calls.js"
+import { fromFailure, fromJson, type Run } from "./internal/calls.js"
 import type { Done, JournalWriter } from "./internal/JournalShard.js"
 import { journalEngine, type ShardCopies } from "./internal/journalEngine.js"
 import { MessageLink } from "./internal/MessageLink.js"
@@ -105,6 +105,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   async copyOf(key: string, options: ShardOptions) {
     const { value } = await this.run(this.call({ of: "open", key, options }))
     const shard = new RemoteCopy(value as RemoteShardState, (call) => this.call(call))
+    shard.mayBeCompacted = compacts(options.cleanup)
     this.copies.set(key, shard)
     this.held.add(key)
     return { shard, options }
@@ -215,7 +216,8 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
     if (kind === "remove") {
       this.copies.delete(key)
       this.held.delete(key)
-    } else if (kind === "append" && copy !== undefined) {
+    } else if (kind === "open" && copy !== undefined) copy.mayBeCompacted ||= compacts(fromJson<ShardOptions>(payload).cleanup)
+    else if (kind === "append" && copy !== undefined) {
       copy.recent.push(payload)
       this.recent.push(copy)
       this.recentBytes += payload.length + overheadBytes

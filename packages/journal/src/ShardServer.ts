@@ -133,7 +133,7 @@ export class ShardServer {
     const done = (error?: unknown) => this.finished(lent, error === undefined ? number : { number, ...toFailure(error) })
     if (operation.kind !== "append") return void this.change(operation).then(() => done(), done)
     const { payload } = operation
-    if (lent === undefined || batchBaseOffset(payload) !== lent.shard.endOffset()) return done(outOfTurn)
+    if (lent === undefined || batchBaseOffset(payload) !== lent.shard.endOffset()) return queueMicrotask(() => done(outOfTurn))
     const stored = (error: StorageError | undefined) => {
       if (!isTaken) return done(error)
       this.finished(undefined, error === undefined ? number : { number, ...toFailure(error) })
@@ -168,7 +168,11 @@ export class ShardServer {
   private async answer(call: Call<ShardOptions>, id: number): Promise<void> {
     const { run } = this.options
     const send = (value: unknown) => this.link.send({ is: "answer", id, value })
-    if (call.of === "clean") return send(await run(this.engineOf(call.engine).clean))
+    if (call.of === "clean") {
+      await run(this.engineOf(call.engine).clean)
+      this.scan()
+      return send(null)
+    }
     if (call.of === "open") return send(stateOf(await this.open(call.key, call.options)))
     const lent = this.shardOf(call.key)
     if (call.of === "find") return send(await run(lent.shard.offsetForTimestamp(call.timestampMs)))
@@ -214,7 +218,12 @@ export class ShardServer {
 
   private tick(): void {
     if (!this.isServing) return
-    if (++this.ticks % ticksPerScan === 0) for (const lent of this.lent.values()) if (hasChanged(lent)) this.touched.add(lent)
+    if (++this.ticks % ticksPerScan === 0) this.scan()
+    else this.report()
+  }
+
+  private scan(): void {
+    for (const lent of this.lent.values()) if (hasChanged(lent)) this.touched.add(lent)
     this.report()
   }
 

@@ -4,6 +4,8 @@
  * A pattern is a key in parts with `/` between them. `+` stands for any part, `#` at the end for all that follow, none included: as the
  * filters of MQTT, whose topics are the keys of its messages.
  */
+import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { batchPasses } from "./internal/BatchTail.js"
 import type { ReadOptions } from "./Shard.js"
 
 const matches = (pattern: ReadonlyArray<string>, parts: ReadonlyArray<string>): boolean => {
@@ -25,6 +27,13 @@ export const keyTest = (patterns: ReadonlyArray<string>): ((key: Uint8Array) => 
     const parts = text.split("/")
     return wild.some((pattern) => matches(pattern, parts))
   }
+}
+
+/** Whether a key of the batch passes; without a filter all batches do. */
+export const batchTest = (keyFilter: ReadOptions["keyFilter"]): ((batch: Uint8Array) => boolean) => {
+  if (keyFilter === undefined) return () => true
+  const cursor = new RecordCursor()
+  return (batch) => batchPasses(batch, keyFilter, cursor)
 }
 
 /** For engines that look at keys themselves: the patterns as a filter. */

@@ -110,6 +110,7 @@ class MemoryLog implements MemoryHost {
 
 const service = (log: MemoryLog): ShardEngineService => ({
   name: "memory",
+  batchBytesMax: log.batchBytesMax,
   open: (id, options) => Effect.try({ try: () => log.open(id, options), catch: (cause) => cause as StorageError }),
   list: Effect.sync(() => [...log.shardsByName.values()].map((shard) => shard.id)),
   remove: (id) => Effect.sync(() => log.remove(id)),

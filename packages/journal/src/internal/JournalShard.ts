@@ -25,6 +25,8 @@ export interface JournalWriter {
   damaged?(key: string): void
 }
 
+const removed = new StorageError({ reason: "closed", message: "the shard was removed" })
+
 export type ShardCopy = Pick<
   Shard,
   "startOffset" | "committedOffset" | "localStartOffset" | "tieredEndOffset" | "sizeBytes" | "read" | "offsetForTimestamp"
@@ -91,7 +93,8 @@ export class JournalShard implements Shard {
   }
 
   read(offset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
-    return Effect.suspend(() => {
+    return Effect.suspend((): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> => {
+      if (this.isRemoved) return Effect.fail(removed)
       if (offset < this.start || offset > this.committed) {
         return Effect.fail(new OffsetOutOfRange({ offset, startOffset: this.startOffset(), committedOffset: this.committed }))
       }
@@ -162,7 +165,7 @@ export class JournalShard implements Shard {
 
   /** A committed batch that the engine refuses would stop the whole group. */
   private problemOf(batch: Uint8Array, kind: "fresh" | "stored"): StorageError | undefined {
-    if (this.isRemoved) return new StorageError({ reason: "closed", message: "the shard was removed" })
+    if (this.isRemoved) return removed
     if (batch.length > this.batchBytesMax) {
       return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
     }

@@ -3,6 +3,7 @@
  */
 import type { Call, RemoteShardState } from "@effectmq/schemas/journal/RemoteShards"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { batchTest, withKeyTest } from "@effectmq/storage/KeyPatterns"
 import type { ReadOptions, ReadResult, ShardOptions } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -18,6 +19,8 @@ const readBytesMax = 8 * 1024 * 1024
 export class RemoteCopy implements ShardCopy {
   /** Without a gap up to the committed offset. */
   readonly recent: Array<Uint8Array> = []
+  /** Compaction may have removed records of the recent batches, so they are not read any more. */
+  mayBeCompacted = false
 
   constructor(
     public state: RemoteShardState,
@@ -44,13 +47,14 @@ export class RemoteCopy implements ShardCopy {
     return this.state.sizeBytes
   }
 
-  read(offset: number, { bytesMax, keyPatterns }: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+  read(offset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     const { recent, state } = this
-    const knownFrom = recent[0] === undefined ? state.committed : batchBaseOffset(recent[0])
-    if (offset >= Math.max(knownFrom, state.start)) return Effect.succeed(this.readRecent(offset, bytesMax))
+    const { bytesMax, keyFilter, keyPatterns } = options
+    const knownFrom = recent[0] === undefined || this.mayBeCompacted ? state.committed : batchBaseOffset(recent[0])
+    if (offset >= Math.max(knownFrom, state.start)) return Effect.succeed(this.readRecent(offset, withKeyTest(options)))
     const asked = this.call({ of: "read", key: state.key, offset, bytesMax: Math.min(bytesMax, readBytesMax), keyPatterns })
     return Effect.flatMap(asked, ({ batches, value }) => {
-      if (typeof value === "number") return Effect.succeed({ batches, nextOffset: value })
+      if (typeof value === "number") return Effect.succeed({ batches: batches.filter(batchTest(keyFilter)), nextOffset: value })
       this.state = { ...this.state, start: (value as RemoteShardState).start }
       return Effect.fail(new OffsetOutOfRange({ offset, startOffset: this.state.start, committedOffset: this.state.committed }))
     })
@@ -60,7 +64,7 @@ export class RemoteCopy implements ShardCopy {
     return Effect.map(this.call({ of: "find", key: this.state.key, timestampMs }), ({ value }) => value as number)
   }
 
-  private readRecent(offset: number, bytesMax: number): ReadResult {
+  private readRecent(offset: number, { bytesMax, keyFilter }: ReadOptions): ReadResult {
     const { recent } = this
     let first = 0
     for (let last = recent.length; first < last; ) {
@@ -69,12 +73,15 @@ export class RemoteCopy implements ShardCopy {
       else last = middle
     }
     const batches: Array<Uint8Array> = []
+    const passes = batchTest(keyFilter)
     let nextOffset = offset
     for (let at = first, bytes = 0; at < recent.length; at++) {
       const batch = recent[at] as Uint8Array
-      bytes += batch.length
-      if (bytes > bytesMax && at > first) break
-      batches.push(batch)
+      if (passes(batch)) {
+        bytes += batch.length
+        if (bytes > bytesMax && batches.length > 0) break
+        batches.push(batch)
+      }
       nextOffset = batchEndOffset(batch)
     }
     return { batches, nextOffset }

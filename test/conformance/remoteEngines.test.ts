@@ -1,0 +1,66 @@
+/**
+ * An engine that a primary lends to an owner without storage behaves as the engine itself.
+ */
+import { acceptPrimary, type RemoteEngines } from "@effectmq/journal/RemoteEngines"
+import { ShardServer } from "@effectmq/journal/ShardServer"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import type { Shard } from "@effectmq/storage/Shard"
+import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import { expect, it, onTestFinished } from "vitest"
+import { LocalLink } from "../../packages/cluster/src/internal/LocalLink.js"
+import { suite } from "../../packages/storage/test/EngineSuite.js"
+import { batchOf, readAll, start } from "../../packages/storage/test/Support.js"
+
+const run = <A, E>(effect: Effect.Effect<A, E>) =>
+  Effect.runPromise(Effect.either(effect)).then(Either.getOrThrowWith((error) => error))
+
+const lent = (options?: MemoryEngine.MemoryEngineOptions, link = new LocalLink(1)) =>
+  Layer.scoped(
+    ShardEngine,
+    Effect.gen(function* () {
+      const server = new ShardServer(link, { groupId: 1, epoch: 1, engines: [yield* ShardEngine], run, changed: () => {} })
+      link.handler = server.link
+      yield* Effect.addFinalizer(() => Effect.sync(() => server.link.close("the test is over")))
+      const remote = yield* Effect.async<RemoteEngines>((resume) => {
+        const offered = (one: RemoteEngines) => {
+          resume(Effect.succeed(one))
+          return () => {}
+        }
+        link.other.handler = acceptPrimary({ run, readiness: () => "ready", offered }, link.other)
+        void server.offer()
+      })
+      remote.serving()
+      return remote.engines[0] as ShardEngineService
+    })
+  ).pipe(Layer.provide(MemoryEngine.layer(options)))
+
+suite("an engine on another node", () => ({
+  layer: lent({ batchBytesMax: 4096, tombstoneRetentionMs: 0 }),
+  survives: false,
+  runs: 10
+}))
+
+const outcomeOf = (shard: Shard, value: string) =>
+  new Promise((resolve) => shard.append(batchOf([{ key: "k", value }]), (error, offset) => resolve(error?.reason ?? offset)))
+
+it("fails the appends behind one that the primary refuses, and gives their offsets again", async () => {
+  const running = await start(lent({ bytesMax: 10_000 }))
+  onTestFinished(running.close)
+  const shard = await running.open("a")
+  expect(await Promise.all(["a", "b".repeat(20_000), "c"].map((value) => outcomeOf(shard, value)))).toEqual([0, "full", "full"])
+  expect(await outcomeOf(shard, "d")).toBe(1)
+  expect((await readAll(shard)).map(({ value }) => value)).toEqual(["a", "d"])
+})
+
+it("fails what is open when the link ends, and takes nothing more", async () => {
+  const link = new LocalLink(1)
+  const running = await start(lent({}, link))
+  onTestFinished(running.close)
+  const shard = await running.open("a")
+  const open = outcomeOf(shard, "a")
+  link.close("the primary is gone")
+  expect([await open, await outcomeOf(shard, "b")]).toEqual(["not-owner", "not-owner"])
+})
