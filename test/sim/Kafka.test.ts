@@ -2,7 +2,9 @@
  * Kafka clients against a broker that crashes; see `kafka/KafkaSimulation`.
  */
 import { expect, it } from "vitest"
+import { sized } from "../support/Full.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
+import { simulateServer } from "./ServerSimulation.js"
 
 const seeds = Array.from({ length: 4 }, (_, index) => index + 1)
 
@@ -23,3 +25,12 @@ it("no record that a Kafka client wrote is lost, there twice or out of order, an
     expect(totals[name], name).toBeGreaterThan(0)
   }
 })
+
+it.each(Array.from({ length: sized({ test: 1, full: 30 }) }, (_, index) => index + 1))(
+  "transactions hold in a cluster: seed %i",
+  async (seed) => {
+    const { faults, stats, trace } = await simulateServer(seed, ["transactions"])
+    expect(faults, `npm run sim -- --suite transactions --seed ${seed}\n${trace.slice(-20).join("\n")}`).toEqual([])
+    expect(Object.keys(stats)).toContain("transactions committed")
+  }
+)

@@ -21,6 +21,8 @@ import { TransactionIndex, type TransactionOutcome } from "./TransactionIndex.js
 /** Holds fewer transactions than an index keeps, so one read never pushes out the marker that was looked for. */
 const aheadOptions: ReadOptions = { bytesMax: 512 * 1024 }
 
+const longCommitsMax = 1000
+
 class Lookahead extends TransactionIndex {
   endOffset: number
 
@@ -46,6 +48,8 @@ const concernsTransaction = (batch: Uint8Array): boolean => batchIsTransactional
 /** One for each position that is read on its own: readers that share one are served correctly, but read ahead more often. */
 export class CommittedReader {
   private lookahead: Lookahead | undefined
+  /** Transactions in whose time more were aborted than an index keeps. Each of their batches would be looked up anew. */
+  private readonly longCommitsByProducer = new Map<number, { readonly from: number; readonly until: number }>()
   /** Where the last read met an open transaction, and how far its marker was looked for. */
   private blockedOffset = -1
   private searchedOffset = -1
@@ -65,13 +69,24 @@ export class CommittedReader {
     )
   }
 
+  private rememberCommit(batch: Uint8Array, until: number): TransactionOutcome {
+    if (this.longCommitsByProducer.size >= longCommitsMax) this.longCommitsByProducer.clear()
+    this.longCommitsByProducer.set(batchProducerId(batch), { from: batchBaseOffset(batch), until })
+    return "committed"
+  }
+
+  private isInLongCommit(batch: Uint8Array): boolean {
+    const range = this.longCommitsByProducer.get(batchProducerId(batch))
+    return range !== undefined && range.from <= batchBaseOffset(batch) && batchBaseOffset(batch) < range.until
+  }
+
   private sift(result: ReadResult, fromOffset: number): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     return Effect.gen(this, function* () {
       const batches: Array<Uint8Array> = []
       let ahead = this.lookahead
       for (const batch of result.batches) {
         if (batchIsControl(batch) || batchRecordCount(batch) === 0) continue
-        let outcome = batchIsTransactional(batch) ? ahead?.outcomeOfBatch(batch) : "committed"
+        let outcome = batchIsTransactional(batch) && !this.isInLongCommit(batch) ? ahead?.outcomeOfBatch(batch) : "committed"
         while (outcome === undefined || outcome === "open") {
           if (ahead === undefined || outcome === undefined) this.lookahead = ahead = new Lookahead(batch)
           if (ahead.endOffset >= this.shard.committedOffset()) {
@@ -79,8 +94,11 @@ export class CommittedReader {
             this.searchedOffset = ahead.endOffset
             return { batches, nextOffset: this.blockedOffset }
           }
-          ahead.extend(yield* this.shard.read(ahead.endOffset, aheadOptions))
+          const openUntil: number = ahead.endOffset
+          ahead.extend(yield* this.shard.read(openUntil, aheadOptions))
           outcome = ahead.outcomeOfBatch(batch)
+          // The index has dropped the batch's part of the log, but would still list an abort from where it was last seen open.
+          if (outcome === undefined && ahead.startOffset <= openUntil) outcome = this.rememberCommit(batch, openUntil)
         }
         if (outcome === "committed") batches.push(batch)
       }

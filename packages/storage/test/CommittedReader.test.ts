@@ -83,9 +83,10 @@ it("finds the outcome of a transaction in whose time more were aborted than an i
   shard.append(batchOf(2), () => {})
   for (let count = 0; count <= abortedRangesMax; count++)
     for (const batch of [batchOf(3), markerOf(3, false)]) shard.append(batch, () => {})
+  const second = shard.append(batchOf(1), () => {})
   for (const batch of [markerOf(2, false), markerOf(1, true)]) shard.append(batch, () => {})
   shard.commit()
-  expect(follow(shard, 0, 1_000_000)()).toEqual([0])
+  expect(follow(shard, 0, 1_000_000)()).toEqual([0, second])
 
   const index = new TransactionIndex(0)
   for (const batch of Effect.runSync(shard.read(0, { bytesMax: 2 ** 30 })).batches) index.take(batch)

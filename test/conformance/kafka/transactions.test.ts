@@ -15,7 +15,7 @@ beforeAll(async () => {
 afterAll(() => world?.broker.remove())
 
 const browse = async (topic: string): Promise<ReadonlyArray<string>> => {
-  const { records } = (await (await fetch(`${world.broker.adminUrl}/api/v1/topics/${topic}/records?offset=0`)).json()) as Fields
+  const { records } = (await (await fetch(`${world.broker.adminUrl}/api/v1/topics/${topic}/records?from=0`)).json()) as Fields
   return records.map(({ payloadBase64 }: Fields) => Buffer.from(payloadBase64, "base64").toString())
 }
 

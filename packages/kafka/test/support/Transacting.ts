@@ -42,7 +42,8 @@ export class Transacting {
       v3AndBelowProducerEpoch: this.producerEpoch,
       v3AndBelowTopics: [{ name, partitions }]
     })
-    return resultsByTopicV3AndBelow[0].resultsByPartition[0].partitionErrorCode
+    return resultsByTopicV3AndBelow[0].resultsByPartition.find(({ partitionIndex }: Fields) => partitionIndex === partitions[0])
+      .partitionErrorCode
   }
 
   /** With protocol 1 the partition is not added by this. */

@@ -1,0 +1,71 @@
+/**
+ * Calls between a coordinator and a partition that arrive late, and a coordinator whose log fails.
+ */
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import { expect, it } from "vitest"
+import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
+import type { Command } from "../src/internal/transactions/core/decide.js"
+import { TransactionFence } from "../src/internal/transactions/core/TransactionFence.js"
+import { type Reply, TransactionCoordinator } from "../src/internal/transactions/TransactionCoordinator.js"
+import { defaultTransactionOptions } from "../src/TransactionOptions.js"
+
+it("the fence stops a write after its marker, and a marker after the next transaction's write", () => {
+  const fence = new TransactionFence()
+  expect([fence.admitsWrite(1, 5), fence.admitsWrite(1, 5), fence.admitsMarker(1, 5), fence.admitsMarker(1, 5)]).not.toContain(
+    false
+  )
+  expect([fence.admitsWrite(1, 5), fence.admitsWrite(2, 5)]).toEqual([false, true])
+  expect([fence.admitsWrite(1, 6), fence.admitsMarker(1, 5), fence.admitsMarker(1, 6)]).toEqual([true, false, true])
+})
+
+const coordinating = () => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const deliveries: Array<() => void> = []
+  const coordinator = new TransactionCoordinator(new CoordinatorLog(shard, time), {
+    time,
+    options: () => defaultTransactionOptions,
+    newProducerId: (done) => done(1),
+    deliver: (_id, _prepared, done) => void deliveries.push(done),
+    timedOut: () => {}
+  })
+  coordinator.start()
+  const store = (isStored = true) => {
+    time.endTick()
+    if (isStored) shard.commit()
+    else shard.fail()
+  }
+  const submit = (command: Command, isStored = true) => {
+    const replies: Array<Reply> = []
+    coordinator.submit("a", command, -1, (reply) => replies.push(reply))
+    store(isStored)
+    return replies.map((reply) => (typeof reply === "string" ? reply : reply.phase))
+  }
+  submit({ kind: "init", timeoutMs: 60_000, producer: undefined })
+  return { coordinator, deliveries, store, submit, time }
+}
+
+const producer = { producerId: 1, producerEpoch: 0 }
+const adding = (count: number): Command => ({
+  kind: "add",
+  producer,
+  participants: Array.from({ length: count }, (_, partition) => ({ topic: "orders", partition }))
+})
+
+it("delivers an outcome only once it is stored, and again if its completion is not", () => {
+  const { coordinator, deliveries, store, submit, time } = coordinating()
+  const commit: Command = { kind: "end", producer, isCommit: true, protocol: 2 }
+  expect([submit(adding(1)), submit(commit, false), deliveries.length]).toEqual([["Ongoing"], ["coordinatorNotAvailable"], 0])
+  expect([submit(commit), deliveries.length]).toEqual([["PrepareCommit"], 1])
+  deliveries[0]()
+  store(false)
+  time.advance(1000)
+  deliveries[1]()
+  store()
+  expect(coordinator.get("a")?.phase).toBe("CompleteCommit")
+})
+
+it("takes 20,000 partitions in a transaction, and refuses far more", () => {
+  const { submit } = coordinating()
+  expect([submit(adding(20_000)), submit(adding(40_000))]).toEqual([["Ongoing"], ["policyViolation"]])
+})
