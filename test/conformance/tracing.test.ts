@@ -138,6 +138,14 @@ describe("spans", () => {
     expect(systems.sort()).toEqual(["kafka publish", "mqtt publish", "rabbitmq publish"])
   })
 
+  it("a message that fits its subscriber only without the traceparent is not lost", async () => {
+    await setEverywhere("tracing.sampleRatio", 1)
+    const packets = await two.subscribe("tight", { properties: { maximumPacketSize: 150 } })
+    await (await one.mqtt()).publishAsync("tight", "x".repeat(120), { qos: 1 })
+    await until(() => packets.length === 1, "the message")
+    await collector.span("ack tight")
+  })
+
   it("a collector that does not answer holds up nobody and gets a bounded number of requests", async () => {
     await setEverywhere("tracing.sampleRatio", 1)
     const unanswered: NonNullable<MockCollector["unanswered"]> = []

@@ -88,7 +88,7 @@ const guardOf = (client: Client, { mqttFilter, name }: Topic): RecordGuard => {
 
 /** How many records come before the next that is sampled. */
 const gapOf = (ratio: number): number =>
-  ratio === 0 ? Number.POSITIVE_INFINITY : Math.floor(Math.log(1 - Math.random()) / Math.log(1 - ratio))
+  ratio === 0 ? Number.POSITIVE_INFINITY : Math.floor(Math.log(1 - Math.random()) / Math.log1p(-ratio))
 
 function* runsOf(drafts: Iterable<RecordDraft>): Generator<Array<RecordDraft>> {
   let run: Array<RecordDraft> = []

@@ -7,7 +7,7 @@ import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/m
 import { type Attributes, type Span, type SpansService, spanTimeMs } from "@effectmq/metrics/Spans"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { MessageSource } from "../Interceptor.js"
-import type { Message } from "../Message.js"
+import { Message } from "../Message.js"
 import type { Acknowledger } from "../Publish.js"
 
 /** A client, and the topic, exchange or queue that it uses. */
@@ -28,6 +28,15 @@ const spanName = (name: string, { destination }: Endpoint): string => `${name} $
 
 export const traceParentOf = ({ properties }: Message): SpanContext | undefined =>
   parseTraceparent(properties?.userProperties?.find(([name]) => name === traceparentName)?.[1])
+
+/** undefined where it has none. */
+export const withoutTraceParent = (message: Message): Message | undefined => {
+  const { expiresAtMs, origin, payload, properties, publishedAtMs, publisher, qos, retain, topic } = message
+  const userProperties = properties?.userProperties?.filter(([name]) => name !== traceparentName)
+  if (userProperties?.length === properties?.userProperties?.length) return undefined
+  const rest = { ...properties, userProperties }
+  return new Message(topic, payload, 0, payload.length, qos, retain, rest, publishedAtMs, expiresAtMs, publisher, origin)
+}
 
 /** From the broker's receipt of a message until it is taken over. */
 export class PublishTrace {

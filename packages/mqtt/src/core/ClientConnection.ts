@@ -2,7 +2,7 @@
  * Gives each packet of a client to the file in `packets/` that is about it.
  */
 import type { Message } from "@effectmq/messaging/Message"
-import { DeliveryTrace, traceParentOf } from "@effectmq/messaging/pipeline/MessageTrace"
+import { DeliveryTrace, traceParentOf, withoutTraceParent } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { ControlPacket } from "../codec/Packets.js"
 import type { ParsedPublish } from "../codec/ParsedPublish.js"
 import { encodePingresp } from "../codec/Ping.js"
@@ -18,6 +18,7 @@ import { handlePubrec } from "./packets/Pubrec.js"
 import { handlePubrel } from "./packets/Pubrel.js"
 import { handleSubscribe } from "./packets/Subscribe.js"
 import { handleUnsubscribe } from "./packets/Unsubscribe.js"
+import type { SessionOutput } from "./SessionPorts.js"
 
 /** A change of subscriptions invalidates routes and searches retained messages. */
 const unitsPerFilter = 64
@@ -76,9 +77,17 @@ export class ClientConnection extends ConnectionMachine {
     return reviewRights(this)
   }
 
-  protected traceDelivery(message: Message, packetId: number): void {
+  /** A message that is too large for the client only by its `traceparent` goes without: tracing must not lose it. */
+  protected publishTraced(...[message, qos, packetId, ...rest]: Parameters<SessionOutput["publish"]>): boolean {
+    const send = (one: Message | undefined) => one !== undefined && this.publish(one, qos, packetId, ...rest, true)
+    const isSent = send(message) || send(withoutTraceParent(message))
+    if (isSent) this.traceDelivery(message, packetId)
+    return isSent
+  }
+
+  private traceDelivery(message: Message, packetId: number): void {
     const spans = this.context.pipeline?.spans
-    if (spans?.isOn !== true) return
+    if (spans === undefined) return
     const tenant = this.admission?.principal.tenant ?? ""
     const to = { tenant, protocol: "mqtt", destination: message.topic, clientId: this.clientId } as const
     const trace = DeliveryTrace.start(spans, traceParentOf(message), to)

@@ -259,13 +259,16 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     packetId: number,
     dup: boolean,
     retain: boolean,
-    subscriptionIds: ReadonlyArray<number> | undefined
+    subscriptionIds: ReadonlyArray<number> | undefined,
+    isTraced = false
   ): boolean {
+    if (message.properties !== undefined && !isTraced && this.context.pipeline?.spans.isOn === true) {
+      return this.publishTraced(message, qos, packetId, dup, retain, subscriptionIds)
+    }
     const { connection, version, packetSizeMax } = this
     const { counters } = this.context
     counters.publishesSent++
     counters.publishBytesSent += message.payloadEnd - message.payloadStart
-    if (message.properties !== undefined) this.traceDelivery(message, packetId)
     if (version !== 5 || (message.expiresAtMs === 0 && subscriptionIds === undefined && this.outboundAliases === undefined)) {
       return encodePublish(connection, version, message, qos, retain, dup, packetId, undefined, packetSizeMax)
     }
@@ -279,7 +282,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     return sent
   }
 
-  protected abstract traceDelivery(message: Message, packetId: number): void
+  protected abstract publishTraced(...publish: Parameters<SessionOutput["publish"]>): boolean
 
   pubrel(packetId: number): void {
     this.context.counters.acknowledgementsSent++
