@@ -304,7 +304,8 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       }
       const body = yield* Effect.mapError(request.text, () => unavailable("the body could not be read"))
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
-      if (isElsewhere) return yield* forwarded(asked)
+      // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.
+      if (isElsewhere) return yield* Effect.catchTag(app, "RouteNotFound", () => forwarded(asked))
       if (home?.is === "there") {
         const answer = yield* ask(home.target, asked, isImport ? importMsMax : answerMsMax)
         if (answer !== undefined) return responseOf(answer)
