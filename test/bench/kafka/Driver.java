@@ -41,6 +41,7 @@ public class Driver {
     switch (command) {
       case "create", "delete" -> administer(command, args);
       case "latency" -> latency(args[0], args[1], Integer.parseInt(args[2]));
+      case "transactions" -> transactions(args[0], args[1], Integer.parseInt(args[2]));
       case "touch" -> touch(args[0], args[1]);
       case "failover" -> failover(args[0], args[1], args[2], args[3].split(","));
       default -> Class.forName("org.apache.kafka.tools." + command).getMethod("main", String[].class).invoke(null, (Object) args);
@@ -113,6 +114,20 @@ public class Driver {
       }
       Arrays.sort(nanos);
       System.out.println(nanos[count * 99 / 100] / 1e6);
+    }
+  }
+
+  /** How many transactions of 100 records commit in a second. ProducerPerformance ends a transaction only by time. */
+  static void transactions(String server, String topic, int count) {
+    try (var producer = producer(server, "transactional.id", topic)) {
+      producer.initTransactions();
+      long begin = System.nanoTime();
+      for (int index = 0; index < count; index++) {
+        producer.beginTransaction();
+        for (int record = 0; record < 100; record++) producer.send(new ProducerRecord<>(topic, new byte[100]));
+        producer.commitTransaction();
+      }
+      System.out.println(count / ((System.nanoTime() - begin) / 1e9));
     }
   }
 }

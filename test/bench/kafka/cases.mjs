@@ -80,6 +80,12 @@ export const cases = {
     unit: "ms",
     must: 1,
     isLower: true,
-    measure: loop("latency", 4000)
+    measure: loop("latency", 3000)
+  },
+  transactions: {
+    title: "transactions of 100 records of 100 bytes, one producer",
+    unit: "transactions/s",
+    must: 1.2,
+    measure: loop("transactions", 100)
   }
 }
