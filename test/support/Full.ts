@@ -22,6 +22,7 @@ export const longest = [
   "test/chaos/replaceNode.test.ts",
   "test/chaos/replicatedTopics.test.ts",
   "test/chaos/roles.test.ts",
+  "test/chaos/shareGroups.test.ts",
   "test/clients/hdfs.test.ts",
   "test/clients/s3.test.ts",
   "test/conformance/amqp/large.test.ts",

@@ -7,6 +7,7 @@ import { addPartitionsToTxn } from "./apis/AddPartitionsToTxn.js"
 import { alterClientQuotas } from "./apis/AlterClientQuotas.js"
 import { alterConfigs } from "./apis/AlterConfigs.js"
 import { alterPartitionReassignments } from "./apis/AlterPartitionReassignments.js"
+import { alterShareGroupOffsets } from "./apis/AlterShareGroupOffsets.js"
 import { alterUserScramCredentials } from "./apis/AlterUserScramCredentials.js"
 import { apiVersions } from "./apis/ApiVersions.js"
 import { consumerGroupDescribe } from "./apis/ConsumerGroupDescribe.js"
@@ -17,6 +18,7 @@ import { createTopics } from "./apis/CreateTopics.js"
 import { deleteAcls } from "./apis/DeleteAcls.js"
 import { deleteGroups } from "./apis/DeleteGroups.js"
 import { deleteRecords } from "./apis/DeleteRecords.js"
+import { deleteShareGroupOffsets } from "./apis/DeleteShareGroupOffsets.js"
 import { deleteTopics } from "./apis/DeleteTopics.js"
 import { describeAcls } from "./apis/DescribeAcls.js"
 import { describeClientQuotas } from "./apis/DescribeClientQuotas.js"
@@ -26,6 +28,7 @@ import { describeGroups } from "./apis/DescribeGroups.js"
 import { describeLogDirs } from "./apis/DescribeLogDirs.js"
 import { describeProducers } from "./apis/DescribeProducers.js"
 import { describeQuorum } from "./apis/DescribeQuorum.js"
+import { describeShareGroupOffsets } from "./apis/DescribeShareGroupOffsets.js"
 import { describeTopicPartitions } from "./apis/DescribeTopicPartitions.js"
 import { describeTransactions } from "./apis/DescribeTransactions.js"
 import { describeUserScramCredentials } from "./apis/DescribeUserScramCredentials.js"
@@ -53,6 +56,10 @@ import { produce } from "./apis/Produce.js"
 import { pushTelemetry } from "./apis/PushTelemetry.js"
 import { saslAuthenticate } from "./apis/SaslAuthenticate.js"
 import { saslHandshake } from "./apis/SaslHandshake.js"
+import { shareAcknowledge } from "./apis/ShareAcknowledge.js"
+import { shareFetch } from "./apis/ShareFetch.js"
+import { shareGroupDescribe } from "./apis/ShareGroupDescribe.js"
+import { shareGroupHeartbeat } from "./apis/ShareGroupHeartbeat.js"
 import { syncGroup } from "./apis/SyncGroup.js"
 import { txnOffsetCommit } from "./apis/TxnOffsetCommit.js"
 import { writeTxnMarkers } from "./apis/WriteTxnMarkers.js"
@@ -63,6 +70,7 @@ const all = [
   alterClientQuotas,
   alterConfigs,
   alterPartitionReassignments,
+  alterShareGroupOffsets,
   alterUserScramCredentials,
   apiVersions,
   consumerGroupDescribe,
@@ -73,6 +81,7 @@ const all = [
   deleteAcls,
   deleteGroups,
   deleteRecords,
+  deleteShareGroupOffsets,
   deleteTopics,
   describeAcls,
   describeClientQuotas,
@@ -82,6 +91,7 @@ const all = [
   describeLogDirs,
   describeProducers,
   describeQuorum,
+  describeShareGroupOffsets,
   describeTopicPartitions,
   describeTransactions,
   describeUserScramCredentials,
@@ -109,6 +119,10 @@ const all = [
   pushTelemetry,
   saslAuthenticate,
   saslHandshake,
+  shareAcknowledge,
+  shareFetch,
+  shareGroupDescribe,
+  shareGroupHeartbeat,
   syncGroup,
   txnOffsetCommit,
   writeTxnMarkers

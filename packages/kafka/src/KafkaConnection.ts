@@ -120,6 +120,7 @@ export class KafkaConnection implements ConnectionHandler {
     this.stopLogin?.()
     this.cancelBegun()
     this.session.endFetches()
+    for (const shares of this.session.shares?.values() ?? []) shares.close()
     this.context.login.left(this.session)
   }
 

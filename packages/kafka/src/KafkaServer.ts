@@ -6,6 +6,7 @@
  */
 import * as Administration from "./internal/admin/Administration.js"
 import { advertise } from "./internal/advertise.js"
+import * as Shares from "./internal/shares/Shares.js"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
@@ -80,6 +81,7 @@ const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) =>
   const options = liveOf(given.kafka ?? {}).map((now): KafkaOptions => ({ ...defaultKafkaOptions, engine, ...now }))
   return Layer.scoped(KafkaServer, make(given.listeners)).pipe(
     Layer.provide(Administration.layer(given.judgeSetting)),
+    Layer.provide(Shares.layer),
     Layer.provide(Sasl.layer),
     Layer.provide(Login.layer),
     Layer.provide(Transactions.layer(options)),

@@ -63,6 +63,8 @@ export class Session {
   endsAfterAnswer = false
   /** The partitions that are read by incremental fetches. */
   fetches: FetchSet | undefined = undefined
+  /** Its share sessions; each removes itself as it closes. */
+  shares: Map<string, { close(): void }> | undefined = undefined
 
   readonly sinceMs = systemTime.nowMs()
 

@@ -4,7 +4,9 @@
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { below } from "../../../packages/kafka/test/support/randomMessage.js"
+import { type Acknowledgement, ShareMember } from "../../../packages/kafka/test/support/ShareMember.js"
 import type { Fields, RawKafkaClient } from "../../conformance/RawKafkaClient.js"
+import { until } from "../../support/Until.js"
 import { startEffectMq, startKafka } from "./KafkaPeer.js"
 import { mapFields, Runner } from "./Runner.js"
 
@@ -49,6 +51,7 @@ const recorder = async (client: RawKafkaClient) => {
   }
   return {
     call,
+    client,
     lines,
     settle: () => runnersByClient.get(client)?.settle(),
     idOf: (name: string) => [...nameById].find(([, one]) => one === name)?.[0]
@@ -211,4 +214,55 @@ it("SCRAM credentials that cannot be stored are refused", () =>
     }
     await call("AlterUserScramCredentials", 0, { deletions: [usual] })
     await call("DescribeUserScramCredentials", 0, { users: [{ name: "u" }, { name: "v" }, { name: "v" }] })
+  }))
+
+it("share sessions, acquisitions and acknowledgements", () =>
+  expectTheSame(async ({ call, client, idOf, lines, settle }) => {
+    const groupId = "shared"
+    const configs = Object.entries({ "share.auto.offset.reset": "earliest", "share.delivery.count.limit": "2" }).map(
+      ([name, value]) => ({ name, value })
+    )
+    await call("IncrementalAlterConfigs", 1, { resources: [{ resourceType: 32, resourceName: groupId, configs }] })
+    await settle()
+    for (let count = 0; count < 6; count++) await client.produced("b", 10)
+    const place = { topicId: idOf("b") ?? "", partitionIndex: 0 }
+    const [a, b] = ["a", "b"].map((name) => new ShareMember(client, { groupId, memberId: `${name.repeat(21)}A` }, place)) as [
+      ShareMember,
+      ShareMember
+    ]
+    await until(async () => (await a.heartbeat(0, ["b"])).assignment?.topicPartitions.length > 0, "a has partitions", 60_000)
+    await b.heartbeat(0, ["b"])
+    const note = (what: string, seen: unknown) => lines.push(`${what} -> ${seen}`)
+    const acknowledge = async (by: ShareMember, ...all: ReadonlyArray<Acknowledgement>) =>
+      note(all.join(" "), await by.acknowledge(...all))
+    const wait = { maxWaitMs: 500 }
+
+    await acknowledge(a, ["accept", 0])
+    note("no session", (await a.request("ShareFetch", [], { shareSessionEpoch: 1 })).errorCode)
+    note("acknowledged as it opens", (await a.request("ShareFetch", [["accept", 0]])).errorCode)
+    let first: ReadonlyArray<string> = []
+    await until(async () => (first = await a.fetch({ ...wait, maxRecords: 4 })).length > 0, "a has records", 60_000)
+    note("first", first)
+    note("second", await b.fetch(wait))
+    note("wrong epoch", (await a.request("ShareFetch", [], { shareSessionEpoch: 999 })).errorCode)
+    await acknowledge(b, ["accept", 1])
+    await acknowledge(a, ["accept", 2], ["accept", 1])
+    await acknowledge(a, ["accept", 2, 1])
+    await acknowledge(a, ["renew", 0])
+    await acknowledge(a, ["release", 1], ["reject", 2])
+    await acknowledge(a, ["accept", 2])
+    note("released", await b.fetch(wait))
+    await acknowledge(b, ["release", 1])
+    note("at the limit", await a.fetch(wait))
+    await acknowledge(a, ["accept", 0])
+    await acknowledge(a, ["accept", 0])
+    await b.closeSession()
+    note("closed", await a.fetch({ maxWaitMs: 5000 }))
+    await call("DescribeShareGroupOffsets", 1, { groups: [{ groupId, topics: [{ topicName: "b", partitions: [0] }] }] })
+    await call("AlterShareGroupOffsets", 0, { groupId, topics: [{ topicName: "b", partitions: [{}] }] })
+    await call("DeleteShareGroupOffsets", 0, { groupId, topics: [{ topicName: "b" }] })
+    await call("DeleteGroups", 2, { groupsNames: [groupId] })
+    await call("ConsumerGroupHeartbeat", 1, { groupId, memberId: "m", ...full })
+    await call("ShareGroupHeartbeat", 1, { groupId: "consumers-0", memberId: "m", subscribedTopicNames: ["b"] })
+    await call("ShareGroupDescribe", 1, { groupIds: ["missing"] })
   }))

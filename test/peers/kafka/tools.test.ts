@@ -54,7 +54,7 @@ it("kafka-topics", async () => {
   await topics("--create --topic orders --partitions 2 --config compression.type=zstd")
   await topics("--alter --topic orders --partitions 3")
   expect(await topics("--describe --topic orders")).toMatch(/PartitionCount: 3.*compression.type=zstd/)
-  await expect(topics("--create --topic wrong --config retention.ms=soon")).rejects.toThrow("retention.ms must be")
+  await expect(topics("--create --topic wrong --config max.message.bytes=999999999")).rejects.toThrow("max.message.bytes must be")
   await topics("--delete --topic orders")
   expect(await topics("--list")).not.toContain("orders")
 })
@@ -101,7 +101,7 @@ it("a user of kafka-configs gets its rights from kafka-acls", async () => {
   await acls(`--remove --force ${rights}`)
   expect((await acls("--list")).match(/operation=\w+/g)).toEqual(["operation=IDEMPOTENT_WRITE"])
   await configs("--entity-type users --entity-name ann --alter --delete-config SCRAM-SHA-512")
-  await expect(asAnn("--list")).rejects.toThrow("SaslAuthenticationException")
+  await expect(asAnn("--list")).rejects.toThrow("wrong password")
 })
 
 it("kafka-metadata-quorum", async () => {

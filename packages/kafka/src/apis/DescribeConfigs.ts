@@ -72,7 +72,8 @@ export const describeConfigs = api(
       const { client } = call
       const name = wanted.resourceName
       const ruling =
-        client.permissions.operation?.("describe-configs", name) ?? (client.permissions.operation?.("alter-configs", name) || undefined)
+        client.permissions.operation?.("describe-configs", name) ??
+        (client.permissions.operation?.("alter-configs", name) || undefined)
       if (ruling === false) return refusal(ErrorCode.topicAuthorizationFailed, "a rule denies describe-configs")
       const topic = client.topics.get(name)
       if (topic === undefined || !(ruling ?? maySee(client, topic)))

@@ -1,6 +1,7 @@
 /**
- * ListConfigResources: what has configs: topics, groups, and this broker.
+ * ListConfigResources: what has configs: topics, groups that were given some, and this broker.
  */
+import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -32,16 +33,20 @@ const table = new ApiTable({
 
 export const listConfigResources = api(
   table,
-  Effect.map(
+  Effect.zipWith(
     Broker,
-    ({ nodeId }): Handler<typeof table> =>
+    Metadata,
+    ({ nodeId }, metadata): Handler<typeof table> =>
       ({ resourceTypes }, call) => {
         const { client, version } = call
         // Version 0 asks for the metrics that clients are to send: none.
         if (version === 0) return { errorCode: ErrorCode.none, configResources: [] }
         const wants = (type: number) => resourceTypes.length === 0 || resourceTypes.includes(type)
         const looking = quietly(client)
-        const groupIds = wants(resource.group) ? Array.from(client.groups.groups(), ({ classic }) => classic.groupId) : []
+        const configured = wants(resource.group) ? [...metadata.image().configsByKey.values()] : []
+        const groupIds = configured.flatMap(({ kind, name, tenant }) =>
+          kind === "group" && tenant === client.principal.tenant ? [name] : []
+        )
         return answerList(call, table, {
           field: "configResources",
           rest: { errorCode: ErrorCode.none },

@@ -286,6 +286,17 @@ export class GroupCoordinator {
     })
   }
 
+  hasRoomFor(group: Group, commits: ReadonlyArray<OffsetCommit>): boolean {
+    return this.memory.allowsCommit(group as Kept, commits)
+  }
+
+  /** An empty share group, where there is no group of that id and there is room for it. */
+  beginShareGroup(groupId: string): Group | undefined {
+    const group = this.groupsById.has(groupId) || !isStorable(groupId) ? undefined : this.beginWithin(groupId)
+    if (group !== undefined) this.modern.beginShare(group)
+    return group
+  }
+
   /** Deletes an empty group with all its offsets. */
   remove(groupId: string, done: Done): "groupIdNotFound" | "nonEmptyGroup" | undefined {
     const group = this.groupsById.get(groupId)
@@ -339,7 +350,7 @@ export class GroupCoordinator {
       if (group.writes > 0) continue
       if (group.unstored !== undefined) this.settle(group)
       const places = expiredOffsets(group, nowMs - this.limits.offsetRetentionMs)
-      // A share group has no offsets here, and stays until it is deleted.
+      // A share group stays until it is deleted.
       const isOver = group.modern?.type === "consumer" && isDeserted(group) && places.length === group.offsets.places().length
       if (isOver) this.dissolve(group)
       if (places.length > 0 || group.offsets.isEmpty) this.removeOffsets(group, places, () => this.endIfUnused(group))

@@ -7,6 +7,8 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import { shareLag } from "../internal/shares/core/shareText.js"
+import { fenceShares } from "../internal/shares/shareStore.js"
 import { TimestampSearch } from "../topics/timestamps.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import { commitTimeMs } from "./core/GroupOffsets.js"
@@ -73,7 +75,7 @@ export class GroupOperations {
   }
 
   /** By topic and partition, for every partition that it has committed something of. One on a lost node does not hide the others. */
-  reachableProgress({ offsets }: Group): Effect.Effect<GroupProgress> {
+  reachableProgress({ modern, offsets }: Group): Effect.Effect<GroupProgress> {
     return Effect.gen(this, function* () {
       const commits = [...offsets.topics()]
         .sort(([left], [right]) => (left < right ? -1 : 1))
@@ -86,12 +88,16 @@ export class GroupOperations {
         })
       const [missing, partitions] = yield* Effect.partition(
         commits,
-        ({ name, topic, partition, committed: { committedMs, offset } }) =>
+        ({ name, topic, partition, committed }) =>
           Effect.mapBoth(this.topics.look(topic, partition), {
             onFailure: ({ message }) => ({ topic: name, partition, reason: message }),
             onSuccess: (shard) => {
               const endOffset = shard.committedOffset()
-              const lag = Math.max(0, endOffset - Math.max(offset, shard.startOffset()))
+              const { committedMs, offset } = committed
+              const lag =
+                modern?.type === "share"
+                  ? shareLag(committed, shard.startOffset(), endOffset)
+                  : Math.max(0, endOffset - Math.max(offset, shard.startOffset()))
               return { topic: name, partition, offset, endOffset, lag, committedMs }
             }
           }),
@@ -134,9 +140,14 @@ export class GroupOperations {
       const message = this.elsewhere(groupId)
       if (message !== undefined) return yield* Effect.fail(new GroupRefused({ reason: "unknownGroup", message }))
       yield* Effect.async<void, GroupRefused>((resume) => {
-        const problem = this.coordinator.commit(groupId, nobody, commits, (error) => {
+        const done = (error: StorageError | undefined) =>
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
-        })
+        const found = this.coordinator.group(groupId)
+        if (found?.modern?.type === "share" && found.modern.size === 0) {
+          fenceShares(found, commits)
+          return this.coordinator.storeOffsets(groupId, commits, done)
+        }
+        const problem = this.coordinator.commit(groupId, nobody, commits, done)
         if (problem === "invalidCommitOffsetSize")
           resume(Effect.fail(new GroupRefused({ reason: "unavailable", message: "the group has no room for these offsets" })))
         else if (problem !== undefined) resume(Effect.fail(inUse(groupId)))

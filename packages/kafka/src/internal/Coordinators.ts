@@ -78,6 +78,11 @@ export class Coordinators {
   /** Of a group that was looked up in this turn. */
   readonly storeOffsets: GroupCoordinator["storeOffsets"] = (id, ...rest) => this.of(id)?.storeOffsets(id, ...rest)
 
+  readonly hasRoomFor: GroupCoordinator["hasRoomFor"] = (group, commits) =>
+    this.of(group.classic.groupId)?.hasRoomFor(group, commits) === true
+
+  readonly beginShareGroup: GroupCoordinator["beginShareGroup"] = (id) => this.of(id)?.beginShareGroup(id)
+
   readonly remove: GroupCoordinator["remove"] = (id, done) => (this.has(id) ? this.of(id)?.remove(id, done) : "groupIdNotFound")
 
   /** Of a group that was looked up in this turn. */

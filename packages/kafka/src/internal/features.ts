@@ -14,6 +14,8 @@ interface Feature {
 }
 
 const features: ReadonlyArray<Feature> = [
+  { name: "group.version", levelMax: 1, level: () => 1 },
+  { name: "share.version", levelMax: 1, level: () => 1 },
   {
     name: "transaction.version",
     levelMax: 2,

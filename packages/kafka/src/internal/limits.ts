@@ -23,6 +23,10 @@ export const limits = {
   sessionPartitionsMax: 100_000,
   /** Of the offsets of one commit. Kafka takes 1 MiB of records. */
   commitBytesMax: 4 * mebibyte,
+  /** Of one connection. */
+  shareSessionsMax: 64,
+  /** Records that the share groups of a tenant have given out on one node, and that are not settled. */
+  shareRecordsMax: 2_000_000,
   protocolsPerMemberMax: 100,
   /** Of a subscription's pattern, as written and as compiled. */
   patternCharactersMax: 16_000,

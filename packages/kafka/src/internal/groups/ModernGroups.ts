@@ -102,6 +102,12 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     this.dissolve(group)
   }
 
+  /** Of a group that has just begun. */
+  beginShare(group: Group): void {
+    const epochs = { type: "share", epoch: firstEpoch, assignmentEpoch: firstEpoch } as const
+    this.adopt(group, ModernGroup.begin(group.classic.groupId, epochs, this.host.limits, this.host.topics))
+  }
+
   /** It is a classic group from now on. */
   dissolve(group: Group): void {
     const { modern } = group

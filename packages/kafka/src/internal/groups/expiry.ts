@@ -13,6 +13,8 @@ export const isDeserted = ({ classic, modern }: Group): boolean =>
 /** Offsets that no member reads, and that were committed, in a group that has been empty, since `oldestMs` or earlier. */
 export const expiredOffsets = (group: Group & { readonly sinceMs: number }, oldestMs: number): ReadonlyArray<OffsetPlace> => {
   const { classic, modern, offsets, sinceMs } = group
+  // A share group that forgot its state would pass over records.
+  if (modern?.type === "share") return []
   if (modern === undefined && classic.protocolType === undefined)
     return offsets.places((_, { committedMs }) => committedMs <= oldestMs)
   if (isDeserted(group)) return offsets.places((_, { committedMs }) => Math.max(sinceMs, committedMs) <= oldestMs)

@@ -25,6 +25,81 @@ const whole = (name: string, fallback: number, min: number, max: number, doc: st
   doc
 })
 
+const choice = (name: string, words: ReadonlyArray<string>, doc: string): GroupConfig => ({
+  name,
+  type: configType.string,
+  fallback: words[0] ?? "",
+  expected: words.join(" or "),
+  accepts: (text) => words.includes(text),
+  doc
+})
+
+/** Of `by_duration:PnDTnHnMn.nS`; undefined for anything else. */
+const agoMsOf = (text: string): number | undefined => {
+  const match = /^by_duration:P(?!$)(?:(\d{1,6})D)?(?:T(?!$)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?$/i.exec(
+    text
+  )
+  return match === null
+    ? undefined
+    : Math.round([86_400_000, 3_600_000, 60_000, 1000].reduce((sum, unitMs, at) => sum + unitMs * Number(match[at + 1] ?? 0), 0))
+}
+
+const startConfig: GroupConfig = {
+  ...choice(
+    "share.auto.offset.reset",
+    ["latest", "earliest", "by_duration:PnDTnHnMn.nS"],
+    "Where the group begins in a partition that is new to it."
+  ),
+  accepts: (text) => text === "latest" || text === "earliest" || agoMsOf(text) !== undefined
+}
+const lockConfig = whole(
+  "share.record.lock.duration.ms",
+  30_000,
+  100,
+  3_600_000,
+  "A record that is not acknowledged for so long is given out again."
+)
+const deliveriesConfig = whole("share.delivery.count.limit", 5, 2, 1000, "A record is given up after so many deliveries.")
+const locksConfig = whole(
+  "share.partition.max.record.locks",
+  2000,
+  100,
+  10_000,
+  "Records of a partition that are given out and not settled."
+)
+const isolationConfig = choice(
+  "share.isolation.level",
+  ["read_uncommitted", "read_committed"],
+  "Whether records of open and aborted transactions are given out."
+)
+const renewConfig = {
+  ...choice("share.renew.acknowledge.enable", ["true", "false"], "Whether members may renew their locks."),
+  type: configType.boolean
+}
+const shareConfigs = [startConfig, lockConfig, deliveriesConfig, locksConfig, isolationConfig, renewConfig]
+
+export interface ShareSettings {
+  readonly start: "latest" | "earliest" | { readonly agoMs: number }
+  readonly lockMs: number
+  readonly deliveryCountMax: number
+  readonly locksMax: number
+  readonly isCommittedOnly: boolean
+  readonly mayRenew: boolean
+}
+
+export const shareSettings = (texts: ReadonlyMap<string, string>): ShareSettings => {
+  const textOf = ({ fallback, name }: GroupConfig) => texts.get(name) ?? fallback
+  const start = textOf(startConfig)
+  return {
+    start: start === "latest" || start === "earliest" ? start : { agoMs: agoMsOf(start) ?? 0 },
+    lockMs: Number(textOf(lockConfig)),
+    deliveryCountMax: Number(textOf(deliveriesConfig)),
+    locksMax: Number(textOf(locksConfig)),
+    isCommittedOnly: textOf(isolationConfig) === "read_committed",
+    mayRenew: textOf(renewConfig) === "true"
+  }
+}
+
 export const usualTimes = ({ heartbeatIntervalMs = 5000, memberTimeoutMs = 45_000 }: GroupCoordinatorLimits) => ({
   heartbeatIntervalMs,
   memberTimeoutMs
@@ -33,7 +108,7 @@ export const usualTimes = ({ heartbeatIntervalMs = 5000, memberTimeoutMs = 45_00
 export const groupConfigs = (limits: GroupCoordinatorLimits): ReadonlyArray<GroupConfig> => {
   const { heartbeatIntervalMs, memberTimeoutMs } = usualTimes(limits)
   const { sessionTimeoutMsMax: max, sessionTimeoutMsMin: min } = limits
-  return ["consumer"].flatMap((type) => [
+  const times = ["consumer", "share"].flatMap((type) => [
     whole(
       `${type}.heartbeat.interval.ms`,
       heartbeatIntervalMs,
@@ -43,6 +118,7 @@ export const groupConfigs = (limits: GroupCoordinatorLimits): ReadonlyArray<Grou
     ),
     whole(`${type}.session.timeout.ms`, memberTimeoutMs, min, max, "A member is removed when it was silent for so long.")
   ])
+  return [...times, ...shareConfigs]
 }
 
 /** Those that are set. */

@@ -30,8 +30,8 @@ import {
   refusal,
   subscriptionAfter
 } from "./Heartbeat.js"
-import type { GroupTopic, GroupTopics, PartitionKey } from "./PartitionKey.js"
-import { isReconciled, reconcile } from "./reconcile.js"
+import { type GroupTopic, type GroupTopics, type PartitionKey, topicIdOfKey } from "./PartitionKey.js"
+import { isReconciled, reconcile, revokeAlso } from "./reconcile.js"
 
 export type ModernState = "empty" | "assigning" | "reconciling" | "stable"
 
@@ -176,10 +176,15 @@ export class ModernGroup {
     this.touch(memberId, nowMs)
     this.assign(nowMs)
     const before = this.state.assignmentOf(memberId)
-    const after =
+    let after =
       this.type === "share"
         ? reconcile(before, this.epochs.assignmentEpoch, new Set(), () => false)
         : reconcile(before, this.epochs.assignmentEpoch, owned, (key) => this.state.isHeld(key))
+    if (after.revoking.size > 0) {
+      const { matchedNames = [], topicNames = [] } = this.state.subscriptionsById.get(memberId) ?? {}
+      const topicIds = new Set([...topicNames, ...matchedNames].map((name) => this.topics.get(name)?.topicId))
+      after = revokeAlso(after, (key) => !topicIds.has(topicIdOfKey(key)))
+    }
     if (after !== before) this.emit({ kind: "assignment", memberId, value: after })
     return after
   }

@@ -32,3 +32,11 @@ export const reconcile = (
   const previousEpoch = isSameEpoch ? before.previousEpoch : before.epoch
   return { epoch: assignmentEpoch, previousEpoch, assigned, revoking: noHoldings, target: before.target }
 }
+
+/** A member that is revoking does not move on, but is told at once to give up the topics that it no longer subscribes to. */
+export const revokeAlso = (before: Assignment, isUnwanted: (key: PartitionKey) => boolean): Assignment => {
+  const unwanted = [...before.assigned].filter(([key]) => isUnwanted(key))
+  if (unwanted.length === 0) return before
+  const assigned = new Map([...before.assigned].filter(([key]) => !isUnwanted(key)))
+  return { ...before, assigned, revoking: new Map([...before.revoking, ...unwanted]) }
+}

@@ -1,0 +1,52 @@
+/**
+ * DeleteShareGroupOffsets: a share group without members forgets topics. It begins there anew by `share.auto.offset.reset`.
+ */
+import { type Handler, plainApi } from "../Api.js"
+import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, int16, int32, nullable, optional, string, uuid, zeroUuid } from "../codec/Field.js"
+import { failed, succeeded } from "../internal/admin/Administration.js"
+import { logged } from "../internal/logged.js"
+import { idleShareGroup, notStored, topicOutcome } from "../internal/shares/idleShareGroup.js"
+import { fenceShares } from "../internal/shares/shareStore.js"
+import { PendingAnswer } from "../PendingAnswer.js"
+
+const table = new ApiTable({
+  key: 92,
+  name: "DeleteShareGroupOffsets",
+  versions: [0, 0],
+  flexibleSince: 0,
+  request: { groupId: string, topics: array({ topicName: string }) },
+  response: {
+    throttleTimeMs: optional(int32),
+    errorCode: int16,
+    errorMessage: nullable(string),
+    responses: array({ topicName: string, topicId: uuid, errorCode: int16, errorMessage: nullable(string) })
+  }
+})
+
+const notRead = failed(ErrorCode.unknownTopicOrPartition, "the group has no offsets of the topic")
+
+const handler: Handler<typeof table> = ({ groupId, topics }, call) => {
+  const { client } = call
+  const group = idleShareGroup(client, groupId, "delete")
+  if ("errorCode" in group) return { ...logged(call, table, group), responses: [] }
+  const names = new Set<string>()
+  const responses = topics.map(({ topicName }) => {
+    const topic = client.topics.get(topicName)
+    const allowed = topicOutcome(client, topic)
+    const outcome = allowed === succeeded && !group.offsets.topics().has(topicName) ? notRead : allowed
+    if (topic === undefined || outcome !== succeeded) return { topicName, topicId: zeroUuid, ...logged(call, table, outcome) }
+    names.add(topicName)
+    return { topicName, topicId: client.topics.uuidOf(topic), ...outcome }
+  })
+  const places = group.offsets.places((topic) => names.has(topic))
+  const answer = new PendingAnswer<ResponseOf<typeof table>>()
+  fenceShares(group, places)
+  client.groups.removeOffsets(group, places, (error) =>
+    answer.settle(error === undefined ? { ...succeeded, responses } : { ...notStored, responses: [] })
+  )
+  return answer
+}
+
+export const deleteShareGroupOffsets = plainApi(table, handler)

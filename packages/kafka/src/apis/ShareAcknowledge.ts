@@ -1,0 +1,61 @@
+/**
+ * ShareAcknowledge: a member of a share group accepts, releases, rejects or renews records. It is answered when that is durable.
+ */
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { ApiTable } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, bool, int16, int32, nullable, optional, since, string, uuid } from "../codec/Field.js"
+import { failed, type Outcome, succeeded } from "../internal/admin/Administration.js"
+import { logged } from "../internal/logged.js"
+import { acknowledgedTopics } from "../internal/shares/core/settlements.js"
+import { ShareSession, sessionEpochs, sessionOf } from "../internal/shares/ShareSession.js"
+import { Shares } from "../internal/shares/Shares.js"
+import { acknowledgeAll, byTopicId, currentLeader, nodeEndpoints, sessionTooLarge } from "../internal/shares/shareAnswers.js"
+
+const table = new ApiTable({
+  key: 79,
+  name: "ShareAcknowledge",
+  versions: [1, 2],
+  flexibleSince: 0,
+  request: {
+    groupId: optional(nullable(string), null),
+    memberId: nullable(string),
+    shareSessionEpoch: int32,
+    isRenewAck: since(2, bool),
+    topics: acknowledgedTopics
+  },
+  response: {
+    throttleTimeMs: optional(int32),
+    errorCode: int16,
+    errorMessage: nullable(string),
+    acquisitionLockTimeoutMs: since(2, optional(int32)),
+    responses: array({
+      topicId: uuid,
+      partitions: array({ partitionIndex: int32, errorCode: int16, errorMessage: nullable(string), currentLeader })
+    }),
+    nodeEndpoints
+  }
+})
+
+const notOpening = failed(ErrorCode.invalidShareSessionEpoch, "only ShareFetch opens a session")
+
+export const shareAcknowledge = api(
+  table,
+  Effect.map(
+    Shares,
+    (shares): Handler<typeof table> =>
+      (request, call) => {
+        const refuse = (outcome: Outcome) => ({ ...logged(call, table, outcome), responses: [] })
+        const session = request.shareSessionEpoch === sessionEpochs.open ? notOpening : sessionOf(shares, request, call)
+        if (!(session instanceof ShareSession)) return refuse(session)
+        if (!session.update([], [])) return refuse(sessionTooLarge)
+        const settings = shares.settings(call.client.principal.tenant, session.groupId)
+        return Effect.gen(function* () {
+          const storing = yield* acknowledgeAll(session, request, settings, call, table)
+          if (request.shareSessionEpoch === sessionEpochs.close) session.close()
+          return { ...succeeded, acquisitionLockTimeoutMs: settings.lockMs, responses: byTopicId(yield* storing) }
+        })
+      }
+  )
+)

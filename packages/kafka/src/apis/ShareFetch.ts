@@ -1,0 +1,139 @@
+/**
+ * ShareFetch: a member of a share group acknowledges records and acquires more (KIP-932). It is answered as soon as it has any.
+ */
+import { Meters } from "@effectmq/metrics/Meters"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { Broker } from "../Broker.js"
+import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
+import { ErrorCode } from "../codec/ErrorCode.js"
+import { array, bool, int16, int32, int64, int8, nullable, optional, records, since, string, uuid } from "../codec/Field.js"
+import { failed, type Outcome, succeeded } from "../internal/admin/Administration.js"
+import { logged } from "../internal/logged.js"
+import { acknowledgedTopics } from "../internal/shares/core/settlements.js"
+import { type Polled, pollShares } from "../internal/shares/pollShares.js"
+import { Acquired } from "../internal/shares/SharePartition.js"
+import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } from "../internal/shares/ShareSession.js"
+import { Shares } from "../internal/shares/Shares.js"
+import {
+  acknowledgeAll,
+  byTopicId,
+  currentLeader,
+  nodeEndpoints,
+  placesOf,
+  sessionTooLarge
+} from "../internal/shares/shareAnswers.js"
+import { throttleReading } from "../internal/throttleReading.js"
+
+const table = new ApiTable({
+  key: 78,
+  name: "ShareFetch",
+  versions: [1, 2],
+  flexibleSince: 0,
+  request: {
+    groupId: optional(nullable(string), null),
+    memberId: nullable(string),
+    shareSessionEpoch: int32,
+    maxWaitMs: int32,
+    minBytes: int32,
+    maxBytes: optional(int32, 0x7fffffff),
+    maxRecords: int32,
+    batchSize: int32,
+    shareAcquireMode: since(2, int8),
+    isRenewAck: since(2, bool),
+    topics: acknowledgedTopics,
+    forgottenTopicsData: array({ topicId: uuid, partitions: array(int32) })
+  },
+  response: {
+    throttleTimeMs: optional(int32),
+    errorCode: int16,
+    errorMessage: nullable(string),
+    acquisitionLockTimeoutMs: optional(int32),
+    responses: array({
+      topicId: uuid,
+      partitions: array({
+        partitionIndex: int32,
+        errorCode: int16,
+        errorMessage: nullable(string),
+        acknowledgeErrorCode: optional(int16),
+        acknowledgeErrorMessage: optional(nullable(string), null),
+        currentLeader,
+        records: nullable(records),
+        acquiredRecords: array({ firstOffset: int64, lastOffset: int64, deliveryCount: int16 })
+      })
+    }),
+    nodeEndpoints
+  }
+})
+
+type PartitionAnswer = SharePlace & ResponseOf<typeof table>["responses"][number]["partitions"][number]
+
+const recordLimitMode = 1
+const waitMsMax = 300_000
+
+const problemOf = (request: RequestOf<typeof table>): Outcome | undefined =>
+  request.shareSessionEpoch === sessionEpochs.open && placesOf(request).some((one) => one.acknowledgementBatches.length > 0)
+    ? failed(ErrorCode.invalidRequest, "the request that opens a session cannot acknowledge")
+    : undefined
+
+const nothingFor = (place: SharePlace): PartitionAnswer => ({ ...place, ...succeeded, records: [], acquiredRecords: [] })
+
+export const shareFetch = api(
+  table,
+  Effect.gen(function* () {
+    const shares = yield* Shares
+    const { options } = yield* Broker
+    const sent = (yield* Meters).counter(
+      "effectmq_kafka_share_records_total",
+      "Records that members of share groups have acquired"
+    )
+
+    const handler: Handler<typeof table> = (request, call) => {
+      const refuse = (outcome: Outcome) => ({ ...logged(call, table, outcome), responses: [] })
+      const session = problemOf(request) ?? sessionOf(shares, request, call)
+      if (!(session instanceof ShareSession)) return refuse(session)
+      const forgotten = request.forgottenTopicsData.flatMap(({ partitions, topicId }) =>
+        partitions.map((partitionIndex) => ({ topicId, partitionIndex }))
+      )
+      const added = placesOf(request).map(({ partitionIndex, topicId }) => ({ topicId, partitionIndex }))
+      if (!session.update(added, forgotten)) return refuse(sessionTooLarge)
+      const settings = shares.settings(call.client.principal.tenant, session.groupId)
+      const isClosing = request.shareSessionEpoch === sessionEpochs.close
+      const poll = {
+        recordsMax: request.maxRecords,
+        isExact: request.shareAcquireMode === recordLimitMode,
+        bytesMax: Math.min(request.maxBytes, options.current.fetchBytesMax),
+        waitMs: Math.min(request.maxWaitMs, waitMsMax)
+      }
+
+      return Effect.gen(function* () {
+        const storing = yield* acknowledgeAll(session, request, settings, call, table)
+        if (isClosing) session.close()
+        const isFetching = !isClosing && !request.isRenewAck && poll.recordsMax > 0 && poll.bytesMax > 0
+        const polled = isFetching ? yield* pollShares(session, poll, settings, call) : new Map<string, Polled>()
+        const isOpening = request.shareSessionEpoch === sessionEpochs.open
+        const answers = new Map((isOpening ? added : []).map((place) => [placeKey(place), nothingFor(place)]))
+        let sizeBytes = 0
+        for (const [key, { place, result }] of polled) {
+          if (result instanceof Acquired) {
+            const acquiredRecords = result.runs.map(({ deliveryCount, from, to }) => ({
+              firstOffset: from,
+              lastOffset: to - 1,
+              deliveryCount
+            }))
+            answers.set(key, { ...nothingFor(place), records: result.batches, acquiredRecords })
+            sizeBytes += result.sizeBytes
+            sent.value += result.count
+          } else answers.set(key, { ...nothingFor(place), ...logged(call, table, result) })
+        }
+        for (const { errorCode, errorMessage, ...place } of yield* storing) {
+          const answer = answers.get(placeKey(place)) ?? nothingFor(place)
+          answers.set(placeKey(place), { ...answer, acknowledgeErrorCode: errorCode, acknowledgeErrorMessage: errorMessage })
+        }
+        const throttleTimeMs = throttleReading(call, sizeBytes)
+        return { ...succeeded, throttleTimeMs, acquisitionLockTimeoutMs: settings.lockMs, responses: byTopicId(answers.values()) }
+      })
+    }
+    return handler
+  })
+)

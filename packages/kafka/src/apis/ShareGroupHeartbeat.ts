@@ -1,0 +1,52 @@
+/**
+ * ShareGroupHeartbeat: a member of a share group joins, stays or leaves, and is told which partitions to fetch (KIP-932).
+ */
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
+import { Broker } from "../Broker.js"
+import { ApiTable } from "../codec/ApiTable.js"
+import { array, int32, nullable, optional, string } from "../codec/Field.js"
+import { groupTexts, memberTimes } from "../internal/groups/groupConfigs.js"
+import { accessRefusal, answerHeartbeat, heartbeatResponse } from "../internal/groups/heartbeats.js"
+
+const table = new ApiTable({
+  key: 76,
+  name: "ShareGroupHeartbeat",
+  versions: [1, 1],
+  flexibleSince: 0,
+  request: {
+    groupId: string,
+    memberId: string,
+    memberEpoch: int32,
+    rackId: optional(nullable(string), null),
+    subscribedTopicNames: optional(nullable(array(string)), null)
+  },
+  response: heartbeatResponse
+})
+
+export const shareGroupHeartbeat = api(
+  table,
+  Effect.zipWith(
+    Broker,
+    Metadata,
+    ({ options }, metadata): Handler<typeof table> =>
+      ({ groupId, memberEpoch, memberId, rackId, subscribedTopicNames }, call) => {
+        const refused = accessRefusal(call, groupId, subscribedTopicNames)
+        if (refused !== undefined) return refused
+        const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
+        const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "share")
+        const request = {
+          type: "share",
+          memberId,
+          instanceId: undefined,
+          epoch: memberEpoch,
+          sessionTimeoutMs,
+          isFull: subscribedTopicNames !== null,
+          rackId: rackId ?? undefined,
+          topicNames: subscribedTopicNames ?? undefined
+        } as const
+        return answerHeartbeat(call, groupId, request, heartbeatIntervalMs)
+      }
+  )
+)

@@ -1,0 +1,155 @@
+/**
+ * The share session of one member on one connection: the partitions that it fetches, and those in which it may hold records. When it ends,
+ * with its connection at the latest, the records are given out again.
+ */
+import * as Effect from "effect/Effect"
+import type { Call } from "../../Api.js"
+import { ErrorCode } from "../../codec/ErrorCode.js"
+import { mayUseGroup } from "../../groups/groupRights.js"
+import type { Session } from "../../Session.js"
+import { mayRead } from "../../topics/rights.js"
+import { failed, type Outcome, succeeded } from "../admin/Administration.js"
+import type { ShareSettings } from "../groups/groupConfigs.js"
+import { limits } from "../limits.js"
+import { openLed } from "../openLed.js"
+import { type AcknowledgementBatch, settlementsOf } from "./core/settlements.js"
+import type { SharePartition } from "./SharePartition.js"
+import type { SharesService } from "./Shares.js"
+
+export interface SharePlace {
+  readonly topicId: string
+  readonly partitionIndex: number
+}
+
+export const placeKey = ({ partitionIndex, topicId }: SharePlace): string => `${topicId}/${partitionIndex}`
+
+export const sessionEpochs = { open: 0, close: -1 } as const
+
+/** What a partition of a session counts in the memory budget. */
+const placeBytes = 1024
+
+const notHeld = failed(ErrorCode.invalidRecordState, "the member does not hold one of the records: its lock may have ended")
+
+export class ShareSession {
+  /** The next one. */
+  epoch = 1
+  /** In the order in which they are tried. */
+  readonly fetched = new Map<string, SharePlace>()
+  readonly holder: string
+  private readonly entered = new Map<string, SharePartition>()
+  private chargedPlaces = 0
+  private isClosed = false
+
+  constructor(
+    private readonly shares: SharesService,
+    private readonly connection: Session,
+    readonly groupId: string,
+    private readonly key: string
+  ) {
+    this.holder = `${connection.connection.id} ${key}`
+  }
+
+  /** False: the session has grown beyond its limits, and is closed. */
+  update(added: Iterable<SharePlace>, forgotten: Iterable<SharePlace>): boolean {
+    for (const place of added) this.fetched.set(placeKey(place), place)
+    for (const place of forgotten) this.fetched.delete(placeKey(place))
+    const more = Math.max(this.fetched.size, this.entered.size) - this.chargedPlaces
+    if (more <= 0) return true
+    const fits = this.chargedPlaces + more <= limits.sessionPartitionsMax && this.connection.takeMemory(more * placeBytes)
+    if (fits) this.chargedPlaces += more
+    else this.close()
+    return fits
+  }
+
+  /** The partition, if this node leads it and the client may read it, or an error code. */
+  open(place: SharePlace, { client }: Call): Effect.Effect<SharePartition | number> {
+    const topic = client.topics.byUuid(place.topicId)
+    const key = placeKey(place)
+    const known = this.entered.get(key)
+    if (known?.partition.isClosed === true) {
+      this.entered.delete(key)
+      known.leave(this, this.holder)
+    }
+    if (topic === undefined) return Effect.succeed(ErrorCode.unknownTopicId)
+    if (!mayRead(client, topic)) return Effect.succeed(ErrorCode.topicAuthorizationFailed)
+    if (known?.partition.isClosed === false) return Effect.succeed(known)
+    return Effect.map(openLed(client, topic, place.partitionIndex), (partition) => {
+      if (typeof partition === "number") return partition
+      if (this.isClosed) return ErrorCode.shareSessionNotFound
+      const share = this.shares.open(partition, this.groupId)
+      share.enter(this)
+      this.entered.set(key, share)
+      return share
+    })
+  }
+
+  /** Applies them now. The inner Effect waits until they are stored. */
+  acknowledge(
+    place: SharePlace & { readonly acknowledgementBatches: ReadonlyArray<AcknowledgementBatch> },
+    mayRenew: boolean,
+    settings: ShareSettings,
+    call: Call
+  ): Effect.Effect<Effect.Effect<Outcome>> {
+    return Effect.map(this.open(place, call), (share) => {
+      if (typeof share === "number") return Effect.succeed({ errorCode: share, errorMessage: null })
+      const settlements = settlementsOf(place.acknowledgementBatches, mayRenew)
+      if (typeof settlements === "string") return Effect.succeed(failed(ErrorCode.invalidRequest, settlements))
+      if (!settings.mayRenew && settlements.some(({ outcome }) => outcome === "renew")) {
+        return Effect.succeed(failed(ErrorCode.invalidRecordState, "the group's share.renew.acknowledge.enable is false"))
+      }
+      const storing = share.acknowledge(this.holder, settlements, settings)
+      if (storing === undefined) return Effect.succeed(notHeld)
+      return Effect.map(storing, (outcome) => {
+        if (outcome === "stored") return succeeded
+        return outcome === "unavailable"
+          ? failed(ErrorCode.coordinatorNotAvailable, "the group's state cannot be stored now")
+          : notHeld
+      })
+    })
+  }
+
+  /** The member begins anew on the same connection. It keeps its records. */
+  reopen(): void {
+    this.epoch = 1
+    this.fetched.clear()
+    for (const share of this.entered.values()) share.enter(this)
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.connection.shares?.delete(this.key)
+    this.connection.budget.memory.give(this.chargedPlaces * placeBytes)
+    this.chargedPlaces = 0
+    for (const share of this.entered.values()) share.leave(this, this.holder)
+    this.entered.clear()
+  }
+}
+
+/** The session that a request belongs to, with its epoch moved on. */
+export const sessionOf = (
+  shares: SharesService,
+  request: { readonly groupId: string | null; readonly memberId: string | null; readonly shareSessionEpoch: number },
+  { client, session: connection }: Call
+): ShareSession | Outcome => {
+  const { groupId, memberId, shareSessionEpoch: epoch } = request
+  if (!groupId || !memberId) return failed(ErrorCode.invalidRequest, "the request must name its group and member")
+  if (!mayUseGroup(client, groupId))
+    return failed(ErrorCode.groupAuthorizationFailed, `no right to subscribe to $groups/${groupId}`)
+  const key = JSON.stringify([groupId, memberId])
+  connection.shares ??= new Map()
+  const known = connection.shares.get(key) as ShareSession | undefined
+  if (epoch === sessionEpochs.open) {
+    if (known === undefined && connection.shares.size >= limits.shareSessionsMax) {
+      return failed(ErrorCode.shareSessionLimitReached, `a connection has at most ${limits.shareSessionsMax} share sessions`)
+    }
+    const session = known ?? new ShareSession(shares, connection, groupId, key)
+    session.reopen()
+    connection.shares.set(key, session)
+    return session
+  }
+  if (known === undefined) return failed(ErrorCode.shareSessionNotFound, "the member has no session on this connection")
+  if (epoch === sessionEpochs.close) return known
+  if (epoch !== known.epoch) return failed(ErrorCode.invalidShareSessionEpoch, `the session's next epoch is ${known.epoch}`)
+  known.epoch = epoch === 2 ** 31 - 1 ? 1 : epoch + 1
+  return known
+}

@@ -1,0 +1,63 @@
+/**
+ * What ShareFetch and ShareAcknowledge have in common: the acknowledgements, and answers by topic.
+ */
+import * as Effect from "effect/Effect"
+import type { Call } from "../../Api.js"
+import { ErrorCode } from "../../codec/ErrorCode.js"
+import { array, int32, nullable, optional, string, struct } from "../../codec/Field.js"
+import { failed, type Outcome } from "../admin/Administration.js"
+import type { ShareSettings } from "../groups/groupConfigs.js"
+import { logged } from "../logged.js"
+import { forEachInTurns } from "../turns.js"
+import type { AcknowledgementBatch } from "./core/settlements.js"
+import type { SharePlace, ShareSession } from "./ShareSession.js"
+
+/** Never told: a client asks for metadata. */
+export const currentLeader = optional(struct({ leaderId: int32, leaderEpoch: int32 }), { leaderId: -1, leaderEpoch: -1 })
+export const nodeEndpoints = optional(array({ nodeId: int32, host: string, port: int32, rack: nullable(string) }))
+
+export const sessionTooLarge = failed(ErrorCode.shareSessionLimitReached, "the session has no room for more partitions")
+
+export interface Acknowledging {
+  readonly isRenewAck: boolean
+  readonly topics: ReadonlyArray<{
+    readonly topicId: string
+    readonly partitions: ReadonlyArray<{
+      readonly partitionIndex: number
+      readonly acknowledgementBatches: ReadonlyArray<AcknowledgementBatch>
+    }>
+  }>
+}
+
+export const placesOf = ({ topics }: Acknowledging) =>
+  topics.flatMap(({ partitions, topicId }) => partitions.map((partition) => ({ topicId, ...partition })))
+
+/** Applies them now. The inner Effect waits until all are stored. */
+export const acknowledgeAll = (
+  session: ShareSession,
+  request: Acknowledging,
+  settings: ShareSettings,
+  call: Call,
+  api: { readonly name: string }
+): Effect.Effect<Effect.Effect<ReadonlyArray<SharePlace & Outcome>>> =>
+  forEachInTurns(
+    call,
+    placesOf(request).filter(({ acknowledgementBatches }) => acknowledgementBatches.length > 0),
+    (place) =>
+      Effect.map(
+        session.acknowledge(place, request.isRenewAck, settings, call),
+        Effect.map((outcome) => ({ topicId: place.topicId, partitionIndex: place.partitionIndex, ...logged(call, api, outcome) }))
+      )
+  ).pipe(Effect.map((storing) => Effect.all(storing)))
+
+export const byTopicId = <A extends SharePlace>(
+  answers: Iterable<A>
+): ReadonlyArray<{ topicId: string; partitions: Array<A> }> => {
+  const byTopic = new Map<string, { topicId: string; partitions: Array<A> }>()
+  for (const answer of answers) {
+    const topic = byTopic.get(answer.topicId) ?? { topicId: answer.topicId, partitions: [] }
+    byTopic.set(answer.topicId, topic)
+    topic.partitions.push(answer)
+  }
+  return [...byTopic.values()]
+}
