@@ -4,6 +4,7 @@
  *
  * Invariant: who was given `whole()` and every `take()` since knows what there is.
  */
+import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { groupKey } from "./GroupNodes.js"
 
 /** Of a filter: 0 nobody wants it, else the sum of these. Of a shared group besides four times its members that are connected. */
@@ -15,7 +16,7 @@ export const membersOf = (kinds: number): number => kinds >> 2
 export const groupPrefix = "$share/"
 export const exclusivePrefix = "$exclusive/"
 
-export type RouteChange = readonly [filter: string, kinds: number]
+export type { RouteChange }
 
 export interface ToldGroup {
   readonly name: string
