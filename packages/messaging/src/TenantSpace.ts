@@ -16,6 +16,7 @@ import type { GroupStore } from "./GroupStore.js"
 import type { Holder } from "./core/GroupRecords.js"
 import { DurableGroups } from "./DurableGroups.js"
 import { feedLimitsOf } from "./internal/feedLimitsOf.js"
+import { PublishWrites } from "./internal/PublishWrites.js"
 import { type FeedLimits, type FeedQueues, type FeedReader, LogFeed } from "./LogFeed.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { Message } from "./Message.js"
@@ -31,7 +32,6 @@ import type { Streams } from "./Streams.js"
 import type { LogEntry, Match, Subscriber, Subscription } from "./Subscriber.js"
 import type { SubscribeRequest } from "./SubscribeRequest.js"
 import type { Time } from "./Time.js"
-import { WaitingOrder } from "./WaitingOrder.js"
 
 export { SpaceCounters } from "./SpaceCounters.js"
 export type { SpacePeers } from "./SpacePeers.js"
@@ -67,7 +67,7 @@ export class TenantSpace implements StreamReaders {
   recordRules: PublishRules
   /** Of all feeds. */
   private readonly feedLimits: FeedLimits
-  private readonly orders: ReadonlyArray<WaitingOrder<PendingPublish>>
+  private readonly writes: PublishWrites
 
   constructor(
     readonly tenant: string,
@@ -90,10 +90,7 @@ export class TenantSpace implements StreamReaders {
       wantsAgain: (topic) => this.wantsAgain(topic),
       readAgain: (entry) => this.readAgain(entry)
     }
-    this.orders = Array.from(
-      { length: log.sourceCount },
-      (_, source) => new WaitingOrder((publish) => this.log.append(source, publish))
-    )
+    this.writes = new PublishWrites(log, retained, streams)
   }
 
   get sharedStrategy(): SharedStrategy {
@@ -442,47 +439,17 @@ export class TenantSpace implements StreamReaders {
         matched++
       }
     }
-    const waits = message.qos > 0
     const publish = new PendingPublish(message, route, matched, acknowledger, token)
     // Held up by one until everything has been handed in, so that it cannot be done too early.
     publish.waiting = 1
     publish.fed = fed
-    const append = logged ? this.appendLogged(publish) : undefined
-    if (message.retain) this.storeRetained(publish, append)
-    for (const binding of route.streams) {
-      if (waits) publish.waiting++
-      this.streams.append(binding, message, waits ? publish : undefined)
-    }
+    if (logged) this.counters.logged++
+    this.writes.write(publish, logged)
     peers?.send(publish)
     if (message.retain && !route.isReceived) this.peers?.spread(publish, peers)
     if (matched === 0) this.counters.unmatched++
     publish.done(undefined)
     return matched
-  }
-
-  /** Appends in the order of publishing; gives how to go on where that has to wait. */
-  private appendLogged(publish: PendingPublish): ((isAppended: boolean) => void) | undefined {
-    const { message, route } = publish
-    const order = this.orders[route.source] as WaitingOrder<PendingPublish>
-    this.counters.logged++
-    publish.waiting++
-    // With an origin the message in the log is what says "received": its retained copy must be durable before it.
-    if (message.retain && message.origin !== undefined) return order.hold(publish)
-    order.push(publish)
-    return undefined
-  }
-
-  private storeRetained(publish: PendingPublish, append: ((isAppended: boolean) => void) | undefined): void {
-    const { message } = publish
-    const waits = message.qos > 0
-    if (waits) publish.waiting++
-    const done = (error: StorageError | undefined) => {
-      append?.(error === undefined)
-      if (append !== undefined && error !== undefined) publish.done(error)
-      publish.done(error)
-    }
-    const isOld = publish.route.isReceived && this.retained.hasNewer(message)
-    if ((isOld || !this.retained.publish(message, waits ? done : undefined)) && waits) done(undefined)
   }
 
   private dispatchToGroup(group: SharedGroup, message: Message): boolean {

@@ -13,6 +13,10 @@ export class WaitingOrder<T> {
 
   constructor(private readonly goOn: (item: T) => void) {}
 
+  get isEmpty(): boolean {
+    return this.waiting.length === 0
+  }
+
   /** Goes on as soon as everything before it has. */
   push(item: T): void {
     if (this.waiting.length === 0) this.goOn(item)
