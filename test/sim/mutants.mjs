@@ -374,6 +374,54 @@ export const mutants = {
     replace: "held !== undefined &&",
     seed: 1
   },
+  "a replica forgets its promise in a restart": {
+    suite: "journal",
+    path: "packages/cluster/src/MovingGroups.ts",
+    find: "yield* persist(metadata.sync)",
+    replace: "",
+    seed: 1
+  },
+  "a replica takes entries of an older epoch": {
+    suite: "journal",
+    path: "packages/cluster/src/MovingGroups.ts",
+    find: "group?.epoch === epoch && group.primary === primary &&",
+    replace: "group !== undefined &&",
+    also: { path: "packages/journal/src/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
+    seed: 1
+  },
+  "a returning replica cuts back to what it knew as committed": {
+    suite: "journal",
+    path: "packages/journal/src/Replica.ts",
+    find: "this.tail.cutAfter(this.synced)",
+    replace: "this.tail.cutAfter((this.synced = Math.min(this.committed, this.synced)))",
+    seed: 1
+  },
+  "a new owner opens before a quorum has its log": {
+    suite: "journal",
+    path: "packages/journal/src/Owner.ts",
+    find: "this.epochStart = replica.tail.last + 1",
+    replace: "this.epochStart = replica.tail.last + 1; this.isOpen = true; replica.commit(replica.tail.last, 0); changed()",
+    seed: 1
+  },
+  "a position is used again after a write has failed": {
+    suite: "journal",
+    path: "packages/journal/src/Owner.ts",
+    find: "private tick(): void {",
+    replace: `private tick(): void {
+      if (this.isOpen && this.stalledTicks > 1 && this.replica.synced === this.replica.tail.last) {
+        this.stalledTicks = 0
+        this.replica.cutAfter(this.replica.committed)
+        for (const { callbacks } of this.pending.splice(0)) for (const done of callbacks) done(asStorageError("late"))
+      }`,
+    seed: 1
+  },
+  "new replicas count before the metadata name them": {
+    suite: "journal",
+    path: "packages/cluster/src/internal/Tenure.ts",
+    find: "[group.replicas, proposed.replicas] : [group.replicas]",
+    replace: "[group.replicas, proposed.replicas] : [group.target]",
+    seed: 1
+  },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
     path: "packages/cluster/src/internal/LocalGroup.ts",

@@ -13,7 +13,20 @@ import { JournalNode } from "./JournalNode.js"
 import { LaggingMetadata } from "./LaggingMetadata.js"
 import { ShardLedger } from "./ShardLedger.js"
 
-const kinds = ["crash", "powerLoss", "blackout", "wipe", "full", "pause", "cut", "breakLinks", "elect", "retarget"] as const
+const kinds = [
+  "crash",
+  "powerLoss",
+  "blackout",
+  "wipe",
+  "full",
+  "pause",
+  "cut",
+  "breakLinks",
+  "elect",
+  "retarget",
+  "depose",
+  "return"
+] as const
 const moments = [
   "hello",
   "position",
@@ -75,6 +88,8 @@ class JournalSimulation {
   async run() {
     const { faults, ledger, seed, world } = this
     await world.run(() => this.drive()).catch((error) => faults.push(`thrown: ${error.stack ?? error}`))
+    // A replica refuses to cut such an entry, which would hide the loss from the ledger.
+    faults.push(...world.trace.filter((line) => line.includes("is applied, and the owner's log parts")).slice(0, 1))
     const stats = { simulatedMs: world.nowMs, tasks: world.tasksRun, acknowledged: ledger.known.size, epochs: this.group.epoch }
     return { seed, faults, trace: [...world.trace], traceHash: world.traceHash, stats }
   }
@@ -201,6 +216,7 @@ class JournalSimulation {
       )
     else if (kind === "breakLinks") this.links.breakLinks(node.process, other.process)
     else if (kind === "elect") this.elect(random.pick(group.replicas))
+    else if (kind === "depose" || kind === "return") void this.depose(kind)
     else if (kind === "retarget") {
       const copies = random.pick(this.copies)
       this.change({ copies, target: Array.from({ length: copies }, (_, at) => ((nodeId + at) % this.storing) + 1) })
@@ -229,6 +245,38 @@ class JournalSimulation {
         this.elect(behind.nodeId)
       }, 400)
     }
+  }
+
+  /**
+   * The primary is replaced and does not learn of it. `depose`: it still reaches the third replica, which restarts with old metadata.
+   * `return`: it has written on alone, and is elected again.
+   */
+  private async depose(kind: "depose" | "return"): Promise<void> {
+    const { group, metadata, network, nodes, random, troubled, world } = this
+    const [old, next, third] = [...new Set([group.primary, ...group.replicas])].map((id) => nodes[id - 1])
+    if (old === undefined || next === undefined || third === undefined || troubled.size > 0) return
+    const { image } = metadata
+    for (const node of nodes) troubled.add(node)
+    metadata.cutOff.add(old.process)
+    const unreached = kind === "depose" ? [next] : nodes.slice(0, this.storing).filter((node) => node !== old)
+    network.partition(
+      [old.process],
+      unreached.map(({ process }) => process)
+    )
+    if (kind === "return") await world.sleep(1500)
+    if (this.group.replicas.includes(next.nodeId)) this.elect(next.nodeId)
+    await world.sleep(random.pick([100, 400]))
+    if (kind === "depose") {
+      third.kill("kept")
+      metadata.imageAtStart.set(third.process, image)
+      void third.start()
+      await world.sleep(1000)
+    }
+    metadata.cutOff.delete(old.process)
+    network.heal()
+    if (kind === "return" && this.group.replicas.includes(old.nodeId)) this.elect(old.nodeId)
+    else this.change({})
+    troubled.clear()
   }
 
   private trouble(node: JournalNode, begin: () => unknown, end: () => unknown, ms = this.random.pick([5, 100, 500, 2000])): void {

@@ -19,6 +19,10 @@ type Unstamped<C> = C extends unknown ? Omit<C, "commandId" | "atMs"> : never
 export class LaggingMetadata {
   image = emptyImage
   isRough = false
+  /** They hear nothing of the metadata, and get no answers. */
+  readonly cutOff = new Set<VirtualProcess>()
+  /** What a process finds at its next start, as a node does that has not caught up with the log yet. */
+  readonly imageAtStart = new Map<VirtualProcess, Image>()
   private commands = 0
   private readonly views = new Map<VirtualProcess, (image: Image) => void>()
 
@@ -32,13 +36,15 @@ export class LaggingMetadata {
     const { after, events, exits } = decideOffers(this.image, [{ command, basisVersion: this.image.version }])
     this.image = after
     for (const event of events) if (event._tag === "GroupPut") this.world.note(JSON.stringify(event))
-    for (const [process, show] of this.views) process.post(() => show(after), this.lagMs())
+    for (const [process, show] of this.views) process.post(() => this.cutOff.has(process) || show(after), this.lagMs())
     return exits[0] as (typeof exits)[number]
   }
 
   /** For one start of a process. Every node believes that it leads. */
   servicesOf(process: VirtualProcess): { readonly metadata: MetadataService; readonly controller: ControllerService } {
-    let shown = this.image
+    let shown = this.imageAtStart.get(process) ?? this.image
+    this.imageAtStart.delete(process)
+    const unanswered = new MetadataUnavailable({ reason: "unknown", message: "no answer" })
     const listeners = new Set<(delta: Delta) => void>()
     const show = (image: Image) => {
       if (image.version <= shown.version) return
@@ -47,8 +53,9 @@ export class LaggingMetadata {
       for (const listener of [...listeners]) listener(delta)
     }
     this.views.set(process, show)
-    const sync = Effect.suspend((): Effect.Effect<Image> => {
+    const sync = Effect.suspend((): Effect.Effect<Image, MetadataUnavailable> => {
       const { image } = this
+      if (this.cutOff.has(process)) return Effect.delay(unanswered, 100)
       return Effect.map(Effect.sleep(2), () => {
         show(image)
         return shown
@@ -56,9 +63,10 @@ export class LaggingMetadata {
     })
     const submit = (command: MetadataCommand) =>
       Effect.gen(this, function* () {
+        if (this.cutOff.has(process)) return yield* Effect.delay(unanswered, 100)
         if (this.isRough && this.random.chance(0.1)) {
           this.world.root.post(() => void this.decide(command), this.random.pick([0, 50, 500]))
-          return yield* new MetadataUnavailable({ reason: "unknown", message: "no answer" })
+          return yield* unanswered
         }
         const exit = this.decide(command)
         return yield* Effect.zipRight(sync, exit)
