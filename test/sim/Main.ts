@@ -2,6 +2,7 @@
  * `npm run sim -- [options]`: runs seeds of a simulation, in parallel over the cores.
  *
  *   --suite cluster        a Raft group (cluster), the metadata of a cluster (metadata), a broker that crashes (node; with Kafka clients: kafka),
+ *                          the server's cluster with clients of all protocols (server),
  *                          a replicated shard group (journal), a cluster with transactional Kafka clients (transactions),
  *                          three brokers with MQTT clients (broker), a queue of AMQP on a failing disk (queue), or each of them in turn (all)
  *   --seed 7               one seed, with its trace when it fails
@@ -32,7 +33,7 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`)
 
 const usage = (problem: string): never => {
   say(
-    `${problem}\nusage: npm run sim -- [--suite cluster|metadata|node|kafka|broker|queue|all] [--seed n | --seeds n [--from n] [--nodes n]] [--seconds n] [--jobs n] [--trace lines] [--json path]`
+    `${problem}\nusage: npm run sim -- [--suite ${Object.keys(suites).join("|")}|all] [--seed n | --seeds n [--from n] [--nodes n]] [--seconds n] [--jobs n] [--trace lines] [--json path]`
   )
   process.exit(2)
 }

@@ -1,17 +1,21 @@
 /**
- * The example of docs/simulation.md is what stands in simulating.example.ts; it compiles, runs, and its property holds.
+ * The examples of docs/simulation.md are the files named here; they compile, run, and their properties hold.
  */
 import { readFile } from "node:fs/promises"
 import { describe, expect, it } from "vitest"
+import { sized } from "../support/Full.js"
+import { check } from "./property.example.js"
 import { simulate } from "./simulating.example.js"
 
 describe("the example of docs/simulation.md", () => {
-  it("is this file", async () => {
+  it.each(["simulating.example.ts", "server.example.ts", "property.example.ts"])("is %s", async (file) => {
     const [page, example] = await Promise.all(
-      ["../../docs/simulation.md", "simulating.example.ts"].map((path) => readFile(new URL(path, import.meta.url), "utf8"))
+      ["../../docs/simulation.md", file].map((path) => readFile(new URL(path, import.meta.url), "utf8"))
     )
     expect(page).toContain(`\`\`\`ts\n${(example ?? "").trimEnd()}\n\`\`\``)
   })
+
+  it("runs the server through scenarios of fast-check", { timeout: 900_000 }, () => check(sized({ test: 1, full: 10 }), 1))
 
   it("runs: the ledgers are equal, and have what was added, in order", async () => {
     for (let seed = 1; seed <= 10; seed++) {

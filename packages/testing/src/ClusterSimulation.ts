@@ -62,7 +62,7 @@ export const simulateCluster = async (
   scenario: Scenario,
   { protocols = ["mqtt", "kafka", "amqp"] }: ClusterSimulationOptions = {}
 ): Promise<ClusterOutcome> => {
-  const run = new Run(composition, scenario)
+  const run = new Run(composition, scenario, protocols)
   const { counts, violations, world } = run
   await world
     .run(() => drive(run, scenario, protocols))

@@ -1,6 +1,7 @@
 /**
  * What happens to a simulated cluster, as plain data: its size, and a list of faults. The seed decides all the rest.
  */
+import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import * as FastCheck from "effect/FastCheck"
 import { SeededRandom } from "./SeededRandom.js"
 
@@ -40,27 +41,39 @@ export interface Fault {
 
 export interface Scenario {
   readonly seed: number
-  readonly nodes: number
-  /** Of those that lose a disk, only the first does. */
+  /** The roles of each. */
+  readonly nodes: ReadonlyArray<ReadonlyArray<NodeRole>>
+  /** Only one disk with replicas is lost in a run. Later faults of that kind are power losses. */
   readonly faults: ReadonlyArray<Fault>
 }
 
 const alone: ReadonlyArray<FaultKind> = ["kill", "powerLoss", "tornWrite", "restart", "pause", "fullDisk"]
 
-/** Each seed has only some kinds of faults, so that rare ones meet. One in ten has a single node. */
+const times = (count: number, ...roles: ReadonlyArray<NodeRole>) => Array.from({ length: count }, () => roles)
+
+const clusters: ReadonlyArray<readonly [weight: number, Scenario["nodes"]]> = [
+  [1, times(1, "meta", "journal", "broker")],
+  [8, times(3, "meta", "journal", "broker")],
+  [4, times(4, "meta", "journal", "broker")],
+  [1, times(5, "meta", "journal", "broker")],
+  [3, [...times(3, "meta", "journal"), ...times(2, "broker")]],
+  [3, [...times(1, "meta"), ...times(3, "journal"), ...times(2, "broker")]]
+]
+
+/** Each seed has only some kinds of faults, so that rare ones meet. */
 export const scenarioOf = (seed: number): Scenario => {
   const random = new SeededRandom(seed, 10)
-  const nodes = random.pick([1, 3, 3, 3, 3, 3, 4, 4, 4, 5])
-  const possible = nodes === 1 ? alone : faultKinds
+  const nodes = random.weighted(clusters)
+  const possible = nodes.length === 1 ? alone : faultKinds
   const kinds = [random.pick(possible), ...possible.filter(() => random.chance(0.4))]
   const faults = Array.from({ length: random.int(4, 14) }, (): Fault => {
     const fault = {
       kind: random.pick(kinds),
       afterMs: random.pick([10, 200, 1000, 2500, 4000]),
       durationMs: random.pick([20, 500, 3000, 7000]),
-      node: random.int(0, nodes - 1)
+      node: random.int(0, nodes.length - 1)
     }
-    return nodes > 1 && random.chance(0.4) ? { ...fault, at: random.pick(moments) } : fault
+    return nodes.length > 1 && random.chance(0.4) ? { ...fault, at: random.pick(moments) } : fault
   })
   return { seed, nodes, faults }
 }

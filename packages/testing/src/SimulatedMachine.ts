@@ -9,6 +9,7 @@ import type { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { Network } from "@effectmq/network/Network"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { RaftStore } from "@effectmq/raft/RaftStore"
+import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { Disk } from "@effectmq/storage/Disk"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -29,7 +30,8 @@ export interface NodeIdentity {
   readonly nodeId: number
   /** Where other nodes reach it. */
   readonly address: string
-  /** The nodes that founded the cluster. A node that is not among them joins. */
+  readonly roles: ReadonlyArray<NodeRole>
+  /** The nodes with the role `meta` that founded the cluster. Another node with that role joins. */
   readonly founders: ReadonlyArray<Member>
 }
 

@@ -3,6 +3,7 @@
  */
 import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
 import { emptyContents } from "@effectmq/raft/MemoryRaftStore"
+import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { Disk } from "@effectmq/storage/Disk"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
@@ -48,6 +49,7 @@ export class ClusterNode {
 
   constructor(
     readonly nodeId: number,
+    readonly roles: ReadonlyArray<NodeRole>,
     private readonly around: NodeSurroundings
   ) {
     const { world } = around
@@ -69,10 +71,10 @@ export class ClusterNode {
   }
 
   start(): void {
-    const { around, nodeId, process } = this
+    const { around, nodeId, process, roles } = this
     const { composition, founders, world } = around
     if (process.alive) return
-    const starting = process.start(Layer.suspend(() => composition(this.machine, { ...memberOf(nodeId), founders })))
+    const starting = process.start(Layer.suspend(() => composition(this.machine, { ...memberOf(nodeId), roles, founders })))
     const { incarnation } = process
     void starting.then(async (started) => {
       if (process.incarnation !== incarnation) return

@@ -30,6 +30,12 @@ const check = (request: string, errorCode: number): void => {
   if (errorCode !== 0) throw new Disconnected(`${request}: error ${errorCode}`)
 }
 
+/** Those of a fetch that are whole. */
+export const batchesOf = (records: Buffer): ReadonlyArray<Buffer> => {
+  const size = records.length < 12 ? Number.POSITIVE_INFINITY : 12 + records.readInt32BE(8)
+  return size > records.length ? [] : [records.subarray(0, size), ...batchesOf(records.subarray(size))]
+}
+
 export class KafkaConnection {
   private readonly socket: Pick<ClientSocket, "write" | "next">
 
@@ -38,8 +44,20 @@ export class KafkaConnection {
   }
 
   /** `replicas` -1: as the cluster has it. */
-  async createTopic(topic: string, partitions: number, replicas: number): Promise<void> {
-    const reader = await this.call(19, 4, int32(1), text16(topic), int32(partitions), int16(replicas), int64(0), timeout, int8(0))
+  async createTopic(topic: string, partitions: number, replicas: number, mqttFilter?: string): Promise<void> {
+    const configs = mqttFilter === undefined ? int32(0) : [int32(1), text16("effectmq.mqtt.filter"), text16(mqttFilter)]
+    const reader = await this.call(
+      19,
+      4,
+      int32(1),
+      text16(topic),
+      int32(partitions),
+      int16(replicas),
+      int32(0),
+      configs,
+      timeout,
+      int8(0)
+    )
     reader.skip(8)
     skipText(reader)
     const errorCode = reader.int16()

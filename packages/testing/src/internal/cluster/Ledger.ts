@@ -41,6 +41,8 @@ const describe = ({ label, sentMs }: Message) => `${label} (sent at ${(sentMs / 
 export class Receiver {
   /** In the order of their first arrival. */
   private readonly arrived = new Set<Message>()
+  /** An earlier connection may have held them while later ones were delivered. */
+  private readonly redelivered = new Set<Message>()
   private sinceMs = Number.POSITIVE_INFINITY
 
   constructor(
@@ -59,13 +61,14 @@ export class Receiver {
   }
 
   /** `isOnce`: the protocol promises that for this delivery, if it does for the message. */
-  arrive(label: string, isOnce = false): void {
+  arrive(label: string, { isOnce = false, isRedelivered = false } = {}): void {
     const { messages, violation, world } = this.ledger
     const message = messages.get(label)
     if (message === undefined || !this.destinations.includes(message.destination))
       return violation(`${this.name} got ${label}, which nobody sent to it`)
     if (isOnce && message.isOnce === true && this.arrived.has(message)) violation(`${this.name} got ${describe(message)} twice`)
     if (world.nowMs + 1 < message.sentMs + (message.delayMs ?? 0)) violation(`${this.name} got ${describe(message)} early`)
+    if (isRedelivered && !this.arrived.has(message)) this.redelivered.add(message)
     this.arrived.add(message)
   }
 
@@ -78,7 +81,7 @@ export class Receiver {
   judgeOrder(): void {
     const lastBySequence = new Map<string, Message>()
     for (const message of this.arrived) {
-      if (message.sequence === undefined || !this.isOwed(message)) continue
+      if (message.sequence === undefined || !this.isOwed(message) || this.redelivered.has(message)) continue
       const last = lastBySequence.get(message.sequence)
       if (last !== undefined && last.number > message.number)
         return this.ledger.violation(`${this.name} got ${describe(message)} after ${describe(last)}`)

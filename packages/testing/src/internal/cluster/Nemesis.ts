@@ -1,5 +1,5 @@
 /**
- * Injects the faults of a scenario. A node has one trouble at a time; any number of nodes may have one. One disk is lost in a run.
+ * Injects the faults of a scenario. A node has one trouble at a time; any number of nodes may have one. One disk with replicas is lost in a run.
  */
 import * as GroupControl from "@effectmq/cluster/GroupControl"
 import * as Effect from "effect/Effect"
@@ -90,9 +90,10 @@ export class Nemesis {
         node.isFull = false
         return
       case "loseShards":
-        return down(() => (this.takeDiskLoss() ? node.loseShards() : node.kill("lost")))
+        return down(() => (this.takeDiskLoss(node) ? node.loseShards() : node.kill("lost")))
       case "replace":
-        return this.takeDiskLoss() ? this.replace(node, lasts) : down(() => node.kill("lost"))
+        if (!node.roles.includes("journal")) return down(() => node.loseShards())
+        return this.takeDiskLoss(node) ? this.replace(node, lasts) : down(() => node.kill("lost"))
       case "drain":
         this.drained.push(node.nodeId)
         return void command(run, GroupControl.drain(node.nodeId))
@@ -103,7 +104,8 @@ export class Nemesis {
     }
   }
 
-  private takeDiskLoss(): boolean {
+  private takeDiskLoss({ roles }: ClusterNode): boolean {
+    if (!roles.includes("journal")) return true
     const { mayLoseDisk } = this
     this.mayLoseDisk = false
     return mayLoseDisk
@@ -148,7 +150,7 @@ export class Nemesis {
     await run.until("the other faults end", () => (this.troubled.size > 1 ? this.troubles() : []))
     await removeNode(run, node.nodeId)
     this.isRemoving = false
-    run.nodes.push(new ClusterNode(nodeId, run))
-    await addNode(run, nodeId)
+    run.nodes.push(new ClusterNode(nodeId, node.roles, run))
+    if (node.roles.includes("meta")) await addNode(run, nodeId)
   }
 }

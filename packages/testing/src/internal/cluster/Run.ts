@@ -21,13 +21,14 @@ export interface Workload {
 export interface Client {
   readonly name: string
   successes: number
-  /** To any node, unless one is named. */
+  /** To any broker, unless one is named. */
   connect(port: number, frameSize: FrameSize, nodeId?: number): ClientSocket
   /** The cluster has acknowledged something. */
   succeeded(what: string): void
 }
 
-const patienceMs = 90_000
+const patienceMs = 60_000
+const violationsMax = 5
 
 export class Run implements NodeSurroundings {
   readonly world: VirtualWorld
@@ -45,19 +46,22 @@ export class Run implements NodeSurroundings {
 
   constructor(
     readonly composition: Composition,
-    { nodes, seed }: Scenario
+    readonly scenario: Scenario,
+    readonly protocols: ReadonlyArray<string>
   ) {
+    const { nodes, seed } = scenario
     this.world = new VirtualWorld({ seed })
     this.random = new SeededRandom(seed, 11)
     this.network = new SimulatedNetwork(this.world)
     this.links = new SimulatedNodes(this.world, this.network)
     this.ledger = new Ledger(this.world, (text) => this.violation(text))
-    this.founders = Array.from({ length: nodes }, (_, at) => memberOf(at + 1))
-    this.nodes = this.founders.map(({ nodeId }) => new ClusterNode(nodeId, this))
+    this.founders = nodes.flatMap((roles, at) => (roles.includes("meta") ? [memberOf(at + 1)] : []))
+    this.nodes = nodes.map((roles, at) => new ClusterNode(at + 1, roles, this))
   }
 
   /** Ends the run. */
   violation(text: string): void {
+    if (this.violations.length >= violationsMax) return
     this.violations.push(text)
     this.world.note(`VIOLATION ${text}`)
     this.world.fail(new Error(text))
@@ -82,7 +86,7 @@ export class Run implements NodeSurroundings {
     const client: Client = {
       name,
       successes: 0,
-      connect: (port, frameSize, nodeId = random.pick(nodes).nodeId) => {
+      connect: (port, frameSize, nodeId = random.pick(nodes.filter(({ roles }) => roles.includes("broker"))).nodeId) => {
         const node = nodes.find((one) => one.nodeId === nodeId)
         if (node === undefined) throw new Disconnected(`there is no node ${nodeId}`)
         const socket = new ClientSocket(world.root, network, node, port, frameSize)

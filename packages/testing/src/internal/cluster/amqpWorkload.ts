@@ -41,7 +41,7 @@ const consumer = (run: Run, { binding, inTransactions, name, type }: Queue): Rec
         client.succeeded("amqp settlements")
       } else if (event !== undefined) {
         if (settled.has(event.body)) run.violation(`queue ${name} delivers ${event.body}, whose acknowledgement was committed`)
-        receiver.arrive(event.body)
+        receiver.arrive(event.body, event)
         connection.acknowledge(event.tag)
         if (!inTransactions) client.succeeded("amqp deliveries")
         else if (committing.push(event.body) > 0) connection.commit()

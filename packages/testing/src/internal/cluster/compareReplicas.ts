@@ -1,5 +1,5 @@
 /**
- * Reads the file engine of every node: each replica of a group must have all shards that its owner has, as far, with the same records.
+ * Reads the file engine of every node: each replica of a group must have all shards that another has, as far, with the same records.
  */
 import { groupsOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -18,7 +18,8 @@ interface Copy {
   readonly records: ReadonlyMap<number, string>
 }
 
-const catchUpMs = 3_000
+const catchUpMs = 2_000
+const looksMax = 15
 
 /** By `<group>/<tenant>/<topic>/<partition>`. A journal's own log differs between replicas. */
 const copiesOn = (nodeId: number) =>
@@ -38,28 +39,34 @@ const copiesOn = (nodeId: number) =>
     return { copies, groups: groupsOf((yield* Metadata).image()) }
   })
 
+const read = async (node: ClusterNode) => {
+  const exit = await node.run(Effect.retry(copiesOn(node.nodeId), { times: 3 }))
+  if (Exit.isSuccess(exit)) return { nodeId: node.nodeId, ...exit.value }
+  throw new Error(`the shards of node ${node.nodeId} cannot be read: ${Cause.squash(exit.cause)}`)
+}
+
+type Stored = Awaited<ReturnType<typeof read>>
+
+/** Answers where `later` has not come as far as `earlier` was. */
+const compare = (run: Run, earlier: Stored, later: Stored): ReadonlyArray<string> =>
+  [...earlier.copies].flatMap(([name, { end, records }]) => {
+    const { replicas = [] } = later.groups.find(({ groupId }) => name.startsWith(`${groupId}/`)) ?? {}
+    if (earlier.nodeId === later.nodeId || !replicas.includes(earlier.nodeId) || !replicas.includes(later.nodeId)) return []
+    const other = later.copies.get(name)
+    const differs = [...records].find(([offset, record]) => (other?.records.get(offset) ?? record) !== record)
+    const where = `${name} on the nodes ${earlier.nodeId} and ${later.nodeId}`
+    if (differs !== undefined) run.violation(`${where} differs at offset ${differs[0]}`)
+    run.count("shards compared")
+    return (other?.end ?? 0) < end ? [`${where} ends at ${end} and ${other?.end}`] : []
+  })
+
 export const compareReplicas = async (run: Run): Promise<void> => {
-  const read = async (node: ClusterNode) => {
-    const exit = await node.run(Effect.retry(copiesOn(node.nodeId), { times: 3 }))
-    if (Exit.isSuccess(exit)) return exit.value
-    throw new Error(`the shards of node ${node.nodeId} cannot be read: ${Cause.squash(exit.cause)}`)
-  }
   const before = await Promise.all(run.nodes.map(read))
-  await run.world.sleep(catchUpMs)
-  for (const node of run.nodes) {
-    const { copies, groups } = await read(node)
-    for (const { groupId, replicas } of groups.filter((group) => group.replicas.includes(node.nodeId))) {
-      for (const [at, { nodeId }] of run.nodes.entries()) {
-        for (const [name, { end, records }] of replicas.includes(nodeId) ? (before[at]?.copies ?? []) : []) {
-          if (!name.startsWith(`${groupId}/`)) continue
-          const own = copies.get(name)
-          const differs = [...records].find(([offset, record]) => (own?.records.get(offset) ?? record) !== record)
-          const where = `${name} on the nodes ${nodeId} and ${node.nodeId}`
-          if (differs !== undefined) run.violation(`${where} differs at offset ${differs[0]}`)
-          if ((own?.end ?? 0) < end) run.violation(`${where} ends at ${end} and ${own?.end}`)
-          run.count("shards compared")
-        }
-      }
-    }
+  for (let look = 1; ; look++) {
+    await run.world.sleep(catchUpMs)
+    const now = await Promise.all(run.nodes.map(read))
+    const [behind] = before.flatMap((earlier) => now.flatMap((later) => compare(run, earlier, later)))
+    if (behind === undefined) return
+    if (look === looksMax) return run.violation(behind)
   }
 }

@@ -4,11 +4,11 @@
  * A producer's records are numbered from 0 and it is alone on its partition. So whoever sees record n anywhere but at offset n has found a loss,
  * a duplicate or a wrong order. Each batch is different when it is sent again, so a read of what was not committed shows too.
  */
-import { batchSizeBytes } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { Disconnected } from "./ClientSocket.js"
-import { KafkaConnection, type Partition } from "./KafkaConnection.js"
+import { boundTopic } from "./boundTopic.js"
+import { batchesOf, KafkaConnection, type Partition } from "./KafkaConnection.js"
 import type { Client, Run, Workload } from "./Run.js"
 
 const inFlightMax = 5
@@ -107,20 +107,15 @@ class PartitionClients {
       const { errorCode, highWatermark, records } = await connection.fetch(this.partition, position)
       if (errorCode === offsetOutOfRange) run.violation(`${name}: offset ${position} was read up to, and is out of range`)
       if (errorCode !== 0) throw new Disconnected(`Fetch: error ${errorCode}`)
-      for (let at = 0; at + 12 <= records.length && at + batchSizeBytes(records, at) <= records.length; ) {
-        forEachRecord(
-          records,
-          ({ key, offset, value }) => {
-            const known = (values[offset] ??= String(value))
-            if (Number(String(key)) !== offset) run.violation(`${name}: record ${key} is at offset ${offset}`)
-            if (offset > this.position) run.violation(`${name}: offset ${this.position} is skipped`)
-            if (offset >= highWatermark) run.violation(`${name}: offset ${offset} is served past the high watermark`)
-            if (known !== String(value)) run.violation(`${name}: what was read at offset ${offset} has been replaced`)
-            this.position = Math.max(this.position, offset + 1)
-          },
-          at
-        )
-        at += batchSizeBytes(records, at)
+      for (const batch of batchesOf(records)) {
+        forEachRecord(batch, ({ key, offset, value }) => {
+          const known = (values[offset] ??= String(value))
+          if (Number(String(key)) !== offset) run.violation(`${name}: record ${key} is at offset ${offset}`)
+          if (offset > this.position) run.violation(`${name}: offset ${this.position} is skipped`)
+          if (offset >= highWatermark) run.violation(`${name}: offset ${offset} is served past the high watermark`)
+          if (known !== String(value)) run.violation(`${name}: what was read at offset ${offset} has been replaced`)
+          this.position = Math.max(this.position, offset + 1)
+        })
       }
       if (records.length > 0) client.succeeded("kafka fetches")
       // A leader that was replaced without knowing goes on answering.
@@ -158,17 +153,26 @@ const committer = (run: Run, group: string, topic: Topic): (() => ReadonlyArray<
 }
 
 export const kafkaWorkload = (run: Run): Workload => {
+  const bound = run.protocols.includes("mqtt") ? boundTopic(run) : undefined
+  const { faults, nodes } = run.scenario
+  const fewest = faults.some(({ kind }) => kind === "loseShards" || kind === "replace") ? 2 : 1
+  const most = nodes.filter((roles) => roles.includes("journal")).length
   const topics: ReadonlyArray<Topic> = [
     { name: "orders", partitions: 3, replicas: -1, exists: false },
-    { name: "audit", partitions: 1, replicas: Math.min(3, run.nodes.length), exists: false }
+    { name: "audit", partitions: 1, replicas: run.random.int(Math.min(fewest, most), most), exists: false }
   ]
   const partitions = topics.flatMap((topic) =>
     Array.from({ length: topic.partitions }, (_, index) => new PartitionClients(run, topic, index))
   )
   const groups = topics.map((topic) => committer(run, `group-${topic.name}`, topic))
   return {
-    missing: () => [...partitions.flatMap((one) => one.missing()), ...groups.flatMap((missing) => missing())],
+    missing: () => [
+      ...partitions.flatMap((one) => one.missing()),
+      ...groups.flatMap((missing) => missing()),
+      ...(bound?.missing() ?? [])
+    ],
     judge: () => {
+      bound?.judgeOrder()
       for (const text of partitions.flatMap((one) => one.missing())) run.violation(text)
     }
   }

@@ -40,7 +40,7 @@ const subscriber = (run: Run, name: string, qos: number, beginsMs: number): Rece
         connection.acknowledge(packetTypes.pubcomp, packet.id)
       }
       if (packet?.type !== packetTypes.publish) continue
-      if (packet.qos < 2 || !unreleased.has(packet.id)) receiver.arrive(packet.payload, qos === 2)
+      if (packet.qos < 2 || !unreleased.has(packet.id)) receiver.arrive(packet.payload, { isOnce: qos === 2 })
       if (packet.qos === 2) unreleased.add(packet.id)
       connection.acknowledge(packet.qos === 2 ? packetTypes.pubrec : packetTypes.puback, packet.id)
       client.succeeded("mqtt deliveries")

@@ -17,7 +17,7 @@ const momentByMessage: Readonly<Record<string, Moment>> = {
   claim: "claimed"
 }
 
-const openingBrace = 0x7b
+const beginsJson = [..."{["].map((character) => character.charCodeAt(0))
 
 export const watchMoments = (
   report: (moment: Moment, fromNodeId: number) => void
@@ -28,7 +28,7 @@ export const watchMoments = (
       const handler = acceptor(link)
       return {
         onFrame: (frame) => {
-          const start = frame[0] === openingBrace ? String.fromCharCode(...frame.subarray(0, 48)) : ""
+          const start = beginsJson.includes(frame[0] ?? 0) ? String.fromCharCode(...frame.subarray(0, 48)) : ""
           const moment = momentByMessage[/"is":"(\w+)"/.exec(start)?.[1] ?? ""]
           handler.onFrame(frame)
           if (moment !== undefined) report(moment, link.peerNodeId)

@@ -1,0 +1,25 @@
+/**
+ * The server's own composition as a cluster, with clients of all protocols, under faults; see `ClusterSimulation` of packages/testing.
+ */
+import { expect, it } from "vitest"
+import { isFull, sized } from "../support/Full.js"
+import { runSimulation } from "./runSimulation.js"
+
+const seeds = sized({ test: 2, full: 100 })
+
+it("nothing that was acknowledged is lost, clients get on after the faults, and the replicas agree", {
+  timeout: sized({ test: 300_000, full: 3_600_000 })
+}, async () => {
+  const { output, ran } = await runSimulation("--suite", "server", "--seeds", String(seeds))
+  expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
+  expect(ran.length).toBe(seeds)
+  const sum = (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name] ?? 0), 0)
+  const counted = ["mqtt acknowledgements", "kafka acknowledgements", "kafka commits", "amqp confirms", "amqp settlements"]
+  for (const name of [...counted, "shards compared"]) expect(sum(name), name).toBeGreaterThan(10 * seeds)
+  if (isFull) for (const name of ["at promised", "at copied", "replace", "drain"]) expect(sum(name), name).toBeGreaterThan(0)
+})
+
+it.runIf(isFull)("a seed runs the same way again", async () => {
+  const [first, second] = await Promise.all([1, 2].map(() => runSimulation("--suite", "server", "--seed", "1")))
+  expect(second?.ran[0]?.traceHash).toBe(first?.ran[0]?.traceHash)
+})
