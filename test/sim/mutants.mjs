@@ -337,14 +337,14 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "left.epoch - right.epoch || ",
     replace: "",
-    seed: 1
+    seed: 11
   },
   "a returning replica keeps what the owner does not have": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
     replace: "end?.index ?? -1",
-    seed: 1
+    seed: 2
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
@@ -358,28 +358,28 @@ export const mutants = {
     path: "packages/journal/src/Replica.ts",
     find: ": formerEnd,",
     replace: ": (formerEnd ?? noCopy.applied),",
-    seed: 1
+    seed: 4
   },
   "entries are applied before they are committed": {
     suite: "journal",
     path: "packages/journal/src/Replica.ts",
     find: "Math.min(this.committed, this.synced), roundBytesMax",
     replace: "this.synced, roundBytesMax",
-    seed: 1
+    seed: 2
   },
   "a copy continues a shard that was removed and created again": {
     suite: "journal",
     path: "packages/journal/src/internal/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 1
+    seed: 3
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 1
+    seed: 10
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -387,7 +387,7 @@ export const mutants = {
     find: "group?.epoch === epoch && group.primary === primary &&",
     replace: "group !== undefined &&",
     also: { path: "packages/journal/src/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
-    seed: 1
+    seed: 10
   },
   "a returning replica cuts back to what it knew as committed": {
     suite: "journal",
@@ -413,20 +413,20 @@ export const mutants = {
         this.replica.cutAfter(this.replica.committed)
         for (const { callbacks } of this.pending.splice(0)) for (const done of callbacks) done(asStorageError("late"))
       }`,
-    seed: 1
+    seed: 97
   },
   "new replicas count before the metadata name them": {
     suite: "journal",
     path: "packages/cluster/src/internal/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 1
+    seed: 12
   },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
     path: "packages/cluster/src/internal/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 1
+    seed: 27
   }
 }
