@@ -82,7 +82,7 @@ export const queueRules: Readonly<Record<string, Rule>> = {
       const got: Array<ConsumeMessage> = []
       await channel.prefetch(1)
       await channel.consume(queue, (message) => message !== null && got.push(message))
-      confirms.sendToQueue(queue, Buffer.from("first"), { persistent: true, priority: 3 })
+      confirms.sendToQueue(queue, Buffer.from("first"), { persistent: true, priority: 5 })
       await until(() => got.length === 1, "the first is delivered")
       await send(confirms, queue, "second")
       channel.nack(got[0])
