@@ -81,7 +81,13 @@ export const knownDifferences: ReadonlyArray<KnownDifference> = [
       operations.some(({ properties }) => properties?.["expiration"] === "0")
   },
   { documented: "removes the channel-wide prefetch" },
-  { documented: "become dead letters in another order" },
+  {
+    documented: "become dead letters in another order",
+    applies: ({ path }, operations) =>
+      path.includes(".dead.") &&
+      declares(operations, "x-max-priority") &&
+      operations.some(({ fields, name }) => name === "basic.nack" && fields["multiple"] === true && fields["requeue"] === false)
+  },
   { documented: "gets them in the order of publishing" },
   { documented: "skips messages until that offset" },
   { documented: "adds delivery mode 1" }
