@@ -27,12 +27,12 @@ export const dynamicOperations = ({ shows, request, api, set, unset, connect, li
 
     shows(["tracing.url", "tracing.sampleRatio"], "spans are exported or not", async () => {
       const collector = await MockCollector.start()
-      const [topic, client] = [unique(), await connect()]
+      const [topic, client, publisher] = [unique(), await connect(), await connect()]
       await client.subscribe(topic)
       await set("tracing.sampleRatio", 1)
       await set("tracing.url", collector.url)
       const traceparent = async () => {
-        await client.publish(topic, "x")
+        await publisher.publish(topic, "x")
         return (await client.expectPublish(topic)).properties?.userProperties?.["traceparent"]
       }
       await until(async () => (await traceparent()) !== undefined, "the exporter is loaded")
