@@ -1,7 +1,7 @@
 /**
  * A transactional producer that sends single requests, and a reader that drops what was aborted as Kafka's consumer does.
  */
-import { readBatchHeader, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { batchEndOffset, readBatchHeader, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { splitBatches } from "./batches.js"
@@ -127,8 +127,12 @@ export const committedValues = ({ abortedTransactions, records }: Fields): Array
   return values
 }
 
-export const readCommitted = async (client: Calling, topic: string, from = 0): Promise<Array<string>> =>
-  committedValues((await client.call("Fetch", 11, fetchRequest(topic, from))).responses[0].partitions[0])
+/** Up to the last stable offset. */
+export const readCommitted = async (client: Calling, topic: string, from = 0): Promise<Array<string>> => {
+  const [fetched] = (await client.call("Fetch", 11, fetchRequest(topic, from))).responses[0].partitions
+  const last = splitBatches(fetched.records).at(-1)
+  return last === undefined ? [] : [...committedValues(fetched), ...(await readCommitted(client, topic, batchEndOffset(last)))]
+}
 
 /** The offset of partition 0, or the error code as text. */
 export const offsetOf = async (

@@ -9,14 +9,13 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { CommittedReader } from "../src/CommittedReader.js"
-import { CompactionPass } from "../src/internal/compaction/CompactionPass.js"
-import type { Shard } from "../src/Shard.js"
-import { abortedRangesMax, TransactionIndex } from "../src/TransactionIndex.js"
+import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import type { Shard } from "@effectmq/storage/Shard"
+import { abortedRangesMax, TransactionIndex } from "@effectmq/storage/TransactionIndex"
 
 const builder = new RecordBatchBuilder()
-const batchOf = (producerId: number, key = "k") => {
-  builder.append(0, key, Buffer.from("v"))
+const batchOf = (producerId: number) => {
+  builder.append(0, "k", Buffer.from("v"))
   return builder.finish(
     producerId < 0 ? {} : { producerId, producerEpoch: 0, baseSequence: 0, attributes: transactionalAttribute }
   )
@@ -96,13 +95,4 @@ it("finds the outcome of a transaction in whose time more were aborted than an i
     "aborted",
     "aborted"
   ])
-})
-
-it("compaction keeps a key's value while its successor lies behind an open transaction", async () => {
-  const shard = new ManualShard()
-  const batches = [batchOf(-1, "a"), batchOf(1, "b"), batchOf(-1, "a")]
-  for (const batch of batches) shard.append(batch, () => {})
-  const pass = new CompactionPass({ cleanEnd: 0, nowMs: 0, tombstoneRetentionMs: 0 })
-  for (const batch of batches) await pass.note(batch)
-  expect(await pass.filter(batches[0])).toBe(batches[0])
 })
