@@ -3,9 +3,10 @@
  */
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
 import { ImportUsersBody, PutUserBody } from "@effectmq/schemas/admin/Users"
+import { quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
+import { configsKey, type Image, isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { parsePasswordFile } from "@effectmq/security/core/MosquittoHash"
@@ -32,13 +33,19 @@ import {
 import { namesOf } from "./NamePages.js"
 import { NamesQuery } from "./Queries.js"
 
-const summaryOf = (user: User): UserSummary => ({
+const quotaOf = (image: Image, { name, tenant }: User): Pick<UserSummary, "kafkaQuota"> => {
+  const quota = image.configsByKey.get(configsKey({ tenant, kind: "quota", name: quotaName({ user: name }) }))
+  return quota === undefined ? {} : { kafkaQuota: Object.fromEntries(quota.values.map(({ key, value }) => [key, Number(value)])) }
+}
+
+const summaryOf = (image: Image, user: User): UserSummary => ({
   tenant: user.tenant,
   name: user.name,
   superuser: user.superuser,
   hasPassword: user.passwordHash !== undefined,
   hasScram: (user.scram ?? user.scram512) !== undefined,
   ...(user.role === undefined ? {} : { role: user.role }),
+  ...quotaOf(image, user),
   updatedAtMs: user.updatedAtMs
 })
 
@@ -47,7 +54,7 @@ const show = (tenantId: string, name: string) =>
     const user = userOf(metadata.image(), tenantId, name)
     return user === undefined
       ? Effect.fail(notFound(`there is no user ${name} in tenant ${tenantId}`))
-      : Effect.succeed(summaryOf(user))
+      : Effect.succeed(summaryOf(metadata.image(), user))
   })
 
 const isKnown = (name: string) => new AdminError({ status: 412, error: "UserExists", message: `user ${name} is known already` })
@@ -69,14 +76,15 @@ const secretsOf = (password: string, withScram: boolean): Effect.Effect<Secrets,
 const listUsers = Effect.gen(function* () {
   const wished = yield* query(NamesQuery)
   const tenantId = yield* knownTenant(wished.tenant)
-  const users = (yield* Metadata).image().usersByName.values()
+  const image = (yield* Metadata).image()
+  const users = image.usersByName.values()
   const found = yield* namesOf(
     users,
     (user) => user.name,
     wished,
     (user) => user.tenant === tenantId
   )
-  return ok(found.map(summaryOf))
+  return ok(found.map((user) => summaryOf(image, user)))
 })
 
 const showUser = Effect.gen(function* () {

@@ -14,6 +14,8 @@ export const UserSummary = Schema.Struct({
   hasScram: Schema.Boolean,
   /** In the admin API; absent where the user has none. */
   role: Schema.optional(AdminRole),
+  /** The quota that Kafka's admin calls have set for this user by its name alone, such as `producer_byte_rate`; absent where there is none. */
+  kafkaQuota: Schema.optional(Schema.Record({ key: Schema.String, value: Schema.Number })),
   updatedAtMs: Schema.Number
 })
 export type UserSummary = typeof UserSummary.Type

@@ -164,6 +164,7 @@ it("quotas slow the producers and consumers of their user alone", async () => {
   await grant("slow", "all", "metered")
   for (const key of ["producer_byte_rate", "consumer_byte_rate"]) await root.call("AlterClientQuotas", 1, quotaOf("slow", key))
   await foreign.call("AlterClientQuotas", 1, quotaOf("root", "producer_byte_rate"))
+  expect((await broker.command("user", "list")).stdout).toMatch(/slow .*consumer_byte_rate=1000,producer_byte_rate=1000/)
   const request = () => produceOf("metered", batchOf(["x".repeat(10_000)]))
   expect((await root.call("Produce", 9, request())).throttleTimeMs).toBe(0)
   expect((await slow.call("Produce", 9, request())).throttleTimeMs).toBeGreaterThan(9000)

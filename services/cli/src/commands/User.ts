@@ -187,13 +187,22 @@ const setRole = Command.make(
 const listUsers = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const users = yield* call(options, { path: ["users"], query: namesQuery(options) }, UserList)
-    yield* list(options.json, users, ["name", "superuser", "password", "scram", "role", "changed"], (user) => [
+    const hasQuotas = users.some(({ kafkaQuota }) => kafkaQuota !== undefined)
+    const heads = ["name", "superuser", "password", "scram", "role", "changed", ...(hasQuotas ? ["kafka quota"] : [])]
+    yield* list(options.json, users, heads, (user) => [
       user.name,
       user.superuser,
       user.hasPassword,
       user.hasScram,
       user.role ?? "-",
-      date(user.updatedAtMs)
+      date(user.updatedAtMs),
+      ...(hasQuotas
+        ? [
+            Object.entries(user.kafkaQuota ?? {})
+              .map((entry) => entry.join("="))
+              .join(",") || "-"
+          ]
+        : [])
     ])
   })
 ).pipe(Command.withDescription("list users"))
