@@ -10,12 +10,16 @@ const nameOf = (index) => `device/${String(index).padStart(6, "0")}`
 const publishTo = (index, packetId) => packets.publish(`${nameOf(index)}/x`, Buffer.alloc(100, "x"), 1, packetId)
 const window = 1000
 
-export const fleetLeaves = async ({ clients, messages }, { openAll, open }) => {
-  await openAll(clients, async (index) => {
-    const client = await open(nameOf(index), { clean: false })
-    await client.subscribe(`${nameOf(index)}/#`, 1)
-    client.end()
-  })
+export const fleetLeaves = async ({ atOnce, clients, messages }, { openAll, open }) => {
+  await openAll(
+    clients,
+    async (index) => {
+      const client = await open(nameOf(index), { clean: false })
+      await client.subscribe(`${nameOf(index)}/#`, 1)
+      client.end()
+    },
+    atOnce
+  )
   const publisher = await open("publisher")
   let acknowledged = 0
   publisher.onBytes = (_bytes, length) => {

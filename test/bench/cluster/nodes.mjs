@@ -48,8 +48,6 @@ export const withRabbit = async (use) => {
   install("amqp")
   const [root, folder, mapperPort, children, nodes] = [installed("rabbitmq"), folderUntilExit(), await freePort(), [], []]
   for (let id = 1; id <= 3; id++) nodes.push({ name: `bench${id}@localhost`, amqp: await freePort(), link: await freePort() })
-  const members = nodes.map(({ name }, index) => `cluster_formation.classic_config.nodes.${index + 1} = ${name}\n`)
-  writeFileSync(join(folder, "rabbitmq.conf"), `cluster_formation.peer_discovery_backend = classic_config\n${members.join("")}`)
   writeFileSync(join(folder, "plugins"), "[].")
   const shared = {
     PATH: `${join(root, "bin")}:${process.env.PATH}`,
@@ -68,8 +66,11 @@ export const withRabbit = async (use) => {
   }
   try {
     children.push(start(undefined, "epmd", [], { env: shared }))
-    // One after another, so that each finds the cluster.
-    for (const node of nodes) {
+    // One after another. Each is told only of those that are up, or it would wait for the others.
+    let config = "cluster_formation.peer_discovery_backend = classic_config\n"
+    for (const [index, node] of nodes.entries()) {
+      config += `cluster_formation.classic_config.nodes.${index + 1} = ${node.name}\n`
+      writeFileSync(join(folder, "rabbitmq.conf"), config)
       const own = { RABBITMQ_NODENAME: node.name, RABBITMQ_NODE_PORT: String(node.amqp), RABBITMQ_DIST_PORT: String(node.link) }
       const child = start(brokerCore, join(root, "lib", "rabbitmq", "sbin", "rabbitmq-server"), [], {
         env: { ...shared, ...own }

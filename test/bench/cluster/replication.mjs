@@ -166,7 +166,7 @@ const mqttPause = (disturb, settings) => () => withNodes(3, settings, (nodes) =>
 
 const pauseWithSessions = () =>
   withNodes(3, {}, async (nodes) => {
-    const fleet = { kind: "fleetLeaves", clients: 100_000, messages: 0, port: nodes[0].port }
+    const fleet = { kind: "fleetLeaves", clients: 100_000, atOnce: 1000, messages: 0, port: nodes[0].port }
     await generate(nodes, "../load.mjs", fleet)
     return longestPause(nodes, signal("SIGKILL"))
   })
