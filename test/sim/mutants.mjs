@@ -408,12 +408,11 @@ export const mutants = {
     path: "packages/journal/src/Owner.ts",
     find: "private tick(): void {",
     replace: `private tick(): void {
-      if (this.isOpen && this.stalledTicks > 1 && this.replica.synced === this.replica.tail.last) {
-        this.stalledTicks = 0
+      if (this.isOpen && this.pending.length > 0 && this.replica.synced === this.replica.tail.last) {
         this.replica.cutAfter(this.replica.committed)
         for (const { callbacks } of this.pending.splice(0)) for (const done of callbacks) done(asStorageError("late"))
       }`,
-    seed: 97
+    seed: 1
   },
   "new replicas count before the metadata name them": {
     suite: "journal",
