@@ -3,7 +3,7 @@
  */
 import type { TenantPeers } from "@effectmq/messaging/cluster/TenantPeers"
 import * as Effect from "effect/Effect"
-import { afterEach, describe, expect, it } from "vitest"
+import { afterEach, describe, expect, it, vi } from "vitest"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
 
@@ -92,6 +92,34 @@ describe("subscribers on other nodes", () => {
     const origins: Array<string> = []
     await Effect.runPromise(cluster.space(2).log.originsSince([], ({ origin }) => void origins.push(origin)))
     expect(origins).toEqual(["n:"])
+  })
+
+  it("get a message of QoS 2 once, also if their node restarts twice before it comes again", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    const session = () => void cluster.subscriber(2, "session", true).subscribe("s/#")
+    const logged = () =>
+      cluster
+        .space(2)
+        .log.ends()
+        .reduce((sum, end) => sum + end)
+    session()
+    await cluster.routed(2)
+    // Neither node stores how far node 2 is, as in a crash.
+    const peersOf = (nodeId: number) => cluster.space(nodeId).peers as TenantPeers
+    for (const nodeId of [1, 2]) vi.spyOn(peersOf(nodeId), "save").mockImplementation(() => {})
+    const first = cluster.publish(1, "s/1", "once", { qos: 2 })
+    await eventually(() => expect(cluster.node(1).acknowledged).toContain(first))
+    cluster.say(1, 1)
+    await cluster.stop(1)
+    for (let restart = 0; restart < 2; restart++) {
+      await cluster.stop(2)
+      await cluster.start(2, session)
+    }
+    cluster.say(1, undefined)
+    await cluster.start(1)
+    const second = cluster.publish(1, "s/1", "next", { qos: 2 })
+    await eventually(() => expect(cluster.node(1).acknowledged).toContain(second))
+    expect(logged()).toBe(2)
   })
 
   it("hold up a publisher on a node that lost its cluster", async () => {

@@ -8,12 +8,20 @@ import type { Message } from "../Message.js"
 import { readMessages } from "../MessageRecord.js"
 import type { Acknowledger } from "../Publish.js"
 import type { TenantSpace } from "../TenantSpace.js"
+import type { Place } from "./PeerStore.js"
 
 /** One run of numbers. */
 class Numbers extends Watermark implements Acknowledger {
   hasFailed = false
-  /** Behind the first that is missing, from before a restart. */
+  /** Messages of QoS 2 that are here, behind the first that is missing. */
   readonly known = new Set<number>()
+  /** For messages of QoS 2. */
+  readonly once: Acknowledger = {
+    acknowledged: (number, error) => {
+      this.acknowledged(number, error)
+      if (error === undefined && number > this.value) this.known.add(number)
+    }
+  }
 
   constructor(
     last: number,
@@ -79,11 +87,11 @@ export class PeerInbox {
   }
 
   /** After a restart: what the log of this node has of the other's. */
-  recall(tenant: string, log: string, positions: ReadonlyArray<number>, known: ReadonlyArray<PeerOrigin>): void {
+  recall(tenant: string, log: string, positions: ReadonlyArray<number>, known: ReadonlyArray<Place>): void {
     if (this.logsByTenant.has(tenant)) return
     const sources = positions.map((position) => new Numbers(position - 1, this.mark))
     this.logsByTenant.set(tenant, { log, sources })
-    for (const { source, offset } of known) {
+    for (const [source, offset] of known) {
       const numbers = this.numbersOf(tenant, log, source)
       if (offset > numbers.newest) numbers.known.add(offset)
     }
@@ -106,6 +114,14 @@ export class PeerInbox {
     for (const [tenant, { log, sources }] of this.logsByTenant) {
       yield [tenant, log, Array.from(sources, (numbers) => (numbers === undefined ? 0 : numbers.value + 1))]
     }
+  }
+
+  /** The messages of QoS 2 that are here although `positions` has not passed them. Forgets those that it has. */
+  ahead(tenant: string): ReadonlyArray<Place> {
+    return (this.logsByTenant.get(tenant)?.sources ?? []).flatMap(({ known, value }, source) => {
+      for (const offset of known) if (offset <= value) known.delete(offset)
+      return Array.from(known, (offset) => [source, offset] as const)
+    })
   }
 
   /** What could not be stored is to come again. */
@@ -155,13 +171,13 @@ export class PeerInbox {
     readMessages(batch, undefined, (message, number) => {
       const offset = offsets === undefined ? number : (offsets[index++] as number)
       if (offset <= numbers.newest) return
-      if (known.size > 0 && known.delete(offset)) {
+      if (known.size > 0 && known.has(offset)) {
         numbers.pass(offset)
         return
       }
       numbers.begin(offset)
       const taken = message.qos === 2 ? message.with({ origin: originOf(this.nodeId, log, source, offset) }) : unnamed(message)
-      space.receive(taken, numbers, offset)
+      space.receive(taken, message.qos === 2 ? numbers.once : numbers, offset)
     })
     this.mark()
   }

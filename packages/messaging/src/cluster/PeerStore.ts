@@ -22,12 +22,16 @@ import { Watermark } from "../core/Watermark.js"
 import { ShardWriter } from "../ShardWriter.js"
 import type { Time } from "../Time.js"
 
+export type Place = readonly [source: number, offset: number]
+
 /** What has come from another node's log. */
 export interface Heard {
   /** The name of that log. */
   readonly log: string
   /** By its sources: what stands before is here. */
   readonly positions: ReadonlyArray<number>
+  /** Messages of QoS 2 from there on that are here too. */
+  readonly ahead?: ReadonlyArray<Place>
 }
 
 /** Another node has all changes of this one's retained messages before the position, as long as its own log has this name. */

@@ -68,8 +68,9 @@ export class TenantPeers implements SpacePeers {
     const found = this.found.filter((origin) => origin.nodeId === nodeId)
     const log = found.at(-1)?.log ?? heard?.log
     if (log === undefined) return
-    const known = found.filter((origin) => origin.log === log)
-    inbox.recall(this.space.tenant, log, heard?.log === log ? heard.positions : [], known)
+    const known = found.flatMap((origin) => (origin.log === log ? [[origin.source, origin.offset] as const] : []))
+    const { ahead = [], positions = [] } = heard?.log === log ? heard : {}
+    inbox.recall(this.space.tenant, log, positions, [...ahead, ...known])
   }
 
   // --- for the tenant's space
@@ -134,7 +135,7 @@ export class TenantPeers implements SpacePeers {
       copy?.settle()
       if (copy?.log !== undefined) this.store.setCopied(node.nodeId, { log: copy.log, position: copy.position })
       for (const [of, name, positions] of node.inbox.positions()) {
-        if (of === tenant) this.store.setHeard(node.nodeId, { log: name, positions })
+        if (of === tenant) this.store.setHeard(node.nodeId, { log: name, positions, ahead: node.inbox.ahead(tenant) })
       }
     }
     this.store.heardFrom = Array.from({ length: log.sourceCount }, (_, source) => log.told(source))
