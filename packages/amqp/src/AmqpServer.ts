@@ -162,7 +162,9 @@ const make = (given: AmqpServerOptions) =>
     }
     registerMeters(yield* Meters, counters, hosts)
 
-    const stopRights = onChange(() => {
+    const stopRights = onChange(({ tenant }) => {
+      if (tenant !== undefined) hosts.get(tenant)?.topology.reviewRights()
+      else for (const [, host] of hosts.all()) host.topology.reviewRights()
       for (const connection of connections) connection.reviewRights()
     })
     const stopTracing = context.packets?.onChange((clientId) => {

@@ -18,6 +18,7 @@ import type {
 } from "./connection/ConnectionContext.js"
 import type { DefinitionsService } from "./Definitions.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
+import { binderOf } from "./internal/Binders.js"
 import { nameRights } from "./NameRights.js"
 import { hostOfTenant, tenantOfHost } from "./VirtualHostName.js"
 import type { HostHomes } from "./cluster/HostHomes.js"
@@ -116,6 +117,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         host,
         rights: nameRights(client.permissions, (topic) => host.rewritten(topic)),
         tenant,
+        binder: principal.superuser || parts.authenticator.open() ? undefined : binderOf(principal.user, request.clientId),
         rate: client.rate,
         usedRights: client.usedRights,
         updateSecret: (secret: Buffer, done: (isAccepted: boolean) => void) =>

@@ -7,9 +7,10 @@ import type { DefinitionsService } from "./Definitions.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import type { Image } from "@effectmq/metadata/core/Image"
+import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { bindersSince } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { emptyTable, type FieldTable, isInteger, readTable, writeTable } from "./codec/FieldTable.js"
@@ -26,7 +27,8 @@ const tableText = (table: FieldTable): string => {
 const tableOfText = (text: string): FieldTable =>
   text === "" ? emptyTable : readTable(new ByteReader(Buffer.from(text, "base64")))
 
-export const toStored = (definition: Definition): AmqpDefinition => {
+/** `withBinders`: false while a node could not read them. */
+export const toStored = (definition: Definition, withBinders = true): AmqpDefinition => {
   switch (definition.kind) {
     case "exchange": {
       const { arguments: given, autoDelete, internal, name, type } = definition.exchange
@@ -37,8 +39,8 @@ export const toStored = (definition: Definition): AmqpDefinition => {
       return { kind: "queue", name, autoDelete, arguments: tableText(given) }
     }
     case "binding": {
-      const { arguments: given, ...binding } = definition.binding
-      return { kind: "binding", ...binding, arguments: tableText(given) }
+      const { arguments: given, binders, ...binding } = definition.binding
+      return { kind: "binding", ...binding, arguments: tableText(given), ...(withBinders && binders && { binders }) }
     }
     case "policy": {
       const { definition: given, isOperator: _, ...policy } = definition.policy
@@ -141,7 +143,8 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
     defaultQueueType: (tenant) => metadata.image().tenantsById.get(tenant)?.defaultQueueType,
     submit: (tenant, changes) =>
       Effect.gen(function* () {
-        const stored = changes.map(({ change, definition }) => ({ change, definition: toStored(definition) }))
+        const withBinders = isEveryNodeAtLeast(metadata.image(), bindersSince)
+        const stored = changes.map(({ change, definition }) => ({ change, definition: toStored(definition, withBinders) }))
         const put = stored.filter(({ change }) => change === "put").map(({ definition }) => definition)
         const deleted = stored
           .filter(({ change }) => change === "deleted")

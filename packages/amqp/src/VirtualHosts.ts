@@ -18,6 +18,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { declarationOf } from "./queue/QueueArguments.js"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import { mayBind } from "./internal/Binders.js"
 import { passDeadLetter } from "./internal/passMessage.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
@@ -50,7 +51,7 @@ export interface VirtualHostsParts {
   readonly run: (effect: Effect.Effect<void>) => void
   readonly random: () => number
   readonly topics: (tenant: string) => Effect.Effect<SharedTopics>
-  /** Says which topics dead letters may reach; all where it is not given. */
+  /** Says which topics dead letters may reach, and which bindings of `amq.topic` hold; all where it is not given. */
   readonly authorizer?: AuthorizerService
   /** For dead letters. */
   readonly pipeline?: Pipeline
@@ -208,6 +209,7 @@ export class VirtualHosts {
         ),
       rewritten: (topic) => topics.rewritten?.(topic),
       anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),
+      mayBind: authorizer && mayBind(authorizer, tenant),
       changed: (binding, change) => topics.follow(host, binding, change)
     })
     return host

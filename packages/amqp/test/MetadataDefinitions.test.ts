@@ -2,6 +2,7 @@
  * Definitions as earlier releases have stored them.
  */
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { releaseOf } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
@@ -29,3 +30,17 @@ it("a binding that is stored in several integer widths is deleted in all", () =>
     yield* definitions.submit("default", [{ change: "deleted", definition: bindingOf("b", 1) }])
     expect(definitions.of("default")).toEqual([bindingOf("b", 2)])
   }).pipe(Effect.provide(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory())), Effect.runPromise))
+
+it("a binding is stored with its binders only in a form that needs 0.6.0", () => {
+  const binders = [{ user: "ann", clientId: "app" }]
+  const binding = { source: "amq.topic", destination: "q", destinationKind: "queue", routingKey: "#", binders } as const
+  const releases = [true, false].map((withBinders) => {
+    const definition = MetadataDefinitions.toStored(
+      { kind: "binding", binding: { ...binding, arguments: new Map() } },
+      withBinders
+    )
+    const event = { _tag: "AmqpPut", tenant: "default", definition }
+    return releaseOf(event)
+  })
+  expect(releases).toEqual(["0.6.0", "0.3.0"])
+})

@@ -28,7 +28,9 @@ export const AmqpBinding = Schema.Struct({
   destinationKind: Schema.Literal("queue", "exchange"),
   destination: Schema.String,
   routingKey: Schema.String,
-  arguments: Schema.String
+  arguments: Schema.String,
+  /** Of a binding of `amq.topic`: the clients on whose rights it depends. */
+  binders: Schema.optional(Schema.Array(Schema.Struct({ user: Schema.optional(Schema.String), clientId: Schema.String })))
 })
 const policyFields = {
   name: Schema.String,

@@ -70,12 +70,14 @@ const user = kind<UserLike>([firstRelease, "0.4.0"], ({ role, scram512 }) =>
 )
 interface AmqpLike {
   readonly kind: string
+  readonly binders?: unknown
 }
-const amqpForm = ({ kind }: AmqpLike): number => (kind === "operator-policy" ? 2 : 1)
-const amqpPut = kind<{ readonly definition: AmqpLike }>(["0.3.0", "0.4.0"], ({ definition }) => amqpForm(definition))
-const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(["0.3.0", "0.4.0"], ({ put }) =>
-  Math.max(1, ...put.map(amqpForm))
-)
+/** The release that first stored who made a binding. */
+export const bindersSince = "0.6.0"
+const amqpReleases = ["0.3.0", "0.4.0", bindersSince]
+const amqpForm = ({ binders, kind }: AmqpLike): number => (binders !== undefined ? 3 : kind === "operator-policy" ? 2 : 1)
+const amqpPut = kind<{ readonly definition: AmqpLike }>(amqpReleases, ({ definition }) => amqpForm(definition))
+const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(amqpReleases, ({ put }) => Math.max(1, ...put.map(amqpForm)))
 const amqp = kind(["0.3.0"], () => 1)
 const groups = kind([shardGroupsSince], () => 1)
 

@@ -129,7 +129,7 @@ const listBindings = Effect.gen(function* () {
   const isWanted = (binding: Binding) =>
     (source === undefined || binding.source === source) && (destination === undefined || binding.destination === destination)
   const { items } = yield* firstOf(bindingsOf(topology.exchangesByName.values()), isWanted, limit ?? Number.POSITIVE_INFINITY)
-  return ok(items.map((binding) => ({ ...binding, arguments: tableToJson(binding.arguments) })))
+  return ok(items.map(({ binders: _, ...binding }) => ({ ...binding, arguments: tableToJson(binding.arguments) })))
 })
 
 const addBinding = Effect.gen(function* () {

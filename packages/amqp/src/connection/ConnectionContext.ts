@@ -7,6 +7,7 @@ import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import type { RelayService } from "@effectmq/network/Relay"
 import type { Principal } from "@effectmq/security/Authenticator"
 import type { AmqpMessage } from "../AmqpMessage.js"
+import type { Binder } from "../exchanges/Binding.js"
 import type { PublisherRights } from "../exchanges/Router.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import type { AmqpOptions } from "./AmqpOptions.js"
@@ -80,6 +81,8 @@ export interface OpenedHost {
   /** Its own limits and its tenant's. */
   readonly rate?: RateLimiter | undefined
   readonly tenant?: string
+  /** Absent: its bindings do not depend on its rights. */
+  readonly binder?: Binder | undefined
   readonly usedRights?: () => Iterable<UsedRight>
   /** Authenticates the same user again, with another password or token. */
   updateSecret?(secret: Buffer, done: (isAccepted: boolean) => void): void

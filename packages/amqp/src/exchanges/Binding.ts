@@ -4,12 +4,21 @@
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { type Field, type FieldTable, isInteger, writeTable } from "../codec/FieldTable.js"
 
+/** A client by whose rights a binding was made. */
+export interface Binder {
+  /** Absent for an anonymous client. */
+  readonly user?: string | undefined
+  readonly clientId: string
+}
+
 export interface Binding {
   readonly source: string
   readonly destination: string
   readonly destinationKind: "queue" | "exchange"
   readonly routingKey: string
   readonly arguments: FieldTable
+  /** Of a binding of `amq.topic`, the newest first; no part of its identity. Absent: it depends on nobody's rights. */
+  binders?: ReadonlyArray<Binder> | undefined
 }
 
 /** Clients choose the width of an integer, and the order of a table. */

@@ -25,6 +25,8 @@ export interface Topology {
   readonly epoch: number
   exchange(name: string): Exchange | undefined
   queue(name: string): Queue | undefined
+  /** Of a binding of `amq.topic`: those who made it have lost the right to its topics. */
+  isSuspended?(binding: Binding): boolean
 }
 
 export { sharedExchange }
@@ -81,7 +83,7 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
     }
     const follow = (binding: Binding): void => {
       work.units++
-      if (name === sharedExchange && counts?.(binding) === false) return
+      if (name === sharedExchange && (counts?.(binding) === false || topology.isSuspended?.(binding) === true)) return
       isTaken = true
       if (binding.destinationKind === "exchange") reach(binding.destination)
       else enter(topology.queue(binding.destination))

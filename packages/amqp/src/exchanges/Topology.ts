@@ -10,6 +10,7 @@ import type { QueueDefinition } from "./Definitions.js"
 import { Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import type { Topology as Routes } from "./Route.js"
 import type { Field, FieldTable } from "../codec/FieldTable.js"
+import type { Suspensions } from "../internal/Binders.js"
 import { checkLimit, limits } from "../internal/limits.js"
 
 export interface HostedQueue {
@@ -54,7 +55,10 @@ export class Topology implements Routes {
   readonly queuesByName = new Map<string, HostedQueue>()
   private readonly bindingsByDestination = new Map<string, Map<string, Binding>>()
 
-  constructor(private readonly random: () => number) {
+  constructor(
+    private readonly random: () => number,
+    private readonly suspensions?: Suspensions
+  ) {
     for (const [name, type] of bornExchanges) {
       this.addExchange({ name, type, durable: true, autoDelete: false, internal: false, arguments: new Map() })
     }
@@ -66,6 +70,24 @@ export class Topology implements Routes {
 
   queue(name: string): Queue | undefined {
     return this.queuesByName.get(name)?.queue
+  }
+
+  isSuspended(binding: Binding): boolean {
+    return this.suspensions?.has(binding) === true
+  }
+
+  /** Rights may have changed. */
+  reviewRights(): void {
+    this.suspensions?.forget()
+    this.epoch++
+  }
+
+  /** Takes over the binders of a binding that is there already. */
+  rebind(binding: Binding): void {
+    const known = this.exchange(binding.source)?.bindingsByKey.get(bindingKey(binding))
+    if (known === undefined || JSON.stringify(known.binders) === JSON.stringify(binding.binders)) return
+    known.binders = binding.binders
+    this.epoch++
   }
 
   addExchange(declaration: ExchangeDeclaration): Exchange {

@@ -7,7 +7,8 @@
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
-import { type Binding, bindingKey } from "./Binding.js"
+import { boundAgain, Suspensions } from "../internal/Binders.js"
+import { type Binder, type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
 import { Deletions } from "./Deletions.js"
 import { checkSameExchange, checkSameQueue, typeOf } from "./Equivalence.js"
@@ -54,6 +55,8 @@ export interface HostPorts extends RouterPorts {
   readonly rewritten?: (topic: string) => string | undefined
   /** Calls back when other nodes go by the bindings of `amq.topic` too. */
   readonly whenRouted?: ((callback: () => void) => void) | undefined
+  /** Whether that client may still bind to `amq.topic` with the key. Absent: all may. */
+  readonly mayBind?: ((binder: Binder, routingKey: string) => boolean) | undefined
   /** A binding of `amq.topic` has come or gone. */
   readonly changed: (binding: Binding, change: 1 | -1) => void
 }
@@ -76,7 +79,7 @@ export class VirtualHost implements QueueHost {
     readonly name: string,
     private readonly ports: HostPorts
   ) {
-    this.topology = new Topology(ports.random)
+    this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind))
     this.router = new Router(this.topology, ports)
   }
 
@@ -177,7 +180,8 @@ export class VirtualHost implements QueueHost {
       else done(new AmqpError("notFound", `no ${destinationKind} '${destination}' in vhost '${this.name}'`))
     }
     if ([this.topology.exchange(source), targets.get(destination)].some((end) => this.deletions.defers(end, done, again))) return
-    const binding = this.asKnown(given)
+    const known = this.asKnown(given)
+    const binding = known === given ? given : boundAgain(known, given)
     this.exchangeNamed(binding.source).matcher.check(binding)
     if (binding === given) this.topology.checkRoom("binding", binding.arguments, this.isDurable(binding))
     const { whenRouted } = this.ports
@@ -338,7 +342,7 @@ export class VirtualHost implements QueueHost {
         if (topology.bind(definition.binding)) {
           if (definition.binding.source === sharedExchange) this.ports.changed(definition.binding, 1)
           this.giveRecent(definition.binding)
-        }
+        } else topology.rebind(definition.binding)
         break
       }
       case "policy":

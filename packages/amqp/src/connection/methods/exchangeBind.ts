@@ -6,7 +6,7 @@ import type { Binding } from "../../exchanges/Binding.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../methodHandlers.js"
 import { checkNotDefault, cleanName } from "../names.js"
-import { checkSource } from "./queueBind.js"
+import { checkSource, withBinder } from "./queueBind.js"
 
 const bindingOf = (channel: Channel, method: MethodOf<"exchange.bind"> | MethodOf<"exchange.unbind">): Binding => {
   const { connection, host, rights } = channel
@@ -23,7 +23,7 @@ const bindingOf = (channel: Channel, method: MethodOf<"exchange.bind"> | MethodO
 export const exchangeBind: Handler<"exchange.bind"> = (channel, method) => {
   const binding = bindingOf(channel, method)
   const answer = () => method.nowait || channel.send("exchange.bind-ok", {})
-  channel.wait((done) => channel.host.bind(binding, (error) => done(error, answer)), "exchange.bind")
+  channel.wait((done) => channel.host.bind(withBinder(channel, binding), (error) => done(error, answer)), "exchange.bind")
 }
 
 export const exchangeUnbind: Handler<"exchange.unbind"> = (channel, method) => {

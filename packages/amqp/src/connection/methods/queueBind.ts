@@ -6,7 +6,7 @@
  */
 import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
-import { mayWriteTopicOf } from "../../exchanges/Route.js"
+import { mayWriteTopicOf, sharedExchange } from "../../exchanges/Route.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../methodHandlers.js"
 import { checkNotDefault, cleanName, queueNameOf } from "../names.js"
@@ -19,6 +19,12 @@ export const checkSource = ({ connection, host, rights }: Channel, source: strin
   ) {
     throw connection.refused("read", `topic '${routingKey}' in exchange '${source}'`)
   }
+}
+
+/** A binding of `amq.topic` remembers who made it. */
+export const withBinder = ({ connection }: Channel, binding: Binding): Binding => {
+  const binder = connection.opened?.binder
+  return binder === undefined || binding.source !== sharedExchange ? binding : { ...binding, binders: [binder] }
 }
 
 const bindingOf = (channel: Channel, method: MethodOf<"queue.bind"> | MethodOf<"queue.unbind">): Binding => {
@@ -39,7 +45,7 @@ export const queueBind: Handler<"queue.bind"> = (channel, method) => {
   if (queue !== undefined && !mayWriteTopicOf(queue, channel.rights))
     throw channel.connection.refused("write", `topic '${queue.foreignTopic ?? queue.ownTopic}'`)
   const answer = () => method.nowait || channel.send("queue.bind-ok", {})
-  channel.wait((done) => channel.host.bind(binding, (error) => done(error, answer)), "queue.bind")
+  channel.wait((done) => channel.host.bind(withBinder(channel, binding), (error) => done(error, answer)), "queue.bind")
 }
 
 export const queueUnbind: Handler<"queue.unbind"> = (channel, method) => {
