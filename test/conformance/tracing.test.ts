@@ -1,12 +1,14 @@
 /**
  * Spans and the packet trace, on a cluster of two processes.
  */
+import { tableOf, text } from "@effectmq/amqp/codec/FieldTable"
 import type { TraceLine } from "@effectmq/schemas/admin/Trace"
 import { CompressionTypes, Kafka, logLevel } from "kafkajs"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { MockCollector } from "../support/MockCollector.js"
 import { until } from "../support/Until.js"
+import { headerFrame, methodFrame, RawAmqpClient } from "./amqp/RawAmqpClient.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 
 let collector: MockCollector
@@ -108,6 +110,17 @@ describe("spans", () => {
     })
     expect((await collector.span("deliver given/m")).attributes["service.instance.id"]).toBe("2")
     expect(collector.requests[0]).toMatchObject({ url: "/v1/traces", headers: { "api-key": "a key" } })
+  })
+
+  it("a message of an AMQP transaction has its spans", async () => {
+    const client = await RawAmqpClient.open(cluster.node(1).amqpPort)
+    const headers = tableOf({ traceparent: text(`00-${"7".repeat(32)}-${"a".repeat(16)}-01`) })
+    await client.call(1, "queue.declare", { queue: "committed", durable: true })
+    await client.call(1, "tx.select", {})
+    client.send(methodFrame(1, "basic.publish", { routingKey: "committed" }), headerFrame(1, 0, { headers, deliveryMode: 2 }))
+    await client.call(1, "tx.commit", {})
+    client.socket.destroy()
+    await hasPaths("7".repeat(32), ["rabbitmq publish > commit"])
   })
 
   it("an admin call has a span over its metadata commands and the other nodes, and its log lines name the trace", async () => {

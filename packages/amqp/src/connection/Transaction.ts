@@ -78,9 +78,9 @@ export class Transaction {
     }
     const queues = new Set<Queue>()
     const steps = function* (): Generator<void> {
-      for (const { exchange, hasHeaders, mandatory, message } of publishes) {
+      for (const { exchange, hasHeaders, mandatory, message, trace } of publishes) {
         open++
-        if (give(channel, exchange, message, hasHeaders, publisher, 0) === 0) {
+        if (give(channel, exchange, message, hasHeaders, publisher, 0, trace) === 0) {
           if (mandatory && !channel.isClosing) returnMessage(channel, message)
           finish()
         }
