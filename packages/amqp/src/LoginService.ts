@@ -37,9 +37,14 @@ export interface LoginParts extends LoginPorts {
 /** A refused login is answered late, and as late whatever was wrong. */
 const refusedDelayMs = 1000
 
+/** A password is checked in each tenant that has the user. Where more have it, it is checked at `open`, in the one that is asked for. */
+const triedTenantsMax = 3
+
 /** How long a client waits for a virtual host that no node has yet. */
 const undecidedMsMax = 10_000
 const againMs = 100
+
+const refusalOf = ({ username = "" }: LoginRequest, host: string) => `access to vhost '${host}' refused for user '${username}'`
 
 export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) => {
   const run = Runtime.runFork(runtime)
@@ -62,8 +67,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
     })
 
   /** Who the client is in the first tenant that knows it. */
-  const find = (request: LoginRequest): Effect.Effect<Option.Option<Principal>> => {
-    const known = request.username === undefined ? [] : parts.definitions.tenantsOfUser(request.username)
+  const find = (request: LoginRequest, known: ReadonlyArray<string>): Effect.Effect<Option.Option<Principal>> => {
     const tenants = known.length === 0 ? [parts.defaultTenant()] : known
     return Effect.reduce(tenants, Option.none<Principal>(), (found, tenant) =>
       Option.isSome(found) ? Effect.succeed(found) : authenticate(tenant, request)
@@ -99,7 +103,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       const tenant = tenantOfHost(name, parts.defaultTenant())
       if (parts.definitions.of(tenant) === undefined) return { refused: `vhost ${name} not found` }
       const principal = first.tenant === tenant ? first : Option.getOrUndefined(yield* authenticate(tenant, request))
-      const refused = `access to vhost '${name}' refused for user '${request.username ?? ""}'`
+      const refused = refusalOf(request, name)
       if (principal?.tenant !== tenant) return { refused }
       const there = yield* elsewhere(tenant, principal)
       if (there !== undefined) return there
@@ -127,6 +131,24 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       }
     })
 
+  /** Of a client whose password is not checked yet. A refusal does not tell whether there is such a virtual host. */
+  const checkedAtOpen = (request: LoginRequest): LoggedIn => ({
+    open: (name, opened, onExpired) => {
+      const asked = tenantOfHost(name, parts.defaultTenant())
+      const tenant = parts.definitions.tenants().includes(asked) ? asked : parts.defaultTenant()
+      const answer = Effect.gen(function* () {
+        const found = yield* authenticate(tenant, request)
+        const refusal = { refused: refusalOf(request, name) }
+        const answer = Option.isSome(found)
+          ? yield* open(request, found.value, name, onExpired)
+          : yield* Effect.delay(Effect.succeed(refusal), refusedDelayMs)
+        if ("refused" in answer) noteRefused(tenant, request, answer.refused)
+        return answer
+      })
+      run(Effect.map(answer, opened))
+    }
+  })
+
   return {
     onChange: login.onChange,
     relayed: ({ clientId, principal }: RelayedClient, address: string): LoggedIn => ({
@@ -143,7 +165,9 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       }
     }),
     login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined) => void): void => {
-      const answer = Effect.flatMap(find(request), (found) => {
+      const known = request.username === undefined ? [] : parts.definitions.tenantsOfUser(request.username)
+      if (known.length > triedTenantsMax) return done(checkedAtOpen(request))
+      const answer = Effect.flatMap(find(request, known), (found) => {
         if (Option.isNone(found)) {
           noteRefused(
             parts.defaultTenant(),

@@ -170,6 +170,22 @@ it.each([1, 30])(
   }
 )
 
+it("a binding is answered when its recent history is routed, so replays cannot pile up", async () => {
+  const client = await open()
+  const remembered = tableOf({ "x-recent-history-length": { type: "I", value: 1000 } })
+  await client.call(1, "exchange.declare", { exchange: "history", type: "x-recent-history", arguments: remembered })
+  await client.call(1, "exchange.declare", { exchange: "replayed", type: "fanout" })
+  for (let at = 0; at < 50; at++) {
+    await client.call(1, "queue.declare", { queue: `replayed ${at}`, exclusive: true })
+    await client.call(1, "queue.bind", { queue: `replayed ${at}`, exchange: "replayed" })
+  }
+  client.send(
+    times(1000, () => publishFrames(1, { exchange: "history" }, "x")),
+    methodFrame(1, "exchange.bind", { source: "history", destination: "replayed", nowait: true })
+  )
+  expect((await client.call(1, "queue.purge", { queue: "replayed 0" }))["messageCount"]).toBe(1000)
+})
+
 it("a direct reply reaches only the virtual host in which it was asked for", async () => {
   await api("PUT", "tenants/shop", {})
   for (const user of ["guest", "clerk?tenant=shop"]) await api("PUT", `users/${user}`, { password: "guest" })
@@ -183,4 +199,26 @@ it("a direct reply reaches only the virtual host in which it was asked for", asy
   expect(await stranger.call(1, "queue.declare", { queue: routingKey, passive: true })).toMatchObject({ replyCode: 404 })
   asker.send(publishFrames(1, { routingKey }, "true"))
   expect(await asker.take("basic.deliver")).toMatchObject({ body: "true" })
+})
+
+it("a login checks one password, however many tenants have a user of its name", async () => {
+  for (const tenant of ["t1", "t2", "t3", "t4"]) {
+    await api("PUT", `tenants/${tenant}`, {})
+    await api("PUT", `users/app?tenant=${tenant}`, { password: `of-${tenant}` })
+  }
+  const checks = async () => {
+    const lines = (await (await fetch(`${broker.adminUrl}/metrics`)).text()).match(/^effectmq_authentications_total.*/gm) ?? []
+    return lines.reduce((sum, line) => sum + Number(line.split(" ")[1]), 0)
+  }
+  const login = async (host: string, password: string) => {
+    const before = await checks()
+    const outcome = await connect(`amqp://app:${password}@127.0.0.1:${broker.amqpPort}/${host}`).then(
+      (connection) => connection.close().then(() => "opened"),
+      () => "refused"
+    )
+    return [outcome, (await checks()) - before]
+  }
+  expect(await login("t4", "of-t4")).toEqual(["opened", 1])
+  expect(await login("t4", "of-t1")).toEqual(["refused", 1])
+  expect(await login("nowhere", "of-t1")).toEqual(["refused", 1])
 })

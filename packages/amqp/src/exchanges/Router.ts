@@ -161,6 +161,11 @@ export class Router {
     )
   }
 
+  /** Calls back when all that was given to `replay` is routed. */
+  whenReplayed(callback: () => void): void {
+    this.replays.run(callback)
+  }
+
   /** Rights keep a dead letter from other protocols, not from queues: a rule against one user must not lose the letters of all. */
   deadLetterRoute(exchange: Exchange, message: AmqpMessage, moreKeys: ReadonlyArray<string>): Route {
     const found = this.forAnybody(this.allowedRoute(exchange, message, moreKeys, undefined))

@@ -186,7 +186,13 @@ export class VirtualHost implements QueueHost {
     if (binding === given) this.topology.checkRoom("binding", binding.arguments, this.isDurable(binding))
     const { whenRouted } = this.ports
     const isShared = binding.source === sharedExchange && whenRouted !== undefined
-    const bound: Done = isShared ? (error) => whenRouted(() => done(error)) : done
+    // The binder waits for the replay, or it could pile up replays without end.
+    const isReplayed = destinationKind === "exchange" && this.exchangeNamed(source).matcher.recent !== undefined
+    const bound: Done = (error) => {
+      if (isShared) whenRouted(() => done(error))
+      else if (isReplayed) this.router.whenReplayed(() => done(error))
+      else done(error)
+    }
     this.change({ change: "put", definition: { kind: "binding", binding } }, this.isDurable(binding), bound)
   }
 
