@@ -287,3 +287,19 @@ describe("group records", () => {
     expect(readGroupKey(Buffer.from([0, 3, 0, 1, 103]))).toBeUndefined()
   })
 })
+
+it("a group whose first offsets are on their way to the disk does not become a share group", async () => {
+  const world = await World.start()
+  const committed = { offset: 1, leaderEpoch: -1, metadata: "of a consumer", committedMs: world.time.nowMs() }
+  const nobody = { memberId: "", generation: -1, instanceId: undefined }
+  world.coordinator.commit("g", nobody, [{ topic: "t", partition: 0, committed }], () => {})
+  const member = { ...nobody, memberId: "m", clientId: "c", clientHost: "/127.0.0.1", sessionTimeoutMs: 10_000 }
+  const answers: Array<unknown> = []
+  for (let tries = 0; tries < 2; tries++) {
+    world.coordinator.modernHeartbeat("g", { ...member, type: "share", epoch: 0, isFull: true, topicNames: ["t"] }, (answer) =>
+      answers.push(answer)
+    )
+    world.settle()
+  }
+  expect(answers).toMatchObject([{ error: "coordinatorNotAvailable" }, { error: "groupIdNotFound" }])
+})

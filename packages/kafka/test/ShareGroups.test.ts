@@ -165,3 +165,17 @@ it("the stored form is frozen, and a state that is too long loses nothing", () =
   expect(decodeShare(encodeShare("T", state))).toEqual(state)
   expect(decodeShare(encodeShare("T", state, 8))).toEqual({ end: 138, runs: state.runs.slice(0, 1) })
 })
+
+it("the offsets of a transaction do not become the state of a share group that has taken their group's id", async () => {
+  const [a] = await start()
+  await produce(3)
+  const producer = new Transacting(admin, "late")
+  await producer.init()
+  expect(await producer.offset("taken", "t", 2)).toBe(ErrorCode.none)
+  const member = new ShareMember(a.client, { groupId: "taken", memberId: "m" }, a.place)
+  expect((await member.heartbeat(0, ["t"])).errorCode).toBe(ErrorCode.none)
+  expect(await producer.end(true)).toBe(ErrorCode.none)
+  await producer.settled()
+  const { groups } = await admin.call("DescribeShareGroupOffsets", 1, { groups: [{ groupId: "taken", topics: null }] })
+  expect(groups[0]).toMatchObject({ errorCode: ErrorCode.none, topics: [] })
+})

@@ -80,9 +80,7 @@ export interface Group {
 }
 
 interface Kept extends ConvertibleGroup {
-  /** Records on their way. */
-  writes: number
-  /** Those who wait for the newest of them. */
+  /** Those who wait for the newest write. */
   waiting: Array<() => void>
   armedMs: number
   disarm: (() => void) | undefined

@@ -35,6 +35,8 @@ export interface ConvertibleGroup extends CountedGroup {
   sinceMs: number
   /** Its classic record may be in the log. */
   isStored: boolean
+  /** Records on their way. */
+  writes: number
   /** Events whose write failed, by key. */
   unstored: Map<string, GroupEvent> | undefined
 }
@@ -116,13 +118,15 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     this.store(group, modern?.takeEvents() ?? [])
   }
 
-  private modernFor({ classic, modern, offsets }: Group, { epoch, type }: HeartbeatRequest): ModernGroup | Refusal {
+  private modernFor({ classic, modern, offsets, writes }: Group, { epoch, type }: HeartbeatRequest): ModernGroup | Refusal {
     if (modern?.type === type) return modern
     const { limits, topics } = this.host
     const isUnused = classic.protocolType === undefined && offsets.isEmpty
     if (modern !== undefined || epoch !== memberEpochs.join || (type === "share" && !isUnused)) {
       return refusal("groupIdNotFound", `${classic.groupId} is not a ${type} group`)
     }
+    // They may be a consumer's offsets, whose metadata a share group would take for its state.
+    if (type === "share" && writes > 0) return notStored
     if (classic.members.size > 0) return upgrade(classic, limits, topics, this.host.uptimeMs())
     return ModernGroup.begin(classic.groupId, { type, epoch: firstEpoch, assignmentEpoch: firstEpoch }, limits, topics)
   }

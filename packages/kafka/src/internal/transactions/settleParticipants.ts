@@ -60,7 +60,10 @@ const settleGroup = (here: Participants, call: SettleCall, groupId: string, isLe
   if (host === undefined) return Effect.succeed(elsewhere)
   const isOfPresentTopic = ({ committed, topic }: PendingOffset) => !isOfDeletedTopic(metadata.image(), tenant, topic, committed)
   const commit = (offsets: ReadonlyArray<PendingOffset>, done: Written) =>
-    groups.storeOffsets(groupId, offsets.filter(isOfPresentTopic), done)
+    // The id may have become a share group's meanwhile, which would take the offsets' metadata for its state.
+    groups.group(groupId)?.modern?.type === "share"
+      ? done(undefined)
+      : groups.storeOffsets(groupId, offsets.filter(isOfPresentTopic), done)
   return Effect.flatMap(host.open(tenant), ({ pending }) => {
     if (hostOf(groupId) !== host || !isLeader() || !groups.has(groupId)) return Effect.succeed(elsewhere)
     // Pending offsets know their serial. The fence is told for those that are still on their way here.
