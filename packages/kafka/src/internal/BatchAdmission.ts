@@ -40,6 +40,9 @@ const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory bu
 const stepBytesOf = ({ mqttFilter }: Topic): number => (mqttFilter === undefined ? 1024 * 1024 : 16 * 1024)
 const stepUnits = 2048
 
+/** Only zstd has higher ones. One batch then takes a thread that the disk needs too for long, and up to 90 MiB. */
+const cheapLevelMax = 9
+
 /** A batch that was damaged on its way is sent again, whatever else seems wrong with it. */
 const refusal = (batch: Buffer, problem: BatchProblem): BatchProblem => (validateBatch(batch) === "crc" ? damaged : problem)
 
@@ -89,6 +92,7 @@ const walk = (batch: Buffer, records: Buffer, topic: Topic, call: Call): Verdict
 
 export class BatchAdmission {
   private unpacking: Promise<unknown> = Promise.resolve()
+  private packing: Promise<unknown> = Promise.resolve()
 
   constructor(private readonly usualBytesMax: () => number) {}
 
@@ -140,11 +144,18 @@ export class BatchAdmission {
     if (!session.takeMemory(unpacked.length)) return noMemory
     try {
       const { codec, level } = topicLimits(topic).compression ?? {}
-      const stored = await repackBatch(batch, unpacked, codec, level)
+      const pack = () => repackBatch(batch, unpacked, codec, level)
+      const stored = await (level !== undefined && level > cheapLevelMax ? this.alone(pack) : pack())
       return stored.length <= this.bytesMax(topic) ? stored : tooLargeAsStored
     } finally {
       session.budget.memory.give(unpacked.length)
     }
+  }
+
+  private alone(pack: () => Promise<Buffer>): Promise<Buffer> {
+    const packed = this.packing.then(pack)
+    this.packing = Promise.allSettled([packed]).then(() => undefined)
+    return packed
   }
 
   private intercept(batch: Buffer, records: Buffer, topic: Topic, call: Call): Verdict | Promise<Verdict> {

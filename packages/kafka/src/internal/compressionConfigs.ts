@@ -12,6 +12,9 @@ export interface TopicCompression {
 const typeName = "compression.type"
 const types = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]
 
+/** With 22, zstd takes 700 MiB for any batch, however small. */
+const usedLevelMax = 19
+
 const level = (codec: string, fallback: number, min: number, max: number): ConfigDefinition =>
   setting(
     `compression.${codec}.level`,
@@ -46,5 +49,8 @@ export const compressionOf = (topic: ConfigFields): TopicCompression | undefined
   const type = validText(topic, typeName) ?? "producer"
   if (type === "producer") return undefined
   const text = validText(topic, `compression.${type}.level`)
-  return { codec: type === "uncompressed" ? "none" : (type as Compression), level: text === undefined ? undefined : Number(text) }
+  return {
+    codec: type === "uncompressed" ? "none" : (type as Compression),
+    level: text === undefined ? undefined : Math.min(Number(text), usedLevelMax)
+  }
 }
