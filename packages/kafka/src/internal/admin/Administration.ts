@@ -71,8 +71,9 @@ export const layer = (judgeSetting: JudgeSetting | undefined): Layer.Layer<Admin
         freshImage: Effect.orElseSucceed(metadata.sync, () => metadata.image()),
         judgeSetting,
         mayAdministerTenant: (client) => client.isManager() || hasRole(client),
-        // A manager without a name: the broker has no users yet.
-        mayAdministerCluster: (client) => hasRole(client) || (client.principal.user === undefined && client.isManager()),
+        // A manager that is no superuser: the broker has no users yet.
+        mayAdministerCluster: (client) =>
+          hasRole(client) || (client.principal.user === undefined && !client.principal.superuser && client.isManager()),
         submit: ({ client, session }, command, audited) =>
           Effect.flatMap(stamp, (stamped) => controller.submit({ ...command, ...stamped } as MetadataCommand)).pipe(
             Effect.match({

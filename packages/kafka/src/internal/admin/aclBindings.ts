@@ -165,9 +165,10 @@ export const bindingOf = ({ action, effect, filter, names, operation, prefix, re
     permissionType: permission[effect]
   }
   const isSpelledOut = name.length <= 10_000 && (isAll || name !== "*" || prefix === true)
-  return isSpelledOut && resource.actions[named] !== undefined && nameProblem(resource, binding) === undefined
-    ? binding
-    : undefined
+  // Reading and writing are decided by the action.
+  const needed = resource.actions[named]
+  const acts = needed !== undefined && (needed === configure || needed === action || action === "all")
+  return isSpelledOut && acts && nameProblem(resource, binding) === undefined ? binding : undefined
 }
 
 /** The protocol's 0 is a value that the client did not know. */
