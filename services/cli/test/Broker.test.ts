@@ -319,6 +319,9 @@ describe("user and acl", () => {
     expect((await own.run(["acl", "try", "publish", "events", "--key", "a.b"])).stdout).toContain(
       "denies publish names ^events$ keys ^a"
     )
+    expect((await own.run(["acl", "try", "deny", "subscribe", "a/#", "--prefix"])).stderr).toContain("plain text")
+    await own.run(["acl", "add", "deny", "subscribe", "billing-", "--prefix", "--operation", "read"])
+    expect((await own.run(["acl", "list"])).stdout).toMatch(/deny +subscribe +prefix billing- \(Kafka: read\)/)
   })
 
   it("a restart keeps user, rule and retained message, and then listens on every address", async () => {

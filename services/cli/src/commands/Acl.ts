@@ -3,7 +3,7 @@
  */
 import { AclView } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
-import { AclAction, AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { AclAction, AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -41,6 +41,11 @@ const add = Command.make(
     filter: Args.text({ name: "filter" }).pipe(
       Args.withDescription("topic filter with + and #; %c is the client id, %u the user")
     ),
+    prefix: Options.boolean("prefix").pipe(Options.withDescription("the filter is plain text that topics begin with")),
+    operation: Options.choice("operation", AclOperation.literals).pipe(
+      Options.withDescription("beside its action, the rule decides this operation of Kafka clients"),
+      Options.optional
+    ),
     user: optional("user", "only for this user"),
     clientId: optional("client-id", "only for this client id"),
     address: optional("address", "only for this address or block"),
@@ -61,6 +66,8 @@ const add = Command.make(
         effect: options.effect,
         action: options.action,
         filter: options.filter,
+        prefix: options.prefix || undefined,
+        operation: Option.getOrUndefined(options.operation),
         names: Option.getOrUndefined(options.names),
         keys: Option.getOrUndefined(options.keys),
         who: {
