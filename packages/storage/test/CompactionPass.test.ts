@@ -1,8 +1,9 @@
 /**
  * Compaction beside an open transaction.
  */
-import { transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { batchRecordCount, setBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { expect, it } from "vitest"
 import { CompactionPass } from "../src/internal/compaction/CompactionPass.js"
 
@@ -16,4 +17,26 @@ it("keeps a key's value while its successor lies behind an open transaction", as
   const pass = new CompactionPass({ cleanEnd: 0, nowMs: 0, tombstoneRetentionMs: 0 })
   for (const batch of batches) await pass.note(batch)
   expect(await pass.filter(batches[0])).toBe(batches[0])
+})
+
+it("tells the many aborted transactions of one producer from its committed ones", async () => {
+  const producer = { producerId: 1, producerEpoch: 0 }
+  const commits = Array.from({ length: 100 }, (_, at) => at % 3 === 0)
+  const batches = commits.flatMap((isCommit, at) => {
+    const builder = new RecordBatchBuilder()
+    builder.append(0, String(at), Buffer.from("v"))
+    const records = builder.finish({ ...producer, baseSequence: at, attributes: transactionalAttribute })
+    return [records, Buffer.from(markerBatch({ ...producer, isCommit, coordinatorEpoch: 0 }, 0))]
+  })
+  const pass = new CompactionPass({ cleanEnd: 0, nowMs: 0, tombstoneRetentionMs: 0 })
+  for (const [offset, batch] of batches.entries()) {
+    setBaseOffset(batch, offset)
+    await pass.note(batch)
+  }
+  const stays: Array<boolean> = []
+  for (const [offset, batch] of batches.entries()) {
+    const kept = await pass.filter(batch)
+    if (offset % 2 === 0) stays.push(kept !== undefined && batchRecordCount(kept) > 0)
+  }
+  expect(stays).toEqual(commits)
 })

@@ -180,7 +180,15 @@ export class CompactionPass {
 
   private isAborted({ baseOffset, producerId, transactional }: BatchHeader): boolean {
     const ranges = transactional ? this.abortedByProducer.get(producerId) : undefined
-    return ranges?.some(({ from, to }) => baseOffset >= from && baseOffset < to) === true
+    if (ranges === undefined) return false
+    // One producer may have aborted very many. Its ranges are in order.
+    let low = 0
+    for (let high = ranges.length; low < high; ) {
+      const middle = (low + high) >>> 1
+      if (ranges[middle].to <= baseOffset) low = middle + 1
+      else high = middle
+    }
+    return low < ranges.length && ranges[low].from <= baseOffset
   }
 
   private decompress(batch: Uint8Array): Promise<Uint8Array | undefined> {
