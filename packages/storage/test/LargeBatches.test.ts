@@ -20,6 +20,8 @@ class CountingDisk extends SimulatedDisk {
   segmentBytes = 0
   walBytes = 0
   segmentSyncs = 0
+  walSyncs = 0
+  areSegmentSyncsStuck = false
 
   override writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number {
     const count = super.writev(file, buffers, position)
@@ -34,9 +36,11 @@ class CountingDisk extends SimulatedDisk {
     return count
   }
 
-  override sync(file: DiskFile): Promise<void> {
+  override async sync(file: DiskFile): Promise<void> {
     if (file.path.endsWith(".log")) this.segmentSyncs++
-    return super.sync(file)
+    if (file.path.endsWith(".log") && this.areSegmentSyncsStuck) await new Promise(() => {})
+    await super.sync(file)
+    if (file.path.endsWith(".wal")) this.walSyncs++
   }
 }
 
@@ -101,6 +105,25 @@ describe("large batches", () => {
     await put(state, "checkpoint")
     const after = await startEngine(disk.restarted("lost"))
     expect(await valuesOf(await after.open("applied"))).toEqual([0, 1, 2].map(large))
+  })
+
+  it("that were lost take later appends to other shards along, also one whose sync had begun", async () => {
+    const { disk, open } = await started()
+    const [applied, journal, state] = [await open("applied", os), await open("journal", alone), await open("state")]
+    await put(state, "earlier")
+    await put(applied, large("lost"))
+    await put(journal, "entry")
+    const { walSyncs } = disk
+    disk.areSegmentSyncsStuck = true
+    void put(state, "checkpoint")
+    await until(() => disk.walSyncs > walSyncs)
+    const left = disk.restarted("lost")
+    const first = await startEngine(left)
+    expect(await valuesOf(await first.open("applied"))).toEqual([])
+    expect(await valuesOf(await first.open("journal"))).toEqual(["entry"])
+    await put(await first.open("state"), "later")
+    const second = await startEngine(left.restarted("lost"))
+    expect(await valuesOf(await second.open("state"))).toEqual(["earlier", "later"])
   })
 
   /** The log has the reference and what follows, the segment has nothing. */

@@ -204,7 +204,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   syncReferenced(entries: ReadonlyArray<LogEntry> | "all"): Promise<void> {
-    const isAlone = entries !== "all" && entries.every(({ shard }) => shard.options.syncsAlone === true)
+    const isAlone = entries !== "all" && entries.every(({ syncsAlone }) => syncsAlone)
     return this.large.sync(isAlone ? entries.map(({ shard }) => shard) : "all")
   }
 

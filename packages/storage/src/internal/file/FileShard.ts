@@ -42,6 +42,10 @@ export class LogEntry {
   get shardNumber(): number {
     return this.shard.number
   }
+
+  get syncsAlone(): boolean {
+    return this.shard.options.syncsAlone === true
+  }
 }
 
 /** What a shard needs of its engine. */

@@ -80,7 +80,7 @@ export class LargeBatches {
 
   /** Writes the entry's batch and returns the frame that refers to it; undefined where the batch has to go into the log itself. */
   write(entry: LogEntry, segmentBytes: number): FrameFields | undefined {
-    const { endOffset, payload, shard } = entry
+    const { endOffset, payload, shard, syncsAlone } = entry
     const { position, segmentBase } = this.#place(shard, entry.baseOffset, segmentBytes)
     const known = this.#find(shard.number, segmentBase)
     let held = known && this.#unsynced.get(known)
@@ -100,7 +100,7 @@ export class LargeBatches {
     }
     const reference = { segmentBase, position, endOffset, head: headOf(payload), isSynced: entry.durability === "fsync" }
     file.references.push(reference)
-    return { kind: frameKind.reference, shardNumber: shard.number, payload: encodeReference(reference) }
+    return { kind: frameKind.reference, shardNumber: shard.number, payload: encodeReference(reference), syncsAlone }
   }
 
   /** Where writing behind will want the batch of the tail that begins at `baseOffset`. */

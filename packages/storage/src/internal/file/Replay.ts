@@ -1,10 +1,11 @@
 /**
  * Applies the frames of the write-ahead log to the shards of the catalog.
  *
- * A power loss can keep a reference and take the batch it refers to. That shard is then cut there, and the others go on: what follows
- * in it cannot have been synced. If a later frame shows that the batch was synced, it is damaged, not lost.
+ * A power loss can keep a reference and take the batch it refers to. Then all shards are cut there: what follows cannot have been
+ * answered as synced, and may count on that batch, as a journal's checkpoint does. Only other shards that sync alone go on.
+ * If a later frame shows that the batch was synced, it is damaged, not lost.
  */
-import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import { DiskError, readFully, writeFully } from "../../Disk.js"
 import type { ShardOptions } from "../../Shard.js"
@@ -37,6 +38,8 @@ interface MissingBatch {
 export class Replay {
   /** Those that this start has made. */
   readonly cuts: Array<Cut> = []
+  /** With those of earlier starts. */
+  readonly #cutsByShard = new Map<number, Array<Cut>>()
   readonly #missing: Array<MissingBatch> = []
   readonly #foundByPath = new Map<string, Array<{ readonly batch: Buffer; readonly position: number }>>()
 
@@ -44,7 +47,9 @@ export class Replay {
     readonly log: FileLog,
     readonly catalog: Catalog,
     readonly lastSequence: number
-  ) {}
+  ) {
+    for (const cut of log.cuts) this.#note(cut)
+  }
 
   /** Returns a promise where a batch has to be read. */
   frame(part: WalPart, frame: ScannedFrame): Promise<void> | undefined {
@@ -68,13 +73,18 @@ export class Replay {
       return
     }
     const cut = this.#cutOffset(number, part.sequence)
+    const isBehindLoss = this.#missing.length > 0 && !frame.syncsAlone
     if (kind === frameKind.removed) this.log.forget(shard)
     else if (kind === frameKind.trimmed) shard.trimNow(Math.min(Number(payload.readBigInt64BE(0)), shard.committed, cut))
     else if (kind === frameKind.batch) {
-      if (batchBaseOffset(payload) < cut && !shard.replay(Buffer.from(payload))) throw gapAt(where())
+      if (batchBaseOffset(payload) >= cut || batchEndOffset(payload) <= shard.end) return
+      if (isBehindLoss) this.#cut(shard, batchBaseOffset(payload))
+      else if (!shard.replay(Buffer.from(payload))) throw gapAt(where())
     } else if (kind === frameKind.reference) {
       const reference = decodeReference(payload)
-      if (baseOffsetOf(reference) < cut && reference.endOffset > shard.end) return this.#follow(shard, reference, part, frame)
+      if (baseOffsetOf(reference) >= cut || reference.endOffset <= shard.end) return
+      if (!isBehindLoss) return this.#follow(shard, reference, part, frame)
+      this.#cut(shard, baseOffsetOf(reference))
     } else throw corrupt(`the frame at ${where()} is of kind ${kind}, which this version does not know`)
     return undefined
   }
@@ -82,10 +92,18 @@ export class Replay {
   /** From which offset on a shard's frames in this part of the log do not count. */
   #cutOffset(number: number, sequence: number): number {
     let offset = Number.POSITIVE_INFINITY
-    for (const cuts of [this.log.cuts, this.cuts]) {
-      for (const cut of cuts) if (cut.shardNumber === number && sequence <= cut.walSequence) offset = Math.min(offset, cut.offset)
-    }
+    for (const cut of this.#cutsByShard.get(number) ?? []) if (sequence <= cut.walSequence) offset = Math.min(offset, cut.offset)
     return offset
+  }
+
+  #cut({ number }: FileShard, offset: number): void {
+    const cut = { shardNumber: number, walSequence: this.lastSequence, offset }
+    this.cuts.push(cut)
+    this.#note(cut)
+  }
+
+  #note(cut: Cut): void {
+    this.#cutsByShard.set(cut.shardNumber, [...(this.#cutsByShard.get(cut.shardNumber) ?? []), cut])
   }
 
   #checkMissing({ sequence }: WalPart, { durable, referencesSynced }: ScannedFrame): void {
@@ -107,8 +125,7 @@ export class Replay {
       .catch((error) => (error instanceof DiskError && error.code === "ENOENT" ? 0 : Promise.reject(error)))
     if (count < batch.length || !isReferenced(reference, batch)) {
       this.#missing.push({ path, reference, sequence: part.sequence, position: frame.start })
-      this.cuts.push({ shardNumber: shard.number, walSequence: this.lastSequence, offset: baseOffsetOf(reference) })
-      return
+      return this.#cut(shard, baseOffsetOf(reference))
     }
     if (!shard.replay(batch)) throw gapAt(`${frame.start} of ${part.path}`)
     large.restore(shard, reference)

@@ -22,7 +22,8 @@
  * | 12 | shard    | uint32 | number of the shard                                                              |
  * | 16 | durable  | uint32 | the position up to which this file was synced when the frame was written         |
  * | 20 | kind     | uint8  | see `frameKind`                                                                  |
- * | 21 | synced   | uint8  | 1: all batches that earlier frames refer to were synced; two zero bytes follow   |
+ * | 21 | synced   | uint8  | 1: all batches that earlier frames refer to were synced                          |
+ * | 22 | alone    | uint8  | 1: its shard has `syncsAlone`; a zero byte follows                               |
  * | 24 | payload  |        | padded with zeros to a multiple of eight                                         |
  *
  * The rest of a batch is covered by the batch's own checksum. Files are reused without wiping them; what an earlier life left carries
@@ -94,6 +95,7 @@ export interface FrameFields {
   readonly kind: FrameKind
   readonly shardNumber: number
   readonly payload: Uint8Array
+  readonly syncsAlone?: boolean
 }
 
 /** Writes the 24 bytes before a payload. */
@@ -110,7 +112,7 @@ export const writeFrameHeader = (
   putUint32(target, at + 8, salt)
   putUint32(target, at + 12, frame.shardNumber)
   putUint32(target, at + 16, durable)
-  putUint32(target, at + 20, (frame.kind << 24) | (referencesSynced ? 1 << 16 : 0))
+  putUint32(target, at + 20, (frame.kind << 24) | (referencesSynced ? 1 << 16 : 0) | (frame.syncsAlone === true ? 1 << 8 : 0))
   const crc = crc32c(target, at + 4, at + frameHeaderSizeBytes)
   putUint32(target, at, crc32c(payload, 0, coveredBytes(frame.kind, payload.length), crc))
 }
@@ -133,6 +135,7 @@ export interface ScannedFrame {
   readonly end: number
   readonly durable: number
   readonly referencesSynced: boolean
+  readonly syncsAlone: boolean
 }
 
 export interface WalScan {
@@ -162,7 +165,8 @@ export const scanWal = async (
     const kind = bytes[at + 20]
     if (kind === frameKind.batch && validateBatch(bytes, start, start + size, "stored") !== undefined) break
     const [shardNumber, durable] = [bytes.readUInt32BE(at + 12), bytes.readUInt32BE(at + 16)]
-    const visiting = visit({ kind, shardNumber, start, end: start + size, durable, referencesSynced: bytes[at + 21] === 1 })
+    const [referencesSynced, syncsAlone] = [bytes[at + 21] === 1, bytes[at + 22] === 1]
+    const visiting = visit({ kind, shardNumber, start, end: start + size, durable, referencesSynced, syncsAlone })
     if (visiting !== undefined) await visiting
     at += frameSizeBytes(size)
   }
