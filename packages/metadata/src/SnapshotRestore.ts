@@ -72,7 +72,9 @@ const epochsSkipped = 10_000
 const keptGroups = ({ groupsById, version }: Image, isKept: (nodeId: number) => boolean): Image["groupsById"] => {
   let kept: Image["groupsById"] = Table.empty()
   for (const [key, group] of groupsById) {
-    kept = kept.set(key, reducedTo({ ...group, epoch: group.epoch + epochsSkipped, history: `restored-${version}` }, isKept))
+    // It may have been served before its node was backed up, so it must not begin again elsewhere.
+    const restored = { ...group, epoch: group.epoch + epochsSkipped, history: `restored-${version}`, isNew: false }
+    kept = kept.set(key, reducedTo(restored, isKept))
   }
   return kept
 }
