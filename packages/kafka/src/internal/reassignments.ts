@@ -24,7 +24,7 @@ export const isReassigned = ({ replicas, target }: ShardGroup): boolean => !isSa
 /** The partitions of one request. */
 export class ReassignmentPlan {
   private readonly targets = new Map<number, ReadonlyArray<number>>()
-  private readonly shrunk = new Map<Topic, number>()
+  private readonly resized = new Map<Topic, number>()
 
   constructor(
     private readonly image: Image,
@@ -50,17 +50,17 @@ export class ReassignmentPlan {
       if (problem !== undefined) return verdict(ErrorCode.invalidReplicaAssignment, problem)
     }
     this.targets.set(group.groupId, target)
-    if (target.length < (this.shrunk.get(topic) ?? topic.replicas ?? 0)) this.shrunk.set(topic, target.length)
+    if (topic.replicas !== undefined && target.length !== topic.replicas) this.resized.set(topic, target.length)
     return verdict(ErrorCode.none)
   }
 
-  /** A topic all of whose partitions get fewer replicas has chosen that number from then on. */
+  /** A topic all of whose partitions get another number of replicas has chosen it from then on. */
   readonly carryOut = Effect.gen(this, function* () {
     const moves = [...this.targets].filter(
       ([groupId, target]) => String(groupOf(this.image, groupId)?.target ?? target) !== String(target)
     )
     if (moves.length > 0) yield* reassign(new Map(moves))
-    for (const [{ name, tenant }, replicas] of this.shrunk) {
+    for (const [{ name, tenant }, replicas] of this.resized) {
       const image = (yield* Metadata).image()
       const isEven = topicOf(image, tenant, name)?.owners?.every((groupId) => groupOf(image, groupId)?.copies === replicas)
       if (isEven === true)

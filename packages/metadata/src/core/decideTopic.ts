@@ -1,7 +1,7 @@
 /**
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
-import { groupOf } from "./Groups.js"
+import { groupOf, usualCopiesOf } from "./Groups.js"
 import { firstEpochOf } from "./Placement.js"
 import {
   InvalidTopic,
@@ -68,8 +68,7 @@ const place = (
   { assignment, name, owners }: CommandOf<"CreateTopic" | "ConfigureTopic">,
   { count, first, replicas }: { readonly first: number; readonly count: number; readonly replicas: number | undefined }
 ): Placed | MetadataRefusal => {
-  const wrong =
-    checkOwners(image, owners, count) ?? checkAssignment(image, assignment, count, replicas ?? assignment?.[0]?.length)
+  const wrong = checkOwners(image, owners, count) ?? checkAssignment(image, assignment, count, replicas ?? 1)
   if (wrong !== undefined) return wrong
   if (owners !== undefined || count === 0) return { owners: owners ?? [], groups: [] }
   return assignment === undefined ? placeOnReplicas(image, name, first, count, replicas) : placeAsAssigned(image, assignment)
@@ -120,6 +119,13 @@ const movedTo = (engine: string | undefined, topic: Topic) =>
           .slice(0, limits.formerEnginesMax)
       }
 
+/** Assigned partitions may get dedicated groups, which keep only the replicas that their topics name. So the topic keeps what it has now. */
+const replicasOnceAssigned = (image: Image, { engine }: Topic): number | undefined => {
+  const usual = usualCopiesOf(image) ?? 1
+  if (usual === 1) return undefined
+  return engine === "memory" ? 1 : usual
+}
+
 export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   const { tenant, name } = command
   const topic = topicOf(image, tenant, name)
@@ -132,7 +138,7 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
     durability: command.durability ?? topic.durability,
     mqttFilter: patched(command.mqttFilter, topic.mqttFilter),
     settings: command.settings === undefined ? topic.settings : inOrder(command.settings),
-    replicas: command.replicas ?? topic.replicas,
+    replicas: command.replicas ?? topic.replicas ?? (command.assignment && replicasOnceAssigned(image, topic)),
     leaderEpochs: topic.leaderEpochs
   })
   const wrong = checkConfig(config) ?? checkReplicas(image, command.replicas)
