@@ -7,6 +7,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeLocation } from "@effectmq/schemas/metadata/ShardGroup"
 import * as Either from "effect/Either"
 import { expect, it } from "vitest"
+import { ownerStep } from "../src/core/ownerStep.js"
 import { reconcile } from "../src/core/reconcile.js"
 import { lossOf } from "../src/GroupControl.js"
 
@@ -81,6 +82,23 @@ it("leaves a draining node its replicas where nobody else can take them", () => 
   expect(groupOf(image, 1)?.replicas).toHaveLength(3)
 })
 
+it("lets a new group begin with a majority of its replicas once it has waited long for the rest", () => {
+  const group = changed(implicitGroup(1), { isNew: true, copies: 3, target: [1, 2, 3] })
+  const upTo = (last: number) => (nodeId: number) => ({
+    isInSync: nodeId <= last,
+    canOwn: true,
+    hasAll: true,
+    lagBytes: 0,
+    copiedBytes: 0
+  })
+  expect(ownerStep(group, upTo(2), false)).toBeUndefined()
+  expect(ownerStep(group, upTo(1), false, true)).toBeUndefined()
+  expect(ownerStep(group, upTo(2), false, true)).toEqual({ is: "changeReplicas", replicas: [1, 2] })
+  const begun = changed(group, { replicas: [1, 2], inSync: [1, 2] })
+  expect(ownerStep(begun, upTo(2), false, true)).toBeUndefined()
+  expect(ownerStep(begun, upTo(3), false)).toEqual({ is: "changeReplicas", replicas: [1, 2, 3] })
+})
+
 it("names the groups that go with a node", () => {
   expect(lossOf(clusterOf(1, {}, {}), 1, []).lostGroups).toEqual([1, 1001])
   expect(lossOf(clusterOf(3, {}, {}, {}), 1, [])).toMatchObject({ lostGroups: [], reducedGroups: [] })
@@ -139,6 +157,17 @@ it("never takes replicas from other data when a topic asks for fewer", () => {
   expect(fewer(alone)).toEqual([1, 1, 1])
   expect(fewer(create(alone, "u"))).toEqual([2, 2, 2])
   expect(fewer(create(withTenant(clusterOf(2, {}, {}, {})), "t"))).toEqual([2, 2, 2])
+})
+
+it("gives added partitions as many replicas as their topic has, and no other topic takes them away", () => {
+  const created = decided(withTenant(clusterOf(3, {}, {}, {}, {})), { _tag: "CreateTopic", ...topic })
+  const grow = { _tag: "ConfigureTopic", ...topic, partitions: 2 } as const
+  expect(decide(created, { ...grow, assignment: [[1]] })).toMatchObject({ left: { field: "assignment" } })
+  const assignment = [[4, 3, 2]]
+  const shared = decided(decided(created, { ...grow, assignment }), { _tag: "CreateTopic", ...topic, name: "u", assignment })
+  const image = decided(shared, { _tag: "ConfigureTopic", ...topic, name: "u", replicas: 1 })
+  expect(groupsOfTopic(image, "u")).toEqual([groupsOfTopic(image)[1]])
+  expect(groupsOfTopic(image)[1]).toMatchObject({ isDedicated: true, copies: 3 })
 })
 
 /** Journal nodes from 1 on, and brokers from 11 on. */

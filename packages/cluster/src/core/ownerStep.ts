@@ -18,11 +18,12 @@ const lagBytesMax = 32 * 1024 * 1024
 export const isDirect = ({ copies, replicas, target }: ShardGroup): boolean =>
   copies === 1 && replicas.length === 1 && isSameSet(replicas, target)
 
-/** `mustLeave`: the node stops, or its disk takes no writes. */
+/** `mustLeave`: the node stops, or its disk takes no writes. `isOverdue`: a new group has waited too long for all its replicas. */
 export const ownerStep = (
   group: ShardGroup,
   progressOf: (nodeId: number) => ReplicaProgress,
-  mustLeave: boolean
+  mustLeave: boolean,
+  isOverdue = false
 ): OwnerStep | undefined => {
   const { primary, replicas, target } = group
   const isClose = (nodeId: number) => progressOf(nodeId).isInSync && (progressOf(nodeId).lagBytes ?? 0) < lagBytesMax
@@ -32,13 +33,14 @@ export const ownerStep = (
     return able.length < quorumOf(replicas) ? undefined : { is: "handOver", to: able[0] as number, replicas }
   }
   const preferred = target[0] as number
-  const isTargetReady =
-    target.filter(isClose).length >= quorumOf(target) && target.every((nodeId) => replicas.includes(nodeId) || isClose(nodeId))
-  if (isTargetReady) {
+  const close = target.filter(isClose)
+  const hasMajority = close.length >= quorumOf(target)
+  if (hasMajority && target.every((nodeId) => replicas.includes(nodeId) || isClose(nodeId))) {
     const to = (target.includes(primary) ? [preferred] : target).find(canTake)
     if (to !== undefined) return { is: "handOver", to, replicas: target }
     if (target.includes(primary) && !isSameSet(replicas, target)) return { is: "changeReplicas", replicas: target }
-  }
+  } else if (isOverdue && hasMajority && close.includes(primary) && close.length > replicas.length)
+    return { is: "changeReplicas", replicas: close }
   const inSync = replicas.filter((nodeId) => progressOf(nodeId).isInSync)
   return isSameSet(inSync, group.inSync) ? undefined : { is: "report", inSync }
 }

@@ -31,6 +31,8 @@ const lookMs = 100
 /** Then another replica tries: this node may be the one that cannot reach the others. */
 const recoveryMsMax = 4_000
 const barrierMsMax = 2_000
+/** Then a majority of a new group's replicas will do: a node may be alive and still store nothing, as with a full disk. */
+const newMsMax = 10_000
 
 export const changeGroup = (
   { controller }: Pick<ActivationHost, "controller">,
@@ -50,6 +52,7 @@ const isJournalNode = ({ metadata, nodeId }: TenureHost): boolean =>
 export class Tenure {
   readonly activation: Activation | RemoteActivation
   private readonly search: OwnerSearch
+  private readonly beganMs = performance.now()
   /** Absent while the group is written directly. */
   private owner: Owner | undefined
   private serving: Fiber.RuntimeFiber<never, unknown> | undefined
@@ -225,13 +228,17 @@ export class Tenure {
         canOwn: canOwn && (isStopping || !this.hasFailed())
       }
     }
-    return ownerStep(group, progressOf, isStopping || replica.options.logEngine.fenced() !== undefined)
+    return ownerStep(group, progressOf, isStopping || replica.options.logEngine.fenced() !== undefined, this.isOverdue(group))
+  }
+
+  private isOverdue({ isNew }: ShardGroup): boolean {
+    return isNew && performance.now() - this.beganMs > newMsMax
   }
 
   private report(group: ShardGroup, inSync: ReadonlyArray<number>): Effect.Effect<void> {
     const { activation, host } = this
-    const isNew =
-      group.isNew && group.replicas.length < Math.min(group.copies, new Layout(host.metadata.image()).expectedReplicas)
+    const wanted = this.isOverdue(group) ? Math.floor(group.copies / 2) + 1 : group.copies
+    const isNew = group.isNew && group.replicas.length < Math.min(wanted, new Layout(host.metadata.image()).expectedReplicas)
     const isOpen = group.isOpen || (!isNew && (activation instanceof Activation || activation.isServing))
     const isSame = isNew === group.isNew && isOpen === group.isOpen && inSync === group.inSync
     return isSame ? Effect.void : Effect.ignore(changeGroup(host, group, { isNew, isOpen, inSync }))
