@@ -80,7 +80,7 @@ it("a topic has the replicas that it asks for, and moves to those that Kafka's t
   await admin.alterPartitionReassignments({
     topics: [{ topic: "placed", partitionAssignment: [{ partition: 0, replicas: [2, 1, 3] }] }]
   })
-  await until(async () => /replicas: 3/.test(await topic("show", "placed")), "the topic keeps its new number", 60_000)
+  await until(async () => /replicas:? +3/.test(await topic("show", "placed")), "the topic keeps its new number", 60_000)
   await topic("alter", "placed", "--replicas", "2")
 
   // Sessions and queues do not wait for the groups with one replica.
