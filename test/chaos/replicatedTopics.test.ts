@@ -123,6 +123,7 @@ it("compaction, the tier and a move between engines reach all replicas, and a da
       create("cold")
     ]
   })
+  expect(await cluster.call(1, "PUT", "topics/far", { engine: "s3", replicas: 3 })).toMatchObject({ status: 400 })
   await settled()
   for (const name of ["compacted", "tiered", "moved"]) await produce(name, ["a", "b", "a"])
   await produce("cold", ["a", "b"], "a value to be damaged")

@@ -72,10 +72,10 @@ const checkEngine = (engine: string, isSaid: boolean, { cleanup = "delete", dura
 
 const storageOf = (wish: TopicStorage, before?: Topic) =>
   Effect.gen(function* () {
-    return yield* Effect.mapError(
-      storageOfTopic((yield* Metadata).image(), yield* ShardEngines.ShardEngines, wish, before),
-      ofMetadata
-    )
+    const stored = storageOfTopic((yield* Metadata).image(), yield* ShardEngines.ShardEngines, wish, before)
+    const storage = yield* Effect.mapError(stored, ofMetadata)
+    if ((wish.replicas ?? 1) === 1 || storage.replicas !== undefined) return storage
+    return yield* Effect.fail(badRequest(`engine ${storage.engine} has no replicas on the nodes: its store keeps the copies`))
   })
 
 const createTopic = Effect.gen(function* () {

@@ -43,7 +43,7 @@ const recentBytesMax = 16 * 1024 * 1024
 /** What a batch in memory costs besides its bytes. */
 const overheadBytes = 256
 /** Bounds the answers that wait on the primary. */
-const callsAtOnce = 16
+const readsAtOnce = 16
 
 export class RemoteEngines implements JournalWriter, ShardCopies {
   readonly engines: ReadonlyArray<ShardEngineService>
@@ -61,7 +61,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   private operations = 0
   private readonly answers = new Map<number, (answer: Effect.Effect<Answer, StorageError>) => void>()
   private calls = 0
-  private readonly inTurn = Effect.unsafeMakeSemaphore(callsAtOnce).withPermits(1)
+  private readonly inTurn = Effect.unsafeMakeSemaphore(readsAtOnce).withPermits(1)
   private batches: Answer["batches"] = []
   private standing: Pick<Progress, "faults" | "isCongested"> = { faults: {}, isCongested: false }
   private readonly afterRound = new Set<() => void>()
@@ -161,14 +161,13 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   }
 
   private call(call: Call<ShardOptions>): Effect.Effect<Answer, StorageError> {
-    return this.inTurn(
-      Effect.async<Answer, StorageError>((resume) => {
-        if (this.failure !== undefined) return resume(Effect.fail(this.failure))
-        this.flush()
-        this.answers.set(++this.calls, resume)
-        this.link.send({ is: "call", id: this.calls, call })
-      })
-    )
+    const asked = Effect.async<Answer, StorageError>((resume) => {
+      if (this.failure !== undefined) return resume(Effect.fail(this.failure))
+      this.flush()
+      this.answers.set(++this.calls, resume)
+      this.link.send({ is: "call", id: this.calls, call })
+    })
+    return call.of === "read" ? this.inTurn(asked) : asked
   }
 
   private readonly flush = (): void => {

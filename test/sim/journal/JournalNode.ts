@@ -25,6 +25,7 @@ export interface JournalNodeParts {
   readonly metadata: LaggingMetadata
   readonly ledger: ShardLedger
   readonly random: SeededRandom
+  readonly engine: { readonly largeBatchBytes?: number }
   /** A message of the journal has reached a node. */
   readonly onMessage: (is: string, nodeIds: readonly [number, number]) => void
 }
@@ -48,7 +49,7 @@ export class JournalNode {
     const diskMsMax = parts.random.pick([1, 3, 20])
     const disk = Layer.succeed(Disk, new SlowDisk(this.disk, process, parts.random, () => diskMsMax))
     const engine = Layer.provide(
-      FileEngine.layerDisk({ directory: "/data", walFileBytes: 32 * 1024, segmentBytes: 64 * 1024 }),
+      FileEngine.layerDisk({ directory: "/data", walFileBytes: 32 * 1024, segmentBytes: 64 * 1024, ...parts.engine }),
       disk
     )
     const controlled = Effect.gen(this, function* () {

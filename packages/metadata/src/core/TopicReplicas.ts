@@ -69,8 +69,8 @@ export const groupsFor = (image: Image, replicas: number | undefined): ReadonlyA
 const dedicated = (image: Image, planned: ReadonlyArray<ShardGroup>, target: ReadonlyArray<number>, copies: number) =>
   changed(newGroup(image, planned, target[0] as number, copies), { isDedicated: true, target })
 
-const withinLimit = (image: Image, placed: Placed): Placed | MetadataRefusal => {
-  const max = limits.dedicatedGroupsPerNodeMax * storageNodesOf(image).length
+const withinLimit = (image: Image, placed: Placed, perNodeMax: number): Placed | MetadataRefusal => {
+  const max = perNodeMax * storageNodesOf(image).length
   const count = groupsOf(image).filter(({ isDedicated }) => isDedicated).length + placed.groups.length
   return placed.groups.length > 0 && count > max ? new LimitReached({ what: "shard groups for chosen replicas", max }) : placed
 }
@@ -85,7 +85,11 @@ export const placeOnReplicas = (image: Image, name: string, first: number, count
     if (existing.length + groups.length < available.length && existing.every(({ target }) => target[0] !== nodeId))
       groups.push(dedicated(image, groups, [nodeId], replicas))
   }
-  return withinLimit(image, { owners: spread(image, name, first, count, [...existing, ...groups]), groups })
+  return withinLimit(
+    image,
+    { owners: spread(image, name, first, count, [...existing, ...groups]), groups },
+    limits.dedicatedGroupsPerNodeMax
+  )
 }
 
 /** Each partition in a group with exactly its replicas. */
@@ -97,7 +101,8 @@ export const placeAsAssigned = (image: Image, assignment: Assignment): Placed | 
     if (!existing.some(fits) && !groups.some(fits)) groups.push(dedicated(image, groups, nodeIds, nodeIds.length))
     return ((existing.find(fits) ?? groups.find(fits)) as ShardGroup).groupId
   })
-  return withinLimit(image, { owners, groups })
+  // Assignments leave room for a group of each size on each node.
+  return withinLimit(image, { owners, groups }, limits.dedicatedGroupsPerNodeMax - limits.replicasMax)
 }
 
 /** By group: the most replicas that one of its topics has chosen. */

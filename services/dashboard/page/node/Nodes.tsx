@@ -85,7 +85,10 @@ const GroupTable = () => (
       { head: "Partitions", cell: ({ partitions }) => number(partitions), right: true },
       {
         head: "Lag, bytes",
-        cell: ({ followers }) => number(Math.max(0, ...followers.map(({ lagBytes = 0 }) => lagBytes))),
+        cell: ({ followers }) =>
+          followers.some(({ lagBytes }) => lagBytes === undefined)
+            ? "unknown"
+            : number(Math.max(0, ...followers.map(({ lagBytes = 0 }) => lagBytes))),
         right: true
       }
     ]}
