@@ -6,8 +6,7 @@ import { MemoryAccount, type MemoryBudget } from "./MemoryBudget.js"
 /** One unit is the cheapest step that a client can multiply, such as one delivery in memory: about a quarter of a microsecond. */
 export const workUnitsPerTurn = 65_536
 
-/** Work that one protocol does for another's client adds up here, and goes into the next `charge` of the connection being handled. */
-export const indirectWork = { units: 0 }
+export { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 
 export interface ConnectionBudget {
   /** Counts work that the connection has caused. True if its turn is over: stop at the next safe point and `yield`. */

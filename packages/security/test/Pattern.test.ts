@@ -1,4 +1,5 @@
 /** Users' patterns mean what they mean to JavaScript, and no text makes them slow. */
+import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
@@ -62,4 +63,10 @@ it("gives up on a slow pattern with lookahead, and then a rule can only deny", (
   const [names, name] = ["^(?!x)(a+)+$", `${"a".repeat(60)}-`]
   expect(new Pattern(names).test(name)).toBeUndefined()
   expect((["allow", "deny"] as const).map((effect) => findsName({ effect, names } as AclRule, name))).toEqual([false, true])
+})
+
+it("the steps of backtracking count as work, also where it gives up", () => {
+  const before = indirectWork.units
+  expect(new Pattern("^(?=a)(a+)+$").test(`${"a".repeat(40)}-`)).toBeUndefined()
+  expect(indirectWork.units - before).toBeGreaterThanOrEqual(25_000)
 })

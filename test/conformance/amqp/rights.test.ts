@@ -47,6 +47,14 @@ describe.skipIf(isStandIn || isGuest)("rights", () => {
       expect(await publish(user, exchange, key, options)).toBe(outcome)
     })
 
+    it("take a limited number of steps for all keys of a message", async () => {
+      await (await as("bob")).assertExchange("costly", "topic")
+      await addRule({ effect: "allow", names: "^costly$", keys: "^(?=a)(a+)+$" })
+      const keys = (start: string) => Array.from({ length: 1000 }, (_, at) => `${start}-${at}`)
+      expect(await publish("bob", "costly", "a", { CC: keys("a") })).toBe("ack")
+      expect(await publish("bob", "costly", "a", { CC: keys("a".repeat(30)) })).toBe(406)
+    })
+
     it("hold for bindings", async () => {
       await (await as("a.n")).bindQueue("events-queue", "events", "/a.n-1.#")
       await expect((await as("a.n")).bindQueue("events-queue", "events", "#")).rejects.toThrow(/403.*topic '#'/)

@@ -5,6 +5,7 @@
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
+import { indirectWork } from "@effectmq/network/ConnectionBudget"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { readProperties, type ScannedHeader, writeProperties } from "../codec/ContentHeader.js"
 import type { PublishHead } from "../codec/PublishReader.js"
@@ -63,7 +64,13 @@ const checkCopies = (channel: Channel, message: AmqpMessage, limitsKeys: boolean
   }
   const routingKeys = routed.copyKeys()
   checkLimit(routingKeys.length, limits.copyKeysMax, "keys in CC and BCC")
-  if (limitsKeys) for (const key of routingKeys) checkKey(channel, message.exchange, key)
+  if (!limitsKeys) return
+  // A publish cannot yield midway.
+  const workBefore = indirectWork.units
+  for (const key of routingKeys) {
+    checkKey(channel, message.exchange, key)
+    checkLimit(indirectWork.units - workBefore, limits.copyKeysWorkMax, "units of work for the rights to keys in CC and BCC")
+  }
 }
 
 export const publish = (channel: Channel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {

@@ -6,6 +6,8 @@ import { AmqpError } from "../codec/ReplyCode.js"
 export const limits = {
   /** In the headers CC and BCC of one message. */
   copyKeysMax: 1000,
+  /** Units of work for matching those against the rules for keys: a million steps of backtracking. */
+  copyKeysWorkMax: 250_000,
   consumersPerConnectionMax: 20_000,
   /** Each holds what it has read ahead. */
   streamConsumersPerConnectionMax: 1000,

@@ -1,6 +1,7 @@
 /**
  * Matches a pattern as ECMA-262 (22.2.2) describes it, and counts the steps. Node's own engine cannot be stopped.
  */
+import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 import type { AST } from "@eslint-community/regexpp"
 import { codeUnitsOf, type Ranges } from "./codeUnits.js"
 import type { Groups } from "./compileLinear.js"
@@ -8,6 +9,9 @@ import type { Groups } from "./compileLinear.js"
 type Captures = ReadonlyMap<AST.Node, string>
 /** What is left to match. */
 type Next = (at: number, captures: Captures) => boolean
+
+/** Of a connection's work budget. */
+const stepsPerUnit = 4
 
 const rangesByNode = new WeakMap<AST.Node, Ranges>()
 const groupsByNode = new WeakMap<AST.Node, ReadonlyArray<AST.Node>>()
@@ -116,6 +120,8 @@ export const backtrack = (tree: AST.Pattern, text: string, stepsMax: number): Gr
     // The steps, or the stack.
     if (error instanceof RangeError) return undefined
     throw error
+  } finally {
+    indirectWork.units += Math.ceil(steps / stepsPerUnit)
   }
   return groups
 }
