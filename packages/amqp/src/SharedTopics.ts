@@ -17,6 +17,7 @@ import * as Runtime from "effect/Runtime"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { decodeDelayed, encodeDelayed } from "./DelayedMessage.js"
 import type { Binding } from "./exchanges/Binding.js"
+import type { Exchange } from "./exchanges/Exchange.js"
 import { findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
 import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
@@ -33,6 +34,10 @@ import type { WritePressure } from "./queue/WritePressure.js"
 
 /** The user property of a waiting message that names a key under which it may not enter `amq.topic`. */
 const deniedKey = "denied-key"
+
+/** The user property of a waiting message that names a queue which was full. Where there is one, it goes to those alone. */
+const fullQueue = "full-queue"
+const firstRetryMs = 1000
 
 const warningEveryMs = 600_000
 
@@ -123,11 +128,7 @@ class Joined implements SharedTopics {
     if (message.sizeBytes > limits.delayedBytesMax) return publisher?.settled(tag, false)
     work.units += workUnits.rewrite
     const nowMs = this.space.time.nowMs()
-    const payload = encodeDelayed(exchange, message)
-    const properties =
-      deniedKeys.length === 0 ? undefined : { userProperties: deniedKeys.map((key) => [deniedKey, key] as const) }
-    const waiting = new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, properties, nowMs, 0, self, undefined)
-    this.schedule(waiting, nowMs + delayMs, publisher, tag)
+    this.schedule(toWaiting(exchange, message, deniedKey, deniedKeys, nowMs), nowMs + delayMs, publisher, tag)
   }
 
   /** `dueMs` undefined: it is too far away. */
@@ -198,24 +199,33 @@ class Joined implements SharedTopics {
       pending.done(undefined)
       return
     }
-    const { message, routingKeys } = new RoutedMessage(given, given.routingKey).addressed()
-    const denied = new Set(waiting.properties?.userProperties?.map(([, key]) => key))
-    const { router } = host
-    const route = message.hasDied
-      ? router.deadLetterRoute(exchange, message, routingKeys)
-      : router.forAnybody(router.allowedRoute(exchange, message, routingKeys, { writeTopic: (_, key) => !denied.has(key) }))
+    const { message, route } = routeOfDue(host, exchange, given, waiting)
     this.deliverRest(waiting, message, route, (hasFailed, full) => {
       answered(full)
       if (full === undefined) pending.done(hasFailed ? refusal : undefined)
     })
   }
 
-  /** One of MQTT does not wait for room: each try would go to its MQTT subscribers again. */
+  /** Each new try of one of MQTT would go to its subscribers again. So a copy takes its place, and waits for the full queues alone. */
   private deliverDelayed(waiting: Message, message: AmqpMessage, route: Route, pending: Pending): void {
+    const done = (error: StorageError | undefined): void => {
+      if (error !== undefined && this.last === waiting) this.last = undefined
+      if (error !== undefined && pending === undefined) this.dropped(message)
+      pending?.done(error)
+    }
     this.deliverRest(waiting, message, route, (hasFailed, full) => {
-      if (hasFailed && this.last === waiting) this.last = undefined
-      if (full !== undefined) this.dropped(message)
-      pending?.done(hasFailed ? refusal : undefined)
+      if (full === undefined) return done(hasFailed ? refusal : undefined)
+      const { reached } = this.progressByMessage.get(waiting) ?? noProgress()
+      const queues = route.queues.filter((queue) => !reached.has(queue))
+      const acknowledged = (_: number, error: StorageError | undefined): void => {
+        if (error === undefined) for (const queue of queues) reached.add(queue)
+        done(error)
+      }
+      const nowMs = this.space.time.nowMs()
+      const names = queues.map(({ name }) => name)
+      const copy = toWaiting(sharedExchange, message, fullQueue, names, nowMs)
+      const id = this.space.delayed.schedule(copy, nowMs + firstRetryMs, { acknowledged }, 0, undefined, waiting.origin)
+      if (id === undefined) done(refusal)
     })
   }
 
@@ -241,8 +251,46 @@ class Joined implements SharedTopics {
     if (Math.abs(nowMs - this.warnedAtMs) < warningEveryMs) return
     this.warnedAtMs = nowMs
     const fields = { vhost: this.host?.name, exchange, routingKey, total: this.droppedCount }
-    this.run(Effect.annotateLogs(Effect.logWarning("delayed messages for a full queue are dropped"), fields))
+    this.run(
+      Effect.annotateLogs(Effect.logWarning("delayed messages of QoS 0 that cannot be kept for a queue are dropped"), fields)
+    )
   }
+}
+
+/** As the delayed delivery keeps it, with a user property `name` for each of the values. */
+const toWaiting = (
+  exchange: string,
+  message: AmqpMessage,
+  name: string,
+  values: ReadonlyArray<string>,
+  nowMs: number
+): Message => {
+  const payload = encodeDelayed(exchange, message)
+  const properties = values.length === 0 ? undefined : { userProperties: values.map((value) => [name, value] as const) }
+  return new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, properties, nowMs, 0, self, undefined)
+}
+
+const valuesOf = ({ properties }: Message, wanted: string): ReadonlyArray<string> =>
+  properties?.userProperties?.flatMap(([name, value]) => (name === wanted ? [value] : [])) ?? []
+
+/** Where a message that has waited goes, and what its readers see. */
+const routeOfDue = (
+  { router, topology }: VirtualHost,
+  exchange: Exchange,
+  given: AmqpMessage,
+  waiting: Message
+): { readonly message: AmqpMessage; readonly route: Route } => {
+  const names = valuesOf(waiting, fullQueue)
+  if (names.length > 0) {
+    const queues = names.flatMap((name) => topology.queue(name) ?? [])
+    return { message: given, route: { epoch: topology.epoch, queues, isShared: false, isKept: false } }
+  }
+  const { message, routingKeys } = new RoutedMessage(given, given.routingKey).addressed()
+  const denied = new Set(valuesOf(waiting, deniedKey))
+  const route = message.hasDied
+    ? router.deadLetterRoute(exchange, message, routingKeys)
+    : router.forAnybody(router.allowedRoute(exchange, message, routingKeys, { writeTopic: (_, key) => !denied.has(key) }))
+  return { message, route }
 }
 
 /**

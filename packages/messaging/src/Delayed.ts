@@ -156,16 +156,22 @@ export class Delayed {
     return [...this.entriesById.values()].sort((a, b) => a.dueMs - b.dueMs)
   }
 
-  /** Keeps the message until it is due; the id, or undefined where the bound is reached (nobody is then told). */
+  /**
+   * Keeps the message until it is due; the id, or undefined where the bound is reached (nobody is then told).
+   *
+   * @param succeeds the id of one that is being published and then goes: this one takes its room, so the bound does not refuse it
+   */
   schedule(
     message: Message,
     dueMs: number,
     acknowledger: Acknowledger | undefined,
     token: number,
-    user?: string
+    user?: string,
+    succeeds?: string
   ): string | undefined {
     const { bytesMax, countMax } = this.limits
-    if (this.entriesById.size >= countMax || this.sizeBytes + message.sizeBytes > bytesMax) return undefined
+    const isFull = this.entriesById.size >= countMax || this.sizeBytes + message.sizeBytes > bytesMax
+    if (isFull && (succeeds === undefined || !this.has(succeeds))) return undefined
     const id = `${delayedPrefix}${message.origin ?? `${this.life.toString(36)}:${(this.sequence++).toString(36)}`}`
     const payload = Buffer.from(message.payload)
     const kept = new Message(

@@ -199,18 +199,36 @@ describe("a delayed message", () => {
     expect(await counts("failing", "other")).toEqual([20, 20])
   })
 
-  it("of MQTT waits for a failing disk too, but not for a full queue", async () => {
+  it("of MQTT waits for a failing disk too", async () => {
     const { bound, counts, failDisk, pass, space } = await start()
     space.delayed.start((message, acknowledger) => void space.publish(message, acknowledger), new Set())
     await bound("failing", "amq.topic", "a")
     await bound("other", "amq.topic", "#")
-    await bound("full", "amq.topic", "a", holding(0))
     const failure = failDisk("failing")
     space.delayed.schedule(byMqtt("a"), space.time.nowMs() + minuteMs, undefined, 0)
     await pass(3)
     failure.mockRestore()
     await pass(2)
     expect([await counts("failing", "other"), space.delayed.count]).toEqual([[1, 1], 0])
+  })
+
+  it("of MQTT waits for room in a full queue, also at the limit, and reaches everybody else once", async () => {
+    const { bound, channel, counts, pass, send, space, topics } = await start()
+    space.delayed.start((message, acknowledger) => void space.publish(message, acknowledger), new Set())
+    space.delayed.limits = { countMax: 1, bytesMax: 1_000_000 }
+    await bound("full", "amq.topic", "a", holding(1))
+    await bound("other", "amq.topic", "#")
+    await send("", "full")
+    space.delayed.schedule(byMqtt("a"), space.time.nowMs() + minuteMs, undefined, 0)
+    await pass(4)
+    expect(space.delayed.count).toBe(1)
+    await channel.purgeQueue("full")
+    await pass(2)
+    expect([await counts("full", "other"), topics, space.delayed.count]).toEqual([[1, 1], ["a"], 0])
+    expect(await channel.get("full")).toMatchObject({
+      content: Buffer.from("x"),
+      fields: { exchange: "amq.topic", routingKey: "a" }
+    })
   })
 
   it("becomes one dead letter where a full queue asks for that", async () => {
