@@ -174,6 +174,16 @@ describe("AMQP", () => {
     expect((await channel.checkQueue("refused")).messageCount).toBe(0)
   })
 
+  it.each(["CC", "BCC"])("a refusal holds for the keys in %s", async (header) => {
+    const channel = await clients.amqp()
+    const { queue } = await channel.assertQueue("", { exclusive: true })
+    await channel.bindQueue(queue, "amq.direct", "orders.a")
+    const options = { [header]: ["other", "orders.a"] }
+    expect(await confirmed(channel, "amq.direct", "free", "{", options)).toBe(false)
+    expect(await confirmed(channel, "amq.direct", "free", "1", options)).toBe(true)
+    expect(String((await next(channel, queue)).content)).toBe("1")
+  })
+
   it("a changed key needs its own right", async () => {
     const channel = await clients.amqp()
     await channel.assertQueue("moved")

@@ -117,3 +117,35 @@ export class AmqpDraft extends Draft {
     return writeProperties(changedProperties(readProperties(message.properties), newHeaders))
   }
 }
+
+/** A message under one of its keys in CC and BCC. Only a refusal counts: all queues get the same message, so changes are dropped. */
+export class CopyDraft extends Draft {
+  constructor(
+    /** Unchanged, and shared by all copies: its headers are decoded once. */
+    private readonly original: AmqpDraft,
+    private readonly copyKey: string,
+    private readonly guard: AmqpGuard
+  ) {
+    super()
+  }
+
+  protected readKey(): Buffer {
+    return Buffer.from(this.copyKey)
+  }
+
+  protected readPayload(): Buffer | undefined {
+    return this.original.payload
+  }
+
+  protected readHeaders(): ReadonlyArray<RecordHeader> {
+    return this.original.headers
+  }
+
+  get topic(): string {
+    return this.guard.rewritten(topicOfKey(this.newKey?.toString() ?? this.copyKey))
+  }
+
+  check(): undefined {
+    return undefined
+  }
+}

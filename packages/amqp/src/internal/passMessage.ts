@@ -6,8 +6,10 @@ import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { MessageSource } from "@effectmq/messaging/Interceptor"
 import type { AmqpMessage } from "../AmqpMessage.js"
+import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
 import type { DeadLetter, Publisher } from "../queue/Queue.js"
-import { AmqpDraft, type AmqpGuard } from "./AmqpDraft.js"
+import { AmqpDraft, type AmqpGuard, CopyDraft } from "./AmqpDraft.js"
+import { work, workUnits } from "./Work.js"
 
 export interface PassedMessage {
   readonly message: AmqpMessage
@@ -15,18 +17,50 @@ export interface PassedMessage {
   readonly trace: PublishTrace | undefined
 }
 
+const copyKeysOf = (message: AmqpMessage): ReadonlyArray<string> =>
+  mayHaveCopies(message) ? new RoutedMessage(message, message.routingKey).copyKeys() : []
+
+/** Shows the message as it came to the interceptors under each of its other keys. */
+const refusalOfCopies = (
+  pipeline: Pipeline,
+  source: MessageSource,
+  message: AmqpMessage,
+  keys: ReadonlyArray<string>,
+  guard: AmqpGuard
+): Refusal | undefined => {
+  if (keys.length === 0) return undefined
+  const original = new AmqpDraft(message, guard)
+  for (const key of new Set(keys)) {
+    if (key === message.routingKey) continue
+    work.units += workUnits.method + (message.bodySize >> 10)
+    const refusal = pipeline.intercept(source, [new CopyDraft(original, key, guard)])
+    if (refusal !== undefined) return refusal
+  }
+  return undefined
+}
+
+/** `moreKeys`: by which it is routed besides its own. Absent: those in CC and BCC, as the interceptors leave them. */
 export const passMessage = (
   pipeline: Pipeline,
   message: AmqpMessage,
   from: Omit<MessageSource, "protocol" | "destination">,
-  guard: AmqpGuard
+  guard: AmqpGuard,
+  moreKeys?: ReadonlyArray<string>
 ): PassedMessage => {
   const draft = new AmqpDraft(message, guard)
-  const { refusal, trace } = pipeline.pass({ ...from, protocol: "amqp", destination: message.exchange }, draft, {
+  const source: MessageSource = { ...from, protocol: "amqp", destination: message.exchange }
+  const { refusal, trace } = pipeline.pass(source, draft, {
     "messaging.rabbitmq.destination.routing_key": message.routingKey,
     "messaging.message.body.size": message.bodySize
   })
-  return { message: refusal === undefined ? draft.result() : message, refusal, trace }
+  if (refusal !== undefined) return { message, refusal, trace }
+  const result = draft.result()
+  const ofCopy = pipeline.applies(source)
+    ? refusalOfCopies(pipeline, source, message, moreKeys ?? copyKeysOf(result), guard)
+    : undefined
+  if (ofCopy === undefined) return { message: result, refusal, trace }
+  trace?.end(ofCopy.code)
+  return { message, refusal: ofCopy, trace: undefined }
 }
 
 /** Routes a sampled message by `route`, which answers how many took it. */
@@ -56,9 +90,10 @@ export const passDeadLetter =
     if (!pipeline.isActive) return route(given, publisher, tag)
     const from = { tenant, cause: "dead-letter", clientId: "", user: undefined } as const
     const guard = { rewritten, mayUseKey: () => true, bodyBytesMax: Math.max(given.message.bodySize, letterBytesMax) }
-    const { message, refusal, trace } = passMessage(pipeline, given.message, from, guard)
+    const moreKeys = given.routingKeys.slice(1)
+    const { message, refusal, trace } = passMessage(pipeline, given.message, from, guard, moreKeys)
     if (refusal !== undefined) return publisher?.settled(tag, false)
-    const letter = { ...given, message, routingKeys: [message.routingKey, ...given.routingKeys.slice(1)] }
+    const letter = { ...given, message, routingKeys: [message.routingKey, ...moreKeys] }
     if (trace === undefined) return route(letter, publisher, tag)
     routeTraced(trace, publisher, (traced) => {
       route(letter, traced, tag)
