@@ -8,6 +8,8 @@
  *   tombstone goes from that time on, whatever its own timestamp: whoever has read an older value has the whole retention to reach it.
  * - Records of a transaction count from its commit on; those of an aborted one go. The pass ends before the first open transaction.
  *   A record beyond that replaces nothing yet: a `read_committed` reader would find its key missing.
+ * - Keys of open transactions count towards the limit. Beyond it only the markers of those transactions are looked for, so a pass may end
+ *   within a transaction whose outcome it knows, and one of any size is compacted in steps.
  * - A transaction's marker stays while any of its records does, and for at least one more pass. It is treated as a tombstone then.
  * - A producer's last batch stays, if need be without records: its sequence is restored from there.
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
@@ -24,6 +26,7 @@ export interface PassOptions {
   readonly cleanEnd: number
   readonly nowMs: number
   readonly tombstoneRetentionMs: number
+  readonly keysMax?: number
 }
 
 interface Transaction {
@@ -68,6 +71,10 @@ export class CompactionPass {
   private readonly horizonMs: number
   private keepsTombstones: boolean
   private notedEnd: number
+  /** Keys of open transactions, and aborted transactions. */
+  private transactionEntries = 0
+  /** Stays true when an abort frees keys: batches have been passed over since. */
+  private hasKeysMax = false
   private work = 0
 
   constructor(private readonly options: PassOptions) {
@@ -78,7 +85,7 @@ export class CompactionPass {
 
   /** `note` takes no more. */
   get isFull(): boolean {
-    return this.newestByKey.size + this.lastBatchByProducer.size > keysMax && this.endOffset > this.options.cleanEnd
+    return this.hasKeysMax && this.openByProducer.size === 0
   }
 
   /** Up to where the shard is clean after this pass. `filter` leaves later batches as they are. */
@@ -89,12 +96,13 @@ export class CompactionPass {
 
   async note(batch: Uint8Array): Promise<void> {
     if (batchEndOffset(batch) <= this.notedEnd || this.isFull) return
-    this.notedEnd = batchEndOffset(batch)
+    if (!this.hasKeysMax) this.notedEnd = batchEndOffset(batch)
     const { baseOffset, control, producerId, transactional } = readBatchHeader(batch)
     if (control) {
       await this.walk(await this.decompress(batch), ({ key }) => this.endTransaction(producerId, baseOffset, isAbort(key)))
       return
     }
+    if (this.hasKeysMax) return
     if (producerId >= 0) this.lastBatchByProducer.set(producerId, baseOffset)
     let newest = this.newestByKey
     if (transactional) {
@@ -102,9 +110,13 @@ export class CompactionPass {
       this.openByProducer.set(producerId, open)
       newest = open.newestByKey
     }
+    const sizeBefore = newest.size
     await this.walk(await this.decompress(batch), (record) => {
       if (hasKey(record)) newest.set(keyOf(record), record.offset)
     })
+    if (transactional) this.transactionEntries += newest.size - sizeBefore
+    const held = this.newestByKey.size + this.lastBatchByProducer.size + this.transactionEntries
+    this.hasKeysMax = held > (this.options.keysMax ?? keysMax)
   }
 
   /** What stays of a batch: itself where nothing changes, undefined where nothing stays. */
@@ -169,6 +181,7 @@ export class CompactionPass {
     const open = this.openByProducer.get(producerId)
     if (open === undefined) return
     this.openByProducer.delete(producerId)
+    this.transactionEntries -= open.newestByKey.size
     if (!hasAborted) {
       for (const [key, newest] of open.newestByKey) this.newestByKey.set(key, Math.max(newest, this.newestByKey.get(key) ?? -1))
       return
@@ -176,6 +189,7 @@ export class CompactionPass {
     const ranges = this.abortedByProducer.get(producerId) ?? []
     this.abortedByProducer.set(producerId, ranges)
     ranges.push({ from: open.firstOffset, to: offset })
+    this.transactionEntries++
   }
 
   private isAborted({ baseOffset, producerId, transactional }: BatchHeader): boolean {
