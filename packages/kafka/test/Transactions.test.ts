@@ -257,3 +257,11 @@ it("is refused, and not offered, while a node runs an earlier release", async ()
   expect((await client.call("FindCoordinator", 3, { key: "a", keyType: 1 })).errorMessage).toContain("every node runs 0.6.0")
   expect(await new Transacting(client, "a").init()).toBe(ErrorCode.coordinatorNotAvailable)
 })
+
+it("the features of groups are not offered either while a node runs an earlier release", async () => {
+  const { client, world } = await start({ version: "0.6.0" })
+  const names = async () => (await client.call("ApiVersions", 3)).finalizedFeatures.map(({ name }: Fields) => name)
+  expect(await names()).toEqual(["group.version", "share.version", "transaction.version"])
+  await world.registerNode({ nodeId: 2, name: "old", version: "0.5.0" })
+  expect(await names()).toEqual([])
+})

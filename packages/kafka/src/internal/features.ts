@@ -1,7 +1,7 @@
 /**
  * The feature levels that ApiVersions reports [KIP-584]. Clients choose protocols by them.
  */
-import type { Image } from "@effectmq/metadata/core/Image"
+import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import type { KafkaOptions } from "../KafkaOptions.js"
 import { defaultTransactionOptions } from "../TransactionOptions.js"
 import { hasTransactions } from "./transactions/Transactions.js"
@@ -13,9 +13,12 @@ interface Feature {
   level(image: Image, options: KafkaOptions): number
 }
 
+/** Any node may become a group's coordinator, and older ones know neither the consumer protocol nor share groups. */
+const groupsLevel = (image: Image): number => (isEveryNodeAtLeast(image, "0.6.0") ? 1 : 0)
+
 const features: ReadonlyArray<Feature> = [
-  { name: "group.version", levelMax: 1, level: () => 1 },
-  { name: "share.version", levelMax: 1, level: () => 1 },
+  { name: "group.version", levelMax: 1, level: groupsLevel },
+  { name: "share.version", levelMax: 1, level: groupsLevel },
   {
     name: "transaction.version",
     levelMax: 2,
