@@ -2,23 +2,13 @@
  * A topic's `compression.type`.
  */
 import { batchCompression, validateBatch } from "@effectmq/schemas/record/RecordBatch"
-import { decompressBatch } from "@effectmq/storage/DecompressBatch"
-import { afterAll, beforeAll, expect, it, vi } from "vitest"
+import * as DecompressBatch from "@effectmq/storage/DecompressBatch"
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { type BatchPlan, buildBatch, codecs, splitBatches } from "./support/batches.js"
 import { KafkaWorld, produceOf, type TestClient } from "./support/KafkaWorld.js"
 
-const packing = vi.hoisted(() => ({ now: 0, most: 0, level: 0 }))
-
-vi.mock("@effectmq/storage/DecompressBatch", async (load) => {
-  const real = await load<typeof import("@effectmq/storage/DecompressBatch")>()
-  const repackBatch: typeof real.repackBatch = (...given) => {
-    packing.most = Math.max(packing.most, ++packing.now)
-    packing.level = given[3] ?? 0
-    return real.repackBatch(...given).finally(() => packing.now--)
-  }
-  return { ...real, repackBatch }
-})
+const { decompressBatch, repackBatch } = DecompressBatch
 
 let world: KafkaWorld
 let client: TestClient
@@ -64,7 +54,13 @@ it("the level acts", async () => {
 
 it("at a high level one batch is compressed at a time, and never above 19", async () => {
   await create("costly", { "compression.type": "zstd", "compression.zstd.level": "22" })
-  packing.most = 0
+  const packing = { now: 0, most: 0, level: 0 }
+  const spy = vi.spyOn(DecompressBatch, "repackBatch").mockImplementation((...given) => {
+    packing.most = Math.max(packing.most, ++packing.now)
+    packing.level = given[3] ?? 0
+    return repackBatch(...given).finally(() => packing.now--)
+  })
+  onTestFinished(() => spy.mockRestore())
   const producers = Array.from({ length: 4 }, () => world.connect())
   await Promise.all(producers.map((one) => one.call("Produce", 9, produceOf("costly", buildBatch({ records })))))
   expect([(await stored("costly")).length, packing.most, packing.level]).toEqual([4, 1, 19])

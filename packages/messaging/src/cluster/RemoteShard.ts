@@ -3,6 +3,7 @@
  *
  * Invariants
  * - `done` follows the answer of the other node. An append is repeated while its outcome is not known, and fails if that lasts.
+ * - Those that wait behind a failed append fail too: sent again, it must not come after them.
  * - Offsets are those that were given when it was made; nobody follows it.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -125,10 +126,10 @@ export class RemoteShard implements Shard {
       const sent = this.waiting.splice(0, count)
       const answer = yield* Effect.either(this.calls.append(sent.map(({ batch }) => batch)))
       this.waitingBytes -= bytes
-      for (const [index, { done }] of sent.entries()) {
-        if (answer._tag === "Right") done(undefined, answer.right[index] as number)
-        else done(answer.left, -1)
-      }
+      if (answer._tag === "Left") {
+        this.waitingBytes = 0
+        for (const { done } of [...sent, ...this.waiting.splice(0)]) done(answer.left, -1)
+      } else for (const [index, { done }] of sent.entries()) done(undefined, answer.right[index] as number)
     }
     this.isSending = false
   })

@@ -42,8 +42,9 @@ const add = Command.make(
       Args.withDescription("topic filter with + and #; %c is the client id, %u the user")
     ),
     prefix: Options.boolean("prefix").pipe(Options.withDescription("the filter is plain text that topics begin with")),
-    operation: Options.choice("operation", AclOperation.literals).pipe(
-      Options.withDescription("beside its action, the rule decides this operation of Kafka clients"),
+    operation: Options.text("operation").pipe(
+      Options.withSchema(AclOperation),
+      Options.withDescription("the rule also decides this Kafka operation, such as describe or alter-configs"),
       Options.optional
     ),
     user: optional("user", "only for this user"),
