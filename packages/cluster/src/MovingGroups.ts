@@ -155,6 +155,8 @@ const make = (options: MovingGroupsOptions) =>
       return isNamed(metadata.image()) || isNamed(await run(metadata.sync)) ? locals.get(groupId)?.replica : undefined
     }
 
+    const isPast = (groupId: number, epoch: number) => (groupOf(metadata.image(), groupId)?.epoch ?? 0) > epoch
+
     yield* Effect.addFinalizer(() =>
       Effect.promise(() => Promise.all(Array.from(locals.values(), ({ replica }) => replica.close())))
     )
@@ -165,7 +167,10 @@ const make = (options: MovingGroupsOptions) =>
       yield* transport.accept(groupLinkChannel, host.links.accept)
       yield* transport.accept(remoteShardsChannel, remoteGroups.accept)
       yield* transport.accept(journalChannel, (link) =>
-        acceptOwner({ replicaFor, canOwn: (groupId) => phase === "running" && locals.get(groupId)?.hasFailed() === false }, link)
+        acceptOwner(
+          { replicaFor, isPast, canOwn: (groupId) => phase === "running" && locals.get(groupId)?.hasFailed() === false },
+          link
+        )
       )
     }
 

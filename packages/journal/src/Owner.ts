@@ -107,6 +107,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
       ...this.options,
       opened: this.opened,
       progressed: () => this.progressed(),
+      superseded: () => this.close(),
       damaged: (key: string) => this.damaged(key)
     }
     for (const nodeId of wanted) this.followers.set(nodeId, new Follower(nodeId, parts))

@@ -13,6 +13,8 @@ export interface ReplicaHost {
   /** undefined unless the metadata name that owner in that epoch, and this node as a replica. They must be no older than this process. */
   replicaFor(groupId: number, epoch: number, ownerNodeId: number): Promise<Replica | undefined>
   canOwn(groupId: number): boolean
+  /** Whether the metadata name a later epoch. */
+  isPast(groupId: number, epoch: number): boolean
 }
 
 type Message = OwnerMessage<ShardOptions> | Buffer
@@ -80,6 +82,8 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
   const greet = async (hello: Message): Promise<void> => {
     if (Buffer.isBuffer(hello) || hello.is !== "hello") return link.close("the owner must name its group first")
     const replica = await host.replicaFor(hello.groupId, hello.epoch, nodeLink.peerNodeId)
+    // It may not hear of that otherwise, and would go on serving what it has.
+    if (replica === undefined && host.isPast(hello.groupId, hello.epoch)) return link.send({ is: "superseded" })
     if (replica === undefined || link.isClosed) return link.close("this node is no replica of that epoch")
     owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId))
     await replica.admit(owner)

@@ -46,6 +46,8 @@ export type OwnerMessage<Options> =
 
 export type ReplicaMessage =
   | { readonly is: "position"; readonly position: Position }
+  /** Instead of `position`: the metadata name a later epoch. */
+  | { readonly is: "superseded" }
   /** Where its copy of each shard ends. */
   | { readonly is: "have"; readonly ends: ReadonlyArray<number> }
   | { readonly is: "stored" }

@@ -20,6 +20,7 @@ export interface FollowerParts {
   /** Resolves when the owner has opened its epoch. */
   readonly opened: Promise<void>
   readonly progressed: () => void
+  readonly superseded: () => void
   readonly damaged: (key: string) => void
 }
 
@@ -196,6 +197,7 @@ export class Follower {
   }
 
   private received(message: ReplicaMessage): void {
+    if (message.is === "superseded") return this.parts.superseded()
     if (message.is !== "synced") return this.answer?.(message)
     this.needsAfter = message.index
     this.problem = undefined
