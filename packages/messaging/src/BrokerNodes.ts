@@ -116,6 +116,8 @@ export interface BrokerGroups {
   standIn(name: string): NodeTarget | undefined
   /** The groups that may have sessions and are offline. */
   lost(): ReadonlyArray<number>
+  /** This node hears no leader of the metadata. */
+  isCutOff(): boolean
 }
 
 /** undefined for a node alone with its one group. */
@@ -137,6 +139,7 @@ export const brokerGroups: Effect.Effect<BrokerGroups | undefined> = Effect.gen(
       const owners = groups.flatMap((group) => (group.isOpen && !isImplicit(group) ? (ownerOf(group.groupId) ?? []) : []))
       return owners.length === 0 || groups.some(({ owner }) => owner === nodeId) ? undefined : keeperAmong(owners, name)
     },
+    isCutOff: () => metadata.isStale(),
     lost: () => sessionPeersOf(metadata.image()).flatMap((group) => (group.isLost ? [group.nodeId] : []))
   }
 })

@@ -8,6 +8,7 @@ import { type Activations, areMoving, firstOf, register } from "@effectmq/cluste
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
 import { clientRouter } from "./internal/ClientRouter.js"
 import { activateSessions, type SessionGroup } from "./internal/SessionGroup.js"
+import { StalledPublishers, stalledLookMs } from "./internal/StalledPublishers.js"
 import { randomBytes } from "node:crypto"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime, type Time } from "@effectmq/messaging/Time"
@@ -220,6 +221,13 @@ const make = (given: MqttServerOptions) =>
         review.advance()
       }
     })
+    if (cluster !== undefined && (yield* areMoving)) {
+      const stalled = new StalledPublishers()
+      const clients = () => openTenants().flatMap(({ registry }) => Array.from(registry.values(), ({ client }) => client))
+      yield* every(stalledLookMs, () =>
+        stalled.look(cluster.isCutOff() ? clients().filter((one) => one instanceof ClientConnection) : [])
+      )
+    }
     yield* every(droppedIntervalMs, () => {
       for (const tenants of tables()) {
         tenants.tellDropped(clientLines, (fields, tenant) => {

@@ -25,6 +25,11 @@ export class AckQueue {
     return this.count
   }
 
+  /** The token of the first that is not acknowledged. */
+  get oldest(): number | undefined {
+    return this.count === 0 ? undefined : this.head
+  }
+
   /** A PUBLISH to be acknowledged; gives its token. */
   begin(packetId: number, kind: AckKind): number {
     if (this.count === this.packetIds.length) this.grow()

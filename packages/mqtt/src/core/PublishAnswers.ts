@@ -34,6 +34,10 @@ export class PublishAnswers implements Acknowledger, AckSender {
     return this.queue.size
   }
 
+  get oldestOwed(): number | undefined {
+    return this.queue.oldest
+  }
+
   /** Of these, those for QoS 1. */
   get owedPubacks(): number {
     return this.queue.pubacks
