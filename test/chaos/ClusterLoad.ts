@@ -73,17 +73,19 @@ export class ClusterLoad {
     )
   }
 
-  /** Writes so many megabytes that nobody reads, and that do not stay. */
-  async bulk(megabytes: number): Promise<void> {
+  /** Writes so many megabytes that nobody reads, and that do not stay. `begin` is called once their topic exists. */
+  async bulk(megabytes: number, begin = ignore): Promise<void> {
     const kafka = this.kafka()
     const [admin, producer] = [kafka.admin(), kafka.producer()]
     this.closers.push(
       () => admin.disconnect(),
       () => producer.disconnect()
     )
-    const topic = `bulk-${this.turn}`
-    await admin.createTopics({ topics: [{ topic, numPartitions: partitions }] })
+    const topic = "bulk"
+    const configEntries = ["retention.bytes", "segment.bytes"].map((name) => ({ name, value: "2000000" }))
+    await admin.createTopics({ topics: [{ topic, numPartitions: partitions, configEntries }] })
     await producer.connect()
+    begin()
     for (let left = megabytes; left > 0; ) {
       const messages = [{ partition: left % partitions, value: Buffer.alloc(1_000_000) }]
       await producer.send({ topic, messages }).then(
@@ -91,7 +93,6 @@ export class ClusterLoad {
         () => pause(100)
       )
     }
-    await admin.deleteTopics({ topics: [topic] })
   }
 
   async stop(): Promise<void> {

@@ -17,7 +17,7 @@ it("a new cluster loses nothing when any one node is killed, wiped, paused, cut 
   const disk = isFull && SmallDisk.isPermitted("a full disk among other faults") ? SmallDisk.mount(2048) : undefined
   onTestFinished(() => disk?.unmount())
   const directoryOf = (nodeId: number) => (nodeId === 3 ? disk?.folder : undefined)
-  const { cluster, load, settled, untilAll, without } = await underLoad({ nodes: 3, directoryOf })
+  const { cluster, load, settled, untilAll, well, without } = await underLoad({ nodes: 3, directoryOf })
   await untilAll(({ replicas, sharesHost }) => replicas.length === 3 && sharesHost)
   const random = new SeededRandom(1, 1)
   for (let round = 0; round < sized({ test: 4, full: 100 }); round++) {
@@ -48,13 +48,17 @@ it("a new cluster loses nothing when any one node is killed, wiped, paused, cut 
       () => without(nodeId, () => cluster.links.partition([nodeId], "silent"), heal),
       () => without(nodeId, () => others.map((other) => cluster.links.cut(nodeId, other, "silent")), heal),
       async () => {
-        disk?.fill()
         // The write-ahead log has reserved its space: the disk is full for the node once that is used.
-        await load.bulk(100)
+        await load.bulk(100, () => {
+          well.delete(3)
+          disk?.fill()
+        })
         await load.progress()
         disk?.free()
+        well.add(3)
       }
     ]
+    if (isFull) console.log(`round ${round}`)
     await faults[round % faults.length]?.()
     await settled()
     await load.progress()

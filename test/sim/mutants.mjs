@@ -379,7 +379,7 @@ export const mutants = {
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 10
+    seed: 77
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
