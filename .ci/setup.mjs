@@ -55,6 +55,7 @@ const toolsByPackage = {
   "python3-celery": () => hasPython("celery"),
   "amqp-tools": () => onPath("amqp-publish"),
   openssl: () => onPath("openssl"),
+  slapd: () => onPath("slapd"),
   iproute2: () => onPath("ip") && onPath("tc"),
   nftables: () => onPath("nft"),
   faketime: () => onPath("faketime"),
