@@ -51,6 +51,7 @@ const toolsByPackage = {
   "python3-zstandard": () => hasPython("zstandard"),
   "python3-confluent-kafka": () => hasPython("confluent_kafka"),
   "python3-pika": () => hasPython("pika"),
+  "python3-qpid-proton": () => hasPython("proton"),
   "python3-kombu": () => hasPython("kombu"),
   "python3-celery": () => hasPython("celery"),
   "amqp-tools": () => onPath("amqp-publish"),
