@@ -10,7 +10,6 @@ import type { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/messaging/Time"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { Meters } from "@effectmq/metrics/Meters"
-import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { Connection } from "@effectmq/network/Connection"
 import type { ListenError } from "@effectmq/network/ListenError"
@@ -21,7 +20,7 @@ import { Network } from "@effectmq/network/Network"
 import { Relay } from "@effectmq/network/Relay"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { Authenticator } from "@effectmq/security/Authenticator"
-import { Authorizer } from "@effectmq/security/Authorizer"
+import { Authorizer, type AuthorizerService } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
 import { Tenancy } from "@effectmq/security/Tenancy"
@@ -33,6 +32,8 @@ import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import type * as HostHomes from "./cluster/HostHomes.js"
+import type { AmqpClient } from "./AmqpClient.js"
+import { connectionDetails } from "./internal/connectionDetails.js"
 import { registerMeters } from "./AmqpMeters.js"
 import { AmqpConnection } from "./connection/AmqpConnection.js"
 import { type AmqpOptions, defaultAmqpOptions } from "./connection/AmqpOptions.js"
@@ -63,7 +64,12 @@ export interface AmqpServerService {
   /** Which node has the virtual host of a tenant. */
   home?(tenant: string): HostHomes.HostHome
   /** Those of a tenant that are connected to this node. */
-  clients?(tenant: string): Iterable<ConnectedClient>
+  clients?(tenant: string): Iterable<AmqpClient>
+  /** For who publishes and gets without a connection. */
+  readonly operatorAccess?: {
+    readonly context: Pick<ConnectionContext, "options" | "counters" | "pipeline" | "blockedBy" | "nowMs">
+    readonly authorizer: AuthorizerService
+  }
 }
 
 export class AmqpServer extends Context.Tag("@effectmq/amqp/AmqpServer")<AmqpServer, AmqpServerService>() {}
@@ -194,7 +200,7 @@ const make = (given: AmqpServerOptions) =>
       const bound = yield* listenWhereFree(network, listener, accept, "AMQP")
       if (bound !== undefined) listeners.push(bound)
     }
-    const clients = function* (tenant: string): Iterable<ConnectedClient> {
+    const clients = function* (tenant: string): Iterable<AmqpClient> {
       for (const connection of connections) {
         const { clientId, opened, output, sinceMs, username } = connection
         if (opened === undefined || tenantOfHost(opened.host.name, defaultTenant) !== tenant) continue
@@ -206,9 +212,10 @@ const make = (given: AmqpServerOptions) =>
           address: output.remoteAddress,
           sinceMs,
           end,
+          details: () => connectionDetails(connection),
           usedRights: opened.usedRights
         }
       }
     }
-    return { listeners, hosts, home: homes.of, clients }
+    return { listeners, hosts, home: homes.of, clients, operatorAccess: { context, authorizer: common.authorizer } }
   })

@@ -3,13 +3,14 @@
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { DeliverWriter } from "../codec/DeliverWriter.js"
-import type { Consumer, Delivery, Queue, Subscription } from "../queue/Queue.js"
+import type { ConsumeOptions, Consumer, Delivery, Queue, Subscription } from "../queue/Queue.js"
 import type { Channel } from "./Channel.js"
 import type { Holder } from "./Unacked.js"
 
 export class ChannelConsumer implements Consumer, Holder {
   readonly isConsumer = true
   subscription: Subscription | undefined = undefined
+  options: ConsumeOptions | undefined = undefined
   /** As `Channel.servedAt`. */
   servedAt = 0
   private readonly writer: DeliverWriter

@@ -171,7 +171,7 @@ export class Publishing {
 }
 
 /** Whole milliseconds as text. @throws AmqpError */
-const expirationOf = (expiration: string | undefined): number => {
+export const expirationOf = (expiration: string | undefined): number => {
   if (expiration === undefined) return -1
   const value = Number(expiration)
   if (/^\d+$/.test(expiration) && value <= 315_360_000_000) return value

@@ -26,6 +26,7 @@ import type {
   QueueCounts,
   QueueDeclaration,
   QueueHost,
+  QueueTotals,
   Subscription
 } from "./Queue.js"
 import type { QueueSettings } from "./QueueSettings.js"
@@ -70,6 +71,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private isRemoved = false
   private hadConsumer = false
   private enteredCount = 0
+  private deliveredCount = 0
+  private redeliveredCount = 0
+  private acknowledgedCount = 0
   private observers: Observers | undefined
   private readonly timeouts: ConsumerTimeouts
 
@@ -99,6 +103,11 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       consumers: this.consumers.count,
       readyBytes: this.readyBytes
     }
+  }
+
+  totals(): QueueTotals {
+    const { acknowledgedCount: acknowledged, deliveredCount: delivered, enteredCount, redeliveredCount } = this
+    return { published: enteredCount, delivered, acknowledged, redelivered: redeliveredCount }
   }
 
   whenCurrent(callback: () => void): void {
@@ -255,6 +264,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   private asDelivered(entry: Entry): AmqpMessage {
+    this.deliveredCount++
+    if (entry.deliveryCount > 0) this.redeliveredCount++
     const message = entry.message as AmqpMessage
     return this.kind === "quorum" && entry.deliveryCount > 0 ? withDeliveryCounts(message, entry) : message
   }
@@ -365,7 +376,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   ack(delivery: Delivery): void {
     const entry = delivery as Entry
-    if (this.takeBack(entry)) this.settle(entry)
+    if (!this.takeBack(entry)) return
+    this.acknowledgedCount++
+    this.settle(entry)
   }
 
   reject(delivery: Delivery): void {

@@ -94,6 +94,14 @@ export interface QueueCounts {
   readonly readyBytes: number
 }
 
+/** Messages since the queue was opened. */
+export interface QueueTotals {
+  readonly published: number
+  readonly delivered: number
+  readonly acknowledged: number
+  readonly redelivered: number
+}
+
 /** A topic that a stream uses and that was not made for it. Clients need the rights to it that a Kafka client needs. */
 export interface ForeignTopic {
   readonly name: string
@@ -111,6 +119,7 @@ export interface Queue {
   /** Of a stream whose topic was created for it: the name of that. */
   readonly ownTopic?: string | undefined
   counts(): QueueCounts
+  totals?(): QueueTotals
   /** Calls back, perhaps at once, when limits, expiry and consumers have acted on all that the queue was given; after a second at the latest. */
   whenCurrent?(callback: () => void): void
   /** Of a stream whose topic is bound to one: its consumers must be allowed to subscribe to this MQTT filter. */

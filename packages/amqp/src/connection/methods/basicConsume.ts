@@ -42,7 +42,7 @@ export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
   }
   channel.checkRoomForConsumer(queue)
   const consumer = new ChannelConsumer(channel, tag, queue, noAck)
-  const subscription = queue.consume(consumer, {
+  consumer.options = {
     noAck,
     exclusive,
     prefetch: noAck ? 0 : channel.prefetch,
@@ -50,7 +50,8 @@ export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
     timeoutMs: integer(given, "x-consumer-timeout"),
     start: queue.kind === "stream" ? startOf(given, connection.receivedAtMs) : undefined,
     filter: queue.kind === "stream" ? filterOf(given) : undefined
-  })
+  }
+  const subscription = queue.consume(consumer, consumer.options)
   if (subscription === undefined) throw new AmqpError("accessRefused", `queue '${name}' in vhost '${host.name}' in exclusive use`)
   consumer.subscription = subscription
   channel.addConsumer(consumer)

@@ -1,0 +1,9 @@
+/**
+ * A connected client of any version of AMQP, as the admin API lists it.
+ */
+import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import type { AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
+
+export interface AmqpClient extends ConnectedClient {
+  details?(): AmqpConnectionDetails
+}

@@ -1,0 +1,185 @@
+/**
+ * More of AMQP in `/api/v1`: rates and applied policies, messages, connections with channels and consumers, users as RabbitMQ has them.
+ */
+import * as Schema from "effect/Schema"
+import { AdminRole } from "../metadata/User.js"
+import { AmqpArguments, AmqpExchangeSummary, AmqpQueueSummary } from "./Amqp.js"
+
+const flag = Schema.optionalWith(Schema.Boolean, { default: () => false })
+
+const applied = {
+  policy: Schema.NullOr(Schema.String),
+  operatorPolicy: Schema.NullOr(Schema.String),
+  /** Of both together. */
+  policyDefinition: AmqpArguments
+}
+
+const Flow = Schema.Struct({
+  published: Schema.Number,
+  delivered: Schema.Number,
+  acknowledged: Schema.Number,
+  redelivered: Schema.Number
+})
+export type AmqpFlow = typeof Flow.Type
+
+export const AmqpQueueDetails = Schema.Struct({
+  ...AmqpQueueSummary.fields,
+  ...applied,
+  /** The name of the node that has it. */
+  node: Schema.String,
+  /** False while its store cannot be opened. */
+  available: Schema.Boolean,
+  readyBytes: Schema.Number,
+  /** Messages since the queue was opened on its node. */
+  totals: Flow,
+  /** Per second, since an earlier request for this queue; 0 at the first. */
+  rates: Flow
+})
+export type AmqpQueueDetails = typeof AmqpQueueDetails.Type
+
+export const AmqpExchangeDetails = Schema.Struct({ ...AmqpExchangeSummary.fields, ...applied })
+export type AmqpExchangeDetails = typeof AmqpExchangeDetails.Type
+
+const shortText = Schema.optional(
+  Schema.String.pipe(Schema.filter((text) => new TextEncoder().encode(text).length <= 255 || "expected at most 255 bytes"))
+)
+const octet = Schema.optional(Schema.Int.pipe(Schema.between(0, 255)))
+
+export const AmqpProperties = Schema.Struct({
+  contentType: shortText,
+  contentEncoding: shortText,
+  headers: Schema.optional(AmqpArguments),
+  deliveryMode: octet,
+  priority: octet,
+  correlationId: shortText,
+  replyTo: shortText,
+  expiration: shortText,
+  messageId: shortText,
+  timestamp: Schema.optional(Schema.NonNegativeInt),
+  type: shortText,
+  userId: shortText,
+  appId: shortText,
+  clusterId: shortText
+})
+export type AmqpProperties = typeof AmqpProperties.Type
+
+export const AmqpPublishBody = Schema.Struct({
+  exchange: Schema.String,
+  routingKey: Schema.String,
+  properties: Schema.optionalWith(AmqpProperties, { default: () => ({}) }),
+  /** In base64. */
+  payload: Schema.String
+})
+export const AmqpPublished = Schema.Struct({ routed: Schema.Boolean })
+
+export const AmqpGetBody = Schema.Struct({
+  count: Schema.optionalWith(Schema.Int.pipe(Schema.between(0, 50_000)), { default: () => 1 }),
+  /** `release` puts the messages back in their places, marked as redelivered. `reject` makes dead letters of them. */
+  settle: Schema.optionalWith(Schema.Literal("release", "ack", "reject"), { default: () => "release" }),
+  /** Longer payloads are cut. */
+  payloadBytesMax: Schema.optional(Schema.NonNegativeInt)
+})
+
+export const AmqpMessageView = Schema.Struct({
+  exchange: Schema.String,
+  routingKey: Schema.String,
+  redelivered: Schema.Boolean,
+  /** Ready behind it. */
+  left: Schema.Number,
+  properties: AmqpProperties,
+  /** Before it was cut. */
+  payloadBytes: Schema.Number,
+  /** In base64. */
+  payload: Schema.String
+})
+export type AmqpMessageView = typeof AmqpMessageView.Type
+
+const Consumer = Schema.Struct({
+  tag: Schema.String,
+  queue: Schema.String,
+  acknowledges: Schema.Boolean,
+  exclusive: Schema.Boolean,
+  prefetch: Schema.Number,
+  priority: Schema.Number
+})
+
+/** Or a session of AMQP 1.0. */
+const Channel = Schema.Struct({
+  number: Schema.Number,
+  confirms: Schema.Boolean,
+  transactional: Schema.Boolean,
+  prefetch: Schema.Number,
+  prefetchShared: Schema.Number,
+  unacknowledged: Schema.Number,
+  consumers: Schema.Array(Consumer)
+})
+export type AmqpChannelSummary = typeof Channel.Type
+
+const ConnectionDetails = Schema.Struct({
+  /** `AMQP 0-9-1` or `AMQP 1-0`. */
+  protocol: Schema.String,
+  /** The client's. */
+  port: Schema.Number,
+  localPort: Schema.Number,
+  transport: Schema.String,
+  channelMax: Schema.Number,
+  frameMax: Schema.Number,
+  properties: AmqpArguments,
+  channels: Schema.Array(Channel)
+})
+export type AmqpConnectionDetails = typeof ConnectionDetails.Type
+
+export const AmqpConnectionSummary = Schema.Struct({
+  /** As in `/connections`. */
+  id: Schema.String,
+  node: Schema.String,
+  user: Schema.NullOr(Schema.String),
+  address: Schema.String,
+  sinceMs: Schema.Number,
+  ...ConnectionDetails.fields
+})
+export type AmqpConnectionSummary = typeof AmqpConnectionSummary.Type
+
+const topicPatterns = { exchange: Schema.String, write: Schema.String, read: Schema.String }
+
+/** Regular expressions that find the names of exchanges and queues. */
+export const AmqpPermission = Schema.Struct({ configure: Schema.String, write: Schema.String, read: Schema.String })
+export type AmqpPermission = typeof AmqpPermission.Type
+
+export const AmqpTopicPermission = Schema.Struct(topicPatterns)
+export type AmqpTopicPermission = typeof AmqpTopicPermission.Type
+
+/** The users of one name in all tenants. */
+export const AmqpUser = Schema.Struct({
+  name: Schema.String,
+  role: Schema.NullOr(AdminRole),
+  /** For administrators who ask with `secrets`. */
+  passwordHash: Schema.optional(Schema.String),
+  tenants: Schema.Array(
+    Schema.Struct({ tenant: Schema.String, permission: Schema.NullOr(AmqpPermission), topics: Schema.Array(AmqpTopicPermission) })
+  )
+})
+export type AmqpUser = typeof AmqpUser.Type
+
+/** Without password and hash, the password stays. An empty one takes it away. */
+export const PutAmqpUserBody = Schema.Struct({
+  password: Schema.optional(
+    Schema.String.pipe(Schema.maxLength(1024)).annotations({
+      message: () => ({ message: "expected a text of at most 1024 characters", override: true })
+    })
+  ),
+  /** As in a definitions file. */
+  passwordHash: Schema.optional(Schema.String),
+  hashingAlgorithm: Schema.optional(Schema.String),
+  role: Schema.NullOr(AdminRole)
+})
+
+/** What is absent stays. A null permission allows nothing. */
+export const PutAmqpPermissionBody = Schema.Struct({
+  permission: Schema.optional(Schema.NullOr(AmqpPermission)),
+  /** Replaces that of its exchange. */
+  topic: Schema.optional(AmqpTopicPermission),
+  /** The exchange whose topic permission ends. */
+  withoutTopic: Schema.optional(Schema.String),
+  withoutTopics: flag
+})
