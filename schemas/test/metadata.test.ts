@@ -28,8 +28,7 @@ const allErrors = [...errors, ...laterErrors]
 
 /** The first frozen lines and those frozen later, each in a file of its own. */
 const goldenOf = (what: string): ReadonlyArray<string> =>
-  [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
-    .map((file) => `metadata-${what}-${file}`)
+  Array.from({ length: 30 }, (_, at) => `metadata-${what}-${at + 1}`)
     .filter((name) => existsSync(new URL(`../golden/${name}.jsonl`, import.meta.url)))
     .flatMap(golden)
 

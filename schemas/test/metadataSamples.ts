@@ -199,7 +199,9 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
     owners: [1001]
   },
   { _tag: "AclPut", ...kafkaRule },
-  { _tag: "ConfigsPut", ...configs }
+  { _tag: "ConfigsPut", ...configs },
+  { _tag: "DefinitionPut", tenant, kind: "role", name: "ops", revision: 41, value: '{"members":["ann"]}' },
+  { _tag: "DefinitionDeleted", tenant, kind: "role", name: "ops" }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }
@@ -251,7 +253,18 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
   { _tag: "ChangeGroups", ...stamp, groups: [shardGroup], locations: [location] },
   { _tag: "CreateTopic", ...stamp, tenant, name: "t", replicas: 2, assignment: [[2, 1]] },
   { _tag: "PutAcl", ...stamp, ...kafkaRule },
-  { _tag: "ChangeConfigs", ...stamp, ...configs, removed: ["share.isolation.level"] }
+  { _tag: "ChangeConfigs", ...stamp, ...configs, removed: ["share.isolation.level"] },
+  {
+    _tag: "ChangeDefinitions",
+    ...stamp,
+    tenant,
+    writes: [
+      { kind: "role", name: "ops", value: "{}" },
+      { kind: "role", name: "old", value: null }
+    ],
+    conditions: [{ kind: "role", name: "ops", revision: 0 }],
+    quotas: [{ kind: "role", countMax: 10, lengthMax: 1000 }]
+  }
 ]
 
 export const errors: ReadonlyArray<MetadataError> = [
@@ -281,5 +294,6 @@ export const laterErrors: ReadonlyArray<MetadataError> = [
   new Errors.MetadataUnavailable({ reason: "unknown", message: "the leader was lost" }),
   new Errors.MetadataUnavailable({ reason: "timeout", message: "no answer in time" }),
   new Errors.UpgradeNeeded({ release: "0.3.0", nodeId: 2, version: "0.2.0" }),
-  new Errors.UserChanged({ tenant, name: "ann", exists: true })
+  new Errors.UserChanged({ tenant, name: "ann", exists: true }),
+  new Errors.DefinitionChanged({ tenant, kind: "role", name: "ops", revision: 41 })
 ]

@@ -43,6 +43,7 @@ const statusByTag: Readonly<Record<MetadataError["_tag"], number>> = {
   InvalidMembership: 409,
   UpgradeNeeded: 409,
   UserChanged: 409,
+  DefinitionChanged: 409,
   UnknownTenant: 404,
   UnknownTopic: 404,
   UnknownUser: 404,

@@ -63,6 +63,14 @@ const fieldsByTag: { readonly [Tag in MetadataCommandTag]: fc.Arbitrary<object> 
     values: fc.array(fc.record({ key: fc.constantFrom("a", "b", ""), value: fc.constantFrom("1", "2") }), { maxLength: 2 }),
     removed: fc.subarray(["a", "b"])
   }),
+  ChangeDefinitions: fc.record({
+    tenant: anyTenant,
+    writes: fc.array(fc.record({ kind: fc.constantFrom("k", "l"), name: anyName, value: fc.constantFrom("1", "22", null) }), {
+      maxLength: 4
+    }),
+    conditions: fc.subarray([{ kind: "k", name: "a", revision: 0 }]),
+    quotas: fc.constant([{ kind: "k", countMax: 2, lengthMax: 100 }])
+  }),
   CreateTenant: fc.record({
     tenant: anyTenant,
     quota: fc.record({ connectionsMax: optional(anyLimit), subscriptionsMax: optional(anyLimit) })

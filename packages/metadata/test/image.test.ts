@@ -7,11 +7,11 @@ import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { decide } from "../src/core/decide.js"
+import { definitionKey } from "../src/core/DefinitionTable.js"
 import { deltaOf, type TableDelta } from "../src/core/Delta.js"
 import { emptyImage, type Image } from "../src/core/Image.js"
 import { imageToEvents } from "../src/core/imageToEvents.js"
 import { generationMax } from "../src/core/RecentCommands.js"
-import type { Table } from "../src/core/Table.js"
 import { touchedKeys } from "../src/core/touchedKeys.js"
 import { anyCommand, command, tenant } from "./commands.js"
 
@@ -42,6 +42,8 @@ const plain = (image: Image) => ({
   aclRules: image.aclRulesByTenant.sorted(),
   bans: image.bansByKey.sorted(),
   amqp: image.amqpByKey.sorted(),
+  definitions: [...image.definitions.inOrder()],
+  definitionSizes: [image.definitions.size, image.definitions.length],
   config: image.configByKey.sorted(),
   older: image.recentCommands.older.sorted(),
   newer: image.recentCommands.newer.sorted(),
@@ -95,7 +97,7 @@ describe("an image", () => {
 })
 
 /** What a reader has who knew `before` and follows the delta. */
-const followed = <V>(before: Table<V>, delta: TableDelta<V>): ReadonlyArray<readonly [string, V]> => {
+const followed = <V>(before: Iterable<readonly [string, V]>, delta: TableDelta<V>): ReadonlyArray<readonly [string, V]> => {
   const known = new Map(before)
   for (const [key, value] of delta.removed) {
     expect(known.get(key)).toBe(value)
@@ -112,6 +114,8 @@ const followed = <V>(before: Table<V>, delta: TableDelta<V>): ReadonlyArray<read
   return [...known].sort(([left], [right]) => (left < right ? -1 : 1))
 }
 
+const definitionsOf = (image: Image) => Array.from(image.definitions.inOrder(), (one) => [definitionKey(one), one] as const)
+
 describe("a delta", () => {
   it("leads from one image to the other, and is the same from the touched keys as from whole tables", () => {
     fc.assert(
@@ -127,6 +131,7 @@ describe("a delta", () => {
         expect(followed(before.bansByKey, delta.bans)).toEqual(after.bansByKey.sorted())
         expect(followed(before.amqpByKey, delta.amqp)).toEqual(after.amqpByKey.sorted())
         expect(followed(before.configByKey, delta.config)).toEqual(after.configByKey.sorted())
+        expect(followed(definitionsOf(before), delta.definitions)).toEqual(definitionsOf(after))
         expect(deltaOf(before, after, touchedKeys(events))).toEqual(delta)
       }),
       { numRuns: 60 }

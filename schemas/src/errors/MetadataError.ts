@@ -93,6 +93,20 @@ export class UserChanged extends Schema.TaggedError<UserChanged>()("UserChanged"
   }
 }
 
+/** A definition does not have the revision that a change expects. */
+export class DefinitionChanged extends Schema.TaggedError<DefinitionChanged>()("DefinitionChanged", {
+  tenant: Schema.String,
+  kind: Schema.String,
+  name: Schema.String,
+  /** The one it has; 0: it does not exist. */
+  revision: Schema.Int
+}) {
+  override get message() {
+    const state = this.revision === 0 ? "does not exist" : "exists already, or was changed meanwhile"
+    return `${this.kind} ${this.name} of tenant ${this.tenant} ${state}`
+  }
+}
+
 export class UnknownAcl extends Schema.TaggedError<UnknownAcl>()("UnknownAcl", { tenant: Schema.String, id: Schema.String }) {
   override get message() {
     return `there is no rule ${this.id} in tenant ${this.tenant}`
@@ -195,6 +209,7 @@ export const MetadataRefusal = Schema.Union(
   InvalidTopic,
   UnknownUser,
   UserChanged,
+  DefinitionChanged,
   UnknownAcl,
   UnknownBan,
   UnknownConfig,

@@ -79,6 +79,7 @@ const amqpForm = ({ binders, kind }: AmqpLike): number => (binders !== undefined
 const amqpPut = kind<{ readonly definition: AmqpLike }>(amqpReleases, ({ definition }) => amqpForm(definition))
 const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(amqpReleases, ({ put }) => Math.max(1, ...put.map(amqpForm)))
 const amqp = kind(["0.3.0"], () => 1)
+const definitions = kind(["0.6.0"], () => 1)
 const groups = kind([shardGroupsSince], () => 1)
 
 const node = kind<Pick<Node, "storeId" | "rpcAddress" | "isStoreless">>([firstRelease, firstRelease, shardGroupsSince], (one) =>
@@ -102,6 +103,9 @@ const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   PutAcl: acl,
   ConfigsPut: kind(["0.6.0"], () => 1),
   ChangeConfigs: kind(["0.6.0"], () => 1),
+  DefinitionPut: definitions,
+  DefinitionDeleted: definitions,
+  ChangeDefinitions: definitions,
   AmqpPut: amqpPut,
   AmqpDeleted: amqp,
   ChangeAmqp: amqpChange,

@@ -9,6 +9,7 @@ import { AclRule } from "./AclRule.js"
 import { AmqpDefinition } from "./AmqpDefinition.js"
 import { BanKind, banFields } from "./Ban.js"
 import { Configs } from "./Configs.js"
+import { DefinitionCondition, DefinitionQuota, DefinitionWrite } from "./Definition.js"
 import type { DoneReply, PutReply, TopicReply } from "./MetadataReply.js"
 import { nodeFields } from "./Node.js"
 import { AclEffect, defaultQueueType, TenantQuota } from "./Tenant.js"
@@ -44,7 +45,7 @@ export const ChangeGroups = command("ChangeGroups", { groups: Schema.Array(Shard
 
 export const CreateTenant = command("CreateTenant", { tenant, quota: TenantQuota, defaultQueueType })
 export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota, defaultQueueType })
-/** Refused while the tenant has topics or users; its rules and bans go with it. */
+/** Refused while the tenant has topics or users; its rules, bans and definitions go with it. */
 export const DeleteTenant = command("DeleteTenant", { tenant })
 
 /** Defaults: engine file, 1 partition, cleanup delete, durability fsync, everything kept, nothing bound. */
@@ -128,6 +129,14 @@ export const ChangeAmqp = command("ChangeAmqp", {
 /** Sets `values` and removes the keys `removed`; the others stay. */
 export const ChangeConfigs = command("ChangeConfigs", { ...Configs.fields, removed: Schema.Array(Schema.String) })
 
+/** Writes and deletes definitions, all or none, if every condition holds. The quotas are those of the kinds that it writes. */
+export const ChangeDefinitions = command("ChangeDefinitions", {
+  tenant,
+  writes: Schema.Array(DefinitionWrite),
+  conditions: Schema.Array(DefinitionCondition),
+  quotas: Schema.Array(DefinitionQuota)
+})
+
 /** Value of a dynamic configuration key; what keys exist is the business of who reads them. */
 export const ConfigValue = Schema.Union(Schema.String, Schema.Finite, Schema.Boolean)
 export type ConfigValue = typeof ConfigValue.Type
@@ -158,6 +167,7 @@ export const MetadataCommand = Schema.Union(
   DeleteBan,
   ChangeAmqp,
   ChangeConfigs,
+  ChangeDefinitions,
   SetConfig,
   UnsetConfig
 )

@@ -9,6 +9,7 @@ import { AclRule } from "./AclRule.js"
 import { AmqpDefinition } from "./AmqpDefinition.js"
 import { Ban, BanKind } from "./Ban.js"
 import { Configs } from "./Configs.js"
+import { Definition } from "./Definition.js"
 import { ConfigValue } from "./MetadataCommand.js"
 import { MetadataReply } from "./MetadataReply.js"
 import { Node } from "./Node.js"
@@ -34,6 +35,7 @@ export const GroupPut = event("GroupPut", ShardGroup.fields)
 
 export const TenantCreated = event("TenantCreated", { tenant, quota: TenantQuota, defaultQueueType, createdAtMs: Schema.Int })
 export const TenantConfigured = event("TenantConfigured", { tenant, quota: TenantQuota, defaultQueueType })
+/** Its definitions go with it: an event for each might not fit into one entry of the log. */
 export const TenantDeleted = event("TenantDeleted", { tenant })
 
 export const TopicCreated = event("TopicCreated", Topic.fields)
@@ -65,6 +67,9 @@ export const AmqpDeleted = event("AmqpDeleted", { tenant, key: Schema.String })
 
 /** Without values the entry is gone. */
 export const ConfigsPut = event("ConfigsPut", Configs.fields)
+
+export const DefinitionPut = event("DefinitionPut", Definition.fields)
+export const DefinitionDeleted = event("DefinitionDeleted", { tenant, kind: Schema.String, name })
 
 export const ConfigSet = event("ConfigSet", { key: Schema.String, value: ConfigValue })
 export const ConfigUnset = event("ConfigUnset", { key: Schema.String })
@@ -101,6 +106,8 @@ export const MetadataEvent = Schema.Union(
   AmqpPut,
   AmqpDeleted,
   ConfigsPut,
+  DefinitionPut,
+  DefinitionDeleted,
   ConfigSet,
   ConfigUnset,
   CommandApplied

@@ -4,6 +4,7 @@
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { Ban } from "@effectmq/schemas/metadata/Ban"
+import type { Definition } from "@effectmq/schemas/metadata/Definition"
 import type { ConfigValue } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
@@ -31,6 +32,8 @@ export interface Delta {
   readonly aclRules: TableDelta<ReadonlyArray<AclRule>>
   readonly bans: TableDelta<Ban>
   readonly amqp: TableDelta<AmqpDefinition>
+  /** By `definitionKey`. */
+  readonly definitions: TableDelta<Definition>
   readonly config: TableDelta<ConfigValue>
 }
 
@@ -46,10 +49,19 @@ const tableDelta = <V>(
   reborn: (before: V, after: V) => boolean = () => false
 ): TableDelta<V> => {
   if (before === after) return unchanged
+  return deltaOfKeys(before, after, touched ?? new Set([...before.keys(), ...after.keys()]), reborn)
+}
+
+const deltaOfKeys = <V>(
+  before: Pick<Table<V>, "get">,
+  after: Pick<Table<V>, "get">,
+  keys: Iterable<string>,
+  reborn: (before: V, after: V) => boolean
+): TableDelta<V> => {
   const added = new Map<string, V>()
   const changed = new Map<string, { before: V; after: V }>()
   const removed = new Map<string, V>()
-  for (const key of touched ?? new Set([...before.keys(), ...after.keys()])) {
+  for (const key of keys) {
     const old = before.get(key)
     const now = after.get(key)
     if (old === now) continue
@@ -60,6 +72,14 @@ const tableDelta = <V>(
   return { added, changed, removed }
 }
 
+const definitionsDelta = ({ definitions: before }: Image, { definitions: after }: Image, touched: TouchedKeys) => {
+  if (before === after) return unchanged
+  const delta = deltaOfKeys<Definition>(before, after, touched ?? before.keysDifferingFrom(after), () => false)
+  // A snapshot brings new objects for unchanged definitions.
+  const isChanged = (change: { before: Definition; after: Definition }) => change.before.revision !== change.after.revision
+  return { ...delta, changed: new Map([...delta.changed].filter(([, change]) => isChanged(change))) }
+}
+
 export interface TouchedByTable {
   readonly nodes: Iterable<string>
   readonly tenants: Iterable<string>
@@ -68,6 +88,7 @@ export interface TouchedByTable {
   readonly aclRules: Iterable<string>
   readonly bans: Iterable<string>
   readonly amqp: Iterable<string>
+  readonly definitions?: TouchedKeys
   readonly config: Iterable<string>
 }
 
@@ -82,5 +103,6 @@ export const deltaOf = (before: Image, after: Image, touched?: TouchedByTable): 
   aclRules: tableDelta(before.aclRulesByTenant, after.aclRulesByTenant, touched?.aclRules),
   bans: tableDelta(before.bansByKey, after.bansByKey, touched?.bans),
   amqp: tableDelta(before.amqpByKey, after.amqpByKey, touched?.amqp),
+  definitions: definitionsDelta(before, after, touched?.definitions),
   config: tableDelta(before.configByKey, after.configByKey, touched?.config)
 })

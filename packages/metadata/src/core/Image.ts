@@ -13,6 +13,7 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { User } from "@effectmq/schemas/metadata/User"
+import { DefinitionTable } from "./DefinitionTable.js"
 import type { RecentCommands } from "./RecentCommands.js"
 import { emptyRecentCommands } from "./RecentCommands.js"
 import { Table } from "./Table.js"
@@ -44,6 +45,8 @@ export interface Image {
   readonly amqpByKey: Table<AmqpDefinition>
   /** Of Kafka's groups and quotas, by `configsKey`. */
   readonly configsByKey: Table<Configs>
+  /** Read them through `Definitions`. */
+  readonly definitions: DefinitionTable
   readonly configByKey: Table<ConfigValue>
   readonly recentCommands: RecentCommands
 }
@@ -69,6 +72,7 @@ export const emptyImage: Image = {
   bansByKey: Table.empty(),
   amqpByKey: Table.empty(),
   configsByKey: Table.empty(),
+  definitions: DefinitionTable.empty,
   configByKey: Table.empty(),
   recentCommands: emptyRecentCommands
 }

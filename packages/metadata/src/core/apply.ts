@@ -78,7 +78,7 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
     case "TenantConfigured":
       return { tenantsById: image.tenantsById.set(event.tenant, { ...tenantOf(image, event.tenant), ...body(event) }) }
     case "TenantDeleted":
-      return { tenantsById: image.tenantsById.delete(event.tenant) }
+      return { tenantsById: image.tenantsById.delete(event.tenant), definitions: image.definitions.withoutTenant(event.tenant) }
     case "TopicCreated":
       return { topicsByName: image.topicsByName.set(nameKey(event.tenant, event.name), body(event)) }
     case "TopicConfigured": {
@@ -119,6 +119,10 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
         configsByKey: event.values.length === 0 ? image.configsByKey.delete(key) : image.configsByKey.set(key, body(event))
       }
     }
+    case "DefinitionPut":
+      return { definitions: image.definitions.put(body(event)) }
+    case "DefinitionDeleted":
+      return { definitions: image.definitions.delete(event) }
     case "ConfigSet":
       return { configByKey: image.configByKey.set(event.key, event.value) }
     case "ConfigUnset":

@@ -16,6 +16,7 @@ import { deleteAcl, deleteBan, deleteUser, putAcl, putBan, putUser, setAclDefaul
 import { changeAmqp } from "./decideAmqp.js"
 import { createCluster, setConfig, unsetConfig } from "./decideCluster.js"
 import { changeConfigs } from "./decideConfigs.js"
+import { changeDefinitions } from "./decideDefinitions.js"
 import { fenceNode, registerNode, unfenceNode, unregisterNode } from "./decideNode.js"
 import { configureTenant, createTenant, deleteTenant } from "./decideTenant.js"
 import { configureTopic, createTopic, deleteTopic, placeTopic } from "./decideTopic.js"
@@ -47,6 +48,7 @@ const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
   DeleteBan: deleteBan,
   ChangeAmqp: changeAmqp,
   ChangeConfigs: changeConfigs,
+  ChangeDefinitions: changeDefinitions,
   SetConfig: setConfig,
   UnsetConfig: unsetConfig
 }

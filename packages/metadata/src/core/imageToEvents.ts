@@ -34,6 +34,7 @@ export function* imageEvents(image: Image): Generator<MetadataEvent> {
   for (const [key, definition] of image.amqpByKey.inOrder())
     yield { _tag: "AmqpPut", tenant: key.slice(0, key.indexOf("/")), definition }
   for (const configs of values(image.configsByKey)) yield { _tag: "ConfigsPut", ...configs }
+  for (const definition of image.definitions.inOrder()) yield { _tag: "DefinitionPut", ...definition }
   for (const [key, value] of image.configByKey.inOrder()) yield { _tag: "ConfigSet", key, value }
   // The older generation is full whenever it is not empty, so that remembering the newer one makes it the older again.
   yield* remembered(image.recentCommands.older)

@@ -22,6 +22,9 @@ export const limits = {
   amqpArgumentsLengthMax: 65_536,
   /** Kafka's groups that have configs, and quotas, of all tenants together. */
   configsMax: 200_000,
+  /** Of all kinds and tenants together, and the characters of their names and values. Each kind also has limits per tenant. */
+  definitionsMax: 1_000_000,
+  definitionsLengthMax: 256 * 1024 * 1024,
   configKeysMax: 10_000,
   addressesPerNodeMax: 64,
   commandIdLengthMax: 128,

@@ -3,6 +3,7 @@
  */
 import { amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { definitionKey } from "./DefinitionTable.js"
 import type { TouchedByTable } from "./Delta.js"
 import { banKey, nameKey } from "./Image.js"
 
@@ -15,6 +16,7 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
     aclRules: new Set<string>(),
     bans: new Set<string>(),
     amqp: new Set<string>(),
+    definitions: new Set<string>(),
     config: new Set<string>()
   }
   for (const event of events) {
@@ -54,6 +56,10 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
       case "AmqpDeleted":
         touched.amqp.add(nameKey(event.tenant, event.key))
         break
+      case "DefinitionPut":
+      case "DefinitionDeleted":
+        touched.definitions.add(definitionKey(event))
+        break
       case "ConfigSet":
       case "ConfigUnset":
         touched.config.add(event.key)
@@ -66,5 +72,6 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
         break
     }
   }
-  return touched
+  // No event names the definitions that go with a tenant.
+  return events.some(({ _tag }) => _tag === "TenantDeleted") ? { ...touched, definitions: undefined } : touched
 }

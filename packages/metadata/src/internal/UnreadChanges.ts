@@ -38,6 +38,7 @@ const touchedBy = (deltas: ReadonlyArray<Delta>): TouchedByTable => {
     aclRules: of("aclRules"),
     bans: of("bans"),
     amqp: of("amqp"),
+    definitions: of("definitions"),
     config: of("config")
   }
 }

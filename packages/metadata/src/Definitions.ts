@@ -1,0 +1,176 @@
+/**
+ * Reads, changes and follows definitions by their kind's Schema (`definitionKind` in schemas). What belongs to the whole cluster is kept
+ * in the tenant `default`, which always exists.
+ */
+import type { InvalidField, MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { Definition, DefinitionKind, DefinitionQuota, DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as ParseResult from "effect/ParseResult"
+import * as Schedule from "effect/Schedule"
+import * as Schema from "effect/Schema"
+import { Controller, stamp } from "./Controller.js"
+import type { Delta } from "./core/Delta.js"
+import type { Image } from "./core/Image.js"
+import { invalid } from "./core/validate.js"
+import { Metadata, type MetadataService } from "./Metadata.js"
+
+/** Decoded once: the object can key a `WeakMap` of what is derived from it. */
+export interface Defined<A> {
+  readonly tenant: string
+  readonly name: string
+  readonly revision: number
+  readonly value: A
+}
+
+const decoded = new WeakMap<Definition, Defined<unknown>>()
+
+/** Throws if the value does not fit: only `put` writes values, so that is a bug. */
+const decode = <A>(kind: DefinitionKind<A>, stored: Definition): Defined<A> => {
+  let known = decoded.get(stored)
+  if (known === undefined) {
+    const { name, revision, tenant, value } = stored
+    known = { tenant, name, revision, value: Schema.decodeUnknownSync(kind.schema)(JSON.parse(value)) }
+    decoded.set(stored, known)
+  }
+  return known as Defined<A>
+}
+
+export const get = <A>(image: Image, kind: DefinitionKind<A>, tenant: string, name: string): Defined<A> | undefined => {
+  const stored = image.definitions.setOf(kind.kind, tenant).byName.get(name)
+  return stored && decode(kind, stored)
+}
+
+/** Sorted by tenant and name; without `tenant`, those of all tenants. */
+export const list = <A>(image: Image, kind: DefinitionKind<A>, tenant?: string): ReadonlyArray<Defined<A>> => {
+  const tenants = tenant === undefined ? [...image.definitions.ofKind(kind.kind).keys()].sort() : [tenant]
+  return tenants.flatMap((one) =>
+    Array.from(image.definitions.setOf(kind.kind, one).byName.inOrder(), ([, stored]) => decode(kind, stored))
+  )
+}
+
+export const count = (image: Image, { kind }: DefinitionQuota, tenant: string): number =>
+  image.definitions.setOf(kind, tenant).byName.size
+
+/** One part of a change. */
+export interface Step {
+  readonly quota: DefinitionQuota
+  readonly name: string
+  /** Absent: nothing is written. */
+  readonly value?: Either.Either<string | null, InvalidField>
+  /** The revision it must have, 0 if it must not exist. */
+  readonly ifRevision: number | undefined
+}
+
+const encode = <A>({ kind, schema, valueLengthMax }: DefinitionKind<A>, name: string, value: A) =>
+  Schema.encodeEither(schema)(value).pipe(
+    Either.mapLeft((error) => invalid(kind, name, ParseResult.TreeFormatter.formatErrorSync(error))),
+    Either.map((json) => JSON.stringify(json)),
+    Either.filterOrLeft(
+      (text) => text.length <= valueLengthMax,
+      () => invalid(kind, name, `at most ${valueLengthMax} characters as JSON`)
+    )
+  )
+
+/** Creates or replaces. With `ifRevision`, only if it has that revision; 0: only if it does not exist. */
+export const put = <A>(kind: DefinitionKind<A>, name: string, value: NoInfer<A>, ifRevision?: number): Step => ({
+  quota: kind,
+  name,
+  value: encode(kind, name, value),
+  ifRevision
+})
+
+/** Removing what does not exist is no error. */
+export const remove = (kind: DefinitionQuota, name: string, ifRevision?: number): Step => ({
+  quota: kind,
+  name,
+  value: Either.right(null),
+  ifRevision
+})
+
+/** Writes nothing: the change fails unless the definition has this revision, 0 for none. */
+export const unchanged = (kind: DefinitionQuota, name: string, revision: number): Step => ({
+  quota: kind,
+  name,
+  ifRevision: revision
+})
+
+/**
+ * Applies all steps or none, and answers with the revision of what it wrote once this node's image shows it. Fails with
+ * `DefinitionChanged` if a condition does not hold.
+ */
+export const change = (tenant: string, steps: ReadonlyArray<Step>): Effect.Effect<number, MetadataError, Controller> =>
+  Effect.gen(function* () {
+    const writes: Array<DefinitionWrite> = []
+    const quotas = new Map<string, DefinitionQuota>()
+    for (const { name, quota, value } of steps) {
+      if (value === undefined) continue
+      const { countMax, kind, lengthMax } = quota
+      writes.push({ kind, name, value: yield* value })
+      quotas.set(kind, { kind, countMax, lengthMax })
+    }
+    const conditions = steps.flatMap(({ ifRevision, name, quota }) =>
+      ifRevision === undefined ? [] : [{ kind: quota.kind, name, revision: ifRevision }]
+    )
+    const controller = yield* Controller
+    const fields = { tenant, writes, conditions, quotas: [...quotas.values()] }
+    return (yield* controller.submit({ _tag: "ChangeDefinitions", ...(yield* stamp), ...fields })).version
+  })
+
+const retries = Schedule.intersect(Schedule.jittered(Schedule.linear("2 millis")), Schedule.recurs(50))
+
+/**
+ * Read, decide, write. `decide` gets a linearizable image and runs again whenever a condition of its steps loses a race.
+ * Without steps nothing is submitted.
+ */
+export const update = <A, E, R>(
+  tenant: string,
+  decide: (image: Image) => Effect.Effect<{ readonly steps: ReadonlyArray<Step>; readonly result: A }, E, R>
+): Effect.Effect<A, E | MetadataError, R | Controller | Metadata> =>
+  Effect.gen(function* () {
+    const { result, steps } = yield* decide(yield* (yield* Metadata).sync)
+    if (steps.length > 0) yield* change(tenant, steps)
+    return result
+  }).pipe(Effect.retry({ schedule: retries, while: isLostRace }))
+
+const isLostRace = (error: unknown): boolean => (error as { readonly _tag?: unknown } | undefined)?._tag === "DefinitionChanged"
+
+/** `before` is undefined for a new definition, `after` for a deleted one. */
+export interface Changed<A> {
+  readonly tenant: string
+  readonly name: string
+  readonly before: Defined<A> | undefined
+  readonly after: Defined<A> | undefined
+}
+
+/** What a delta says of one kind. One comparison if that is nothing. */
+export const changesOf = <A>(delta: Delta, kind: DefinitionKind<A>): ReadonlyArray<Changed<A>> => {
+  if (delta.before.definitions.ofKind(kind.kind) === delta.after.definitions.ofKind(kind.kind)) return []
+  const changes: Array<Changed<A>> = []
+  const add = ({ kind: of, name, tenant }: Definition, before: Definition | undefined, after: Definition | undefined) => {
+    if (of === kind.kind)
+      changes.push({ tenant, name, before: before && decode(kind, before), after: after && decode(kind, after) })
+  }
+  for (const gone of delta.definitions.removed.values()) add(gone, gone, undefined)
+  for (const { after, before } of delta.definitions.changed.values()) add(after, before, after)
+  for (const added of delta.definitions.added.values()) add(added, undefined, added)
+  return changes
+}
+
+/**
+ * Calls `listener` at once with what exists, if anything does, and then inside every change of the kind; it must be quick and not throw.
+ * Returns how to stop.
+ */
+export const follow = <A>(
+  metadata: Pick<MetadataService, "image" | "onChange">,
+  kind: DefinitionKind<A>,
+  listener: (changes: ReadonlyArray<Changed<A>>, image: Image) => void
+): (() => void) => {
+  const image = metadata.image()
+  const present = list(image, kind).map((after) => ({ tenant: after.tenant, name: after.name, before: undefined, after }))
+  if (present.length > 0) listener(present, image)
+  return metadata.onChange((delta) => {
+    const changes = changesOf(delta, kind)
+    if (changes.length > 0) listener(changes, delta.after)
+  })
+}
