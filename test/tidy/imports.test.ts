@@ -13,6 +13,7 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   bytes: [],
   schemas: ["bytes"],
   queues: [],
+  seal: [],
   metrics: ["schemas"],
   storage: ["bytes", "schemas", "metrics"],
   network: ["bytes", "schemas", "metrics"],
