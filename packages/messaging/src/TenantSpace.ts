@@ -62,6 +62,9 @@ export class TenantSpace implements StreamReaders {
   peers: SpacePeers | undefined = undefined
   /** For the wills of other nodes' clients. */
   pipeline: Pipeline | undefined = undefined
+  /** Who a connected MQTT client is; set by MQTT. */
+  clientOf: ((clientId: string) => { readonly user: string | undefined; readonly address: string } | undefined) | undefined =
+    undefined
   /** For protocols that have no options of their own for them. */
   rules: PublishRules
   recordRules: PublishRules

@@ -243,6 +243,7 @@ export class TenantTable {
         return this.mayStay?.(tenant, publisher) !== false && context.mayPublish?.(publisher, message) !== false
       }
       const registry: SessionRegistry = new SessionRegistry(context)
+      space.clientOf = (clientId) => registry.get(clientId)
       if (space.peers !== undefined) {
         space.peers.onFenced = (beforeMs, areWillsPublished) => registry.endMissed(beforeMs, areWillsPublished)
         space.peers.onExclusiveLost = (filter) => registry.exclusiveLost(filter)

@@ -9,8 +9,9 @@
  * - A rule for one of Kafka's operations goes before these. It can close a bound topic by its name, but not open it.
  */
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
+import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/TopicRights"
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
-import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Client } from "../Session.js"
 
 export const managersOnly = "only superusers may do this"
@@ -29,28 +30,14 @@ export const describeRuling = ({ permissions }: Client, name: string): boolean |
 export const mayManage = (client: Client, operation: "delete" | "alter" | "alter-configs", name: string): boolean =>
   client.isManager() || client.permissions.operation?.(operation, name) === true
 
-const isClosedByName = ({ permissions }: Client, operation: "read" | "write", { mqttFilter, name }: Topic): boolean =>
-  mqttFilter !== undefined && permissions.operation?.(operation, name) === false
-
-const isStreamDenied = ({ permissions }: Client, action: "publish" | "subscribe", topic: Topic): boolean => {
-  const queue = streamOfTopic(topic)
-  return queue !== undefined && permissions.deniesName?.(action, queue) === true
-}
-
-export const mayRead = (client: Client, topic: Topic): boolean =>
-  client.permissions.subscribe(topic.mqttFilter ?? topic.name) &&
-  !isStreamDenied(client, "subscribe", topic) &&
-  !isClosedByName(client, "read", topic)
+export const mayRead = (client: Client, topic: Topic): boolean => mayReadTopic(client.permissions, topic)
 
 /** The offsets of its partitions and of groups in them: what a monitor of lag needs. */
 export const maySeeOffsets = (client: Client, topic: Topic): boolean =>
   describeRuling(client, topic.name) ?? mayRead(client, topic)
 
 /** For a bound topic this is only the first question: see `mayPublish`. */
-export const mayWrite = (client: Client, topic: Topic): boolean =>
-  (topic.mqttFilter !== undefined || client.permissions.publish(topic.name, false)) &&
-  !isStreamDenied(client, "publish", topic) &&
-  !isClosedByName(client, "write", topic)
+export const mayWrite = (client: Client, topic: Topic): boolean => mayWriteTopic(client.permissions, topic)
 
 const plainRules = new PublishRules()
 

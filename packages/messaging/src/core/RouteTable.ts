@@ -24,6 +24,8 @@ export interface PendingTake {
 
 /** Another protocol that stores what it gets itself. */
 export interface MessageTaker {
+  /** Every node has it: it gets a message once, where that enters the cluster, and needs no hold at a start. */
+  readonly isOnEveryNode?: boolean
   /** Called inside `publish`; `pending.done` must follow, where one is given, once the message is as durable as it will be. */
   take(message: Message, pending: PendingTake | undefined): void
 }
@@ -83,7 +85,7 @@ export const receivedRoute = (route: Route): Route =>
   (route.received ??= {
     ...route,
     groups: none,
-    streams: route.streams.filter(({ taker }) => taker !== undefined),
+    streams: route.streams.filter(({ taker }) => taker !== undefined && taker.isOnEveryNode !== true),
     peers: undefined,
     isReceived: true
   })

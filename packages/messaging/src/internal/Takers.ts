@@ -37,14 +37,14 @@ export class Takers {
 
   give(taker: MessageTaker, message: Message, pending: PendingTake | undefined): void {
     const isHeld = this.holder !== undefined && taker !== this.holder && !message.topic.startsWith("$")
-    if (isHeld) pending?.done(undefined)
+    if (isHeld && taker.isOnEveryNode !== true) pending?.done(undefined)
     else taker.take(message, pending)
   }
 
-  giveAll(message: Message, pending: PendingTake | undefined): void {
+  giveAll(message: Message, pending: PendingTake | undefined, wasHeld = false): void {
     const all = pending && new AllTaken(pending)
     for (const { taker } of this.routes.route(message.topic).streams) {
-      if (taker === undefined) continue
+      if (taker === undefined || (wasHeld && taker.isOnEveryNode === true)) continue
       if (all !== undefined) all.openCount++
       this.give(taker, message, all)
     }
@@ -60,7 +60,7 @@ export class Takers {
     return () => {
       this.routes.unbindStream(binding)
       this.holder = undefined
-      for (const [message, pending] of held.splice(0)) this.giveAll(message, pending)
+      for (const [message, pending] of held.splice(0)) this.giveAll(message, pending, true)
     }
   }
 }

@@ -1,0 +1,24 @@
+/**
+ * Who may read and write a stored topic: the same for Kafka clients, rules and connectors.
+ */
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Permissions } from "@effectmq/security/Authorizer"
+
+const isClosedByName = (permissions: Permissions, operation: "read" | "write", { mqttFilter, name }: Topic): boolean =>
+  mqttFilter !== undefined && permissions.operation?.(operation, name) === false
+
+const isStreamDenied = (permissions: Permissions, action: "publish" | "subscribe", topic: Topic): boolean => {
+  const queue = streamOfTopic(topic)
+  return queue !== undefined && permissions.deniesName?.(action, queue) === true
+}
+
+export const mayReadTopic = (permissions: Permissions, topic: Topic): boolean =>
+  permissions.subscribe(topic.mqttFilter ?? topic.name) &&
+  !isStreamDenied(permissions, "subscribe", topic) &&
+  !isClosedByName(permissions, "read", topic)
+
+/** In a bound topic, each record also needs the right to publish to its MQTT topic. */
+export const mayWriteTopic = (permissions: Permissions, topic: Topic): boolean =>
+  (topic.mqttFilter !== undefined || permissions.publish(topic.name, false)) &&
+  !isStreamDenied(permissions, "publish", topic) &&
+  !isClosedByName(permissions, "write", topic)
