@@ -11,6 +11,7 @@ import * as Layer from "effect/Layer"
 import * as AmqpServer from "./AmqpServer.js"
 import { amqpAdmin } from "./admin/amqpAdmin.js"
 import { amqpOptions } from "./internal/AmqpSettings.js"
+import { offerExchanges } from "./internal/BrokerExchanges.js"
 import * as MetadataDefinitions from "./MetadataDefinitions.js"
 import * as Queues from "./Queues.js"
 
@@ -37,6 +38,7 @@ export const protocol = define({
         Layer.build
       )
       const server = Context.get(context, AmqpServer.AmqpServer)
+      yield* offerExchanges(server)
       return { context, listeners: server.listeners, admin: amqpAdmin(server) }
     })
 })

@@ -84,8 +84,6 @@ export interface Exchanges {
   consume(tenant: string, queue: string, consumer: QueueConsumer): () => void
   /** Creates a durable queue unless there is one of that name. */
   declare(tenant: string, queue: string, done: PublishDone): void
-  /** The properties for other protocols. */
-  headersOf(properties: AmqpProperties): ReadonlyArray<RecordHeader>
 }
 
 export interface BrokerPublisherService {

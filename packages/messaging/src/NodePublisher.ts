@@ -52,10 +52,24 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
   if (payload.length > payloadBytesMax) return done({ code: "invalid", reason: "the message is too large" })
   const properties = headers.length === 0 ? undefined : propertiesOfHeaders(headers, payload)
   const qos = isDurable ? 1 : 0
-  let message = new Message(topic, payload, 0, payload.length, qos, retain, properties, space.time.nowMs(), 0, clientId, undefined)
+  let message = new Message(
+    topic,
+    payload,
+    0,
+    payload.length,
+    qos,
+    retain,
+    properties,
+    space.time.nowMs(),
+    0,
+    clientId,
+    undefined
+  )
   if (pipeline.isActive && sender.skipsInterceptors !== true) {
     const draft = new TopicDraft(message, { judge, sizeBytesMax: payloadBytesMax })
-    const refused = pipeline.intercept({ tenant, protocol: "mqtt", cause: "publish", destination: topic, clientId, user }, [draft])
+    const refused = pipeline.intercept({ tenant, protocol: "mqtt", cause: "publish", destination: topic, clientId, user }, [
+      draft
+    ])
     if (refused !== undefined) return done(failureOf(refused))
     message = draft.result()
   }

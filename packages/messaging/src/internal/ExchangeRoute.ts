@@ -47,7 +47,9 @@ export const makeExchangeRoute = (local: () => Exchanges | undefined, authorizer
     }
     if (transport === undefined) return here
     const questions = yield* NodeQuestions.make(transport, "exchanges/1", (word, _, answer) => {
-      const [from, isLimited, destination, content] = readMsgpack(new ByteReader(Buffer.from(word as string, "base64"))) as Forwarded
+      const [from, isLimited, destination, content] = readMsgpack(
+        new ByteReader(Buffer.from(word as string, "base64"))
+      ) as Forwarded
       const sender = { ...from, permissions: isLimited ? permissionsOf(authorizer, from) : undefined }
       here(sender, destination, { ...content, payload: headerBytes(content.payload ?? "") }, (failure) => answer({ failure }))
     })
@@ -57,7 +59,8 @@ export const makeExchangeRoute = (local: () => Exchanges | undefined, authorizer
       if (home?.rpcAddress === undefined || home.nodeId === transport.nodeId) return here(sender, destination, content, done)
       const { permissions, ...from } = sender
       const word = encode([from, permissions !== undefined, destination, content])
-      if (word.length > payloadBytesMax * 1.5) return done({ code: "invalid", reason: "the message is too large for another node" })
+      if (word.length > payloadBytesMax * 1.5)
+        return done({ code: "invalid", reason: "the message is too large for another node" })
       const silent = unavailable(`node ${home.nodeId}, which has the virtual host, does not answer`)
       let isOpen = true
       const finish = (failure: PublishFailure | undefined) => {

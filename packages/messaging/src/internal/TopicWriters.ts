@@ -10,7 +10,14 @@ import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { type Content, type PublishDone, type PublishFailure, payloadBytesMax, type Sender, unavailable } from "../BrokerPublisher.js"
+import {
+  type Content,
+  type PublishDone,
+  type PublishFailure,
+  payloadBytesMax,
+  type Sender,
+  unavailable
+} from "../BrokerPublisher.js"
 import { keyPartition } from "../core/keyPartition.js"
 import type { PublishRules } from "../core/PublishRules.js"
 import { streamTopicOf } from "../core/StreamTopic.js"
