@@ -52,7 +52,9 @@ export const currentTraceparent: Effect.Effect<string | undefined> = Effect.map(
 export const tracedAnswer = <A extends { readonly status: number }>(
   answer: Effect.Effect<A>,
   traceparent: string | undefined
-) => {
+): Effect.Effect<A> => {
   const parent = parseTraceparent(traceparent)
-  return parent === undefined ? answer : traced(answer, "forwarded admin call", { kind: "server", parent, outcome })
+  return parent === undefined
+    ? answer
+    : traced<A, never, never>(answer, "forwarded admin call", { kind: "server", parent, outcome })
 }

@@ -4,26 +4,22 @@
  * Invariant: a watch that is not polled ends by itself, so a node that dies leaves nothing behind on the others.
  */
 import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
-import * as NodeQuestions from "@effectmq/network/NodeQuestions"
-import type { NodeTarget } from "@effectmq/network/NodeTransport"
+import * as NodeRpc from "@effectmq/network/NodeRpc"
+import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
+import { type NodeTarget, NodeTransport } from "@effectmq/network/NodeTransport"
+import { type PollTrace, TraceRpcs, traceChannel } from "@effectmq/schemas/rpc/AdminRpcs"
 import { PacketTraces, type PacketWatch } from "@effectmq/network/PacketTraces"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { ServerSettings } from "./ServerSettings.js"
 
-const channel = "trace/1"
 const leaseMs = 10_000
 const answerMsMax = 2000
 /** On one node. */
 const watchesMax = 16
 
-export interface Poll {
-  /** Unique in the cluster. */
-  readonly watchId: string
-  readonly clientId: string
-  readonly isLast: boolean
-}
+export type Poll = typeof PollTrace.payloadSchema.Type
 
 type Recorded = Awaited<ReturnType<PacketWatch["take"]>>
 
@@ -67,18 +63,19 @@ export const layer = Layer.scoped(
       if (isLast) end(watchId)
       return lease.watch.take()
     }
-    const questions =
+    const handlers = TraceRpcs.toLayer({ PollTrace: (poll) => Effect.promise(async () => (await pollHere(poll)) ?? null) })
+    const peers =
       nodes &&
-      (yield* NodeQuestions.make(nodes.transport, channel, (poll, _, answer) => {
-        void pollHere(poll as Poll).then((recorded) => answer({ recorded }))
-      }))
-    const pollThere = (target: NodeTarget, poll: Poll) =>
-      Effect.async<Recorded | undefined>((resume) =>
-        questions?.ask(target, poll, (answer) => resume(Effect.succeed((answer as NodeRecord | undefined)?.recorded)))
-      ).pipe(
-        Effect.timeout(answerMsMax),
-        Effect.orElseSucceed(() => undefined)
-      )
+      (yield* NodeRpc.serve(TraceRpcs, traceChannel).pipe(
+        Effect.provide(handlers),
+        Effect.zipRight(NodeRpcPeers.peers(TraceRpcs, traceChannel, { callTimeoutMs: answerMsMax })),
+        Effect.provideService(NodeTransport, nodes.transport)
+      ))
+    const pollThere = (target: NodeTarget, poll: Poll): Effect.Effect<Recorded | undefined> =>
+      Effect.match(peers?.at(target).PollTrace(poll) ?? Effect.succeed(null), {
+        onSuccess: (recorded) => recorded ?? undefined,
+        onFailure: () => undefined
+      })
 
     return {
       poll: (poll) =>

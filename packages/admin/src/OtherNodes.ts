@@ -11,7 +11,7 @@
  * | what has a home, such as a virtual host | the node that has it; a large import is done here, through the metadata |
  * | a protocol's resource, on a node without protocols | a broker, which goes by this table |
  *
- * Nodes ask each other by `admin/1`; who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
+ * Who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
  */
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
@@ -20,7 +20,6 @@ import { stateOf } from "@effectmq/cluster/GroupControl"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
 import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
-import * as NodeQuestions from "@effectmq/network/NodeQuestions"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -30,37 +29,17 @@ import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { faultOf, NodeState } from "./NodeState.js"
 import { processStep } from "./ProcessLayout.js"
-import { AdminCaller, type AdminCallerService, administrator } from "./AdminCaller.js"
+import { AdminCaller, administrator } from "./AdminCaller.js"
 import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
+import { type Answered, type Asked, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, mergedLists } from "./ListOrder.js"
 import type { Resources } from "./Protocol.js"
 import type { Routes } from "./Routes.js"
-
-const channel = "admin/1"
-
-interface Asked {
-  readonly method: string
-  readonly url: string
-  readonly body: string
-  /** Whose role holds on the node that answers; absent: a node asks for itself. */
-  readonly caller?: AdminCallerService
-  readonly traceparent?: string | undefined
-  /** To be answered for the whole cluster. */
-  readonly isForwarded?: boolean
-}
-
-interface Answered {
-  readonly status: number
-  readonly body: string
-  /** Of `staleHeader`. */
-  readonly stale?: string | undefined
-}
 
 type App<R> = HttpApp.Default<AdminError | RouteNotFound, R>
 type Api = App<HttpServerRequest.HttpServerRequest>
@@ -71,8 +50,6 @@ const answerMsMax = 10_000
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
 const progressMsMax = 2_000
-
-const importMsMax = 600_000
 
 /** What this node itself answers, refusals included. */
 const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked): Effect.Effect<Answered> => {
@@ -161,28 +138,20 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
     const served = new Set(Object.keys(routes).map(resourceOf))
     const state = Option.getOrUndefined(yield* Effect.serviceOption(NodeState))
     const exporter = Option.getOrUndefined(yield* Effect.serviceOption(MetricsExporter))
-    const run = Runtime.runFork(yield* Effect.runtime<never>())
     const metrics = Effect.map(exporter?.scrape() ?? Effect.succeed(""), (body): Answered => ({ status: 200, body }))
     // Until the routing below exists.
     let ofCluster = app
-    const questions = yield* NodeQuestions.make(nodes.transport, channel, (asked, _, answer) => {
-      const { isForwarded, traceparent, url } = asked as Asked
-      if (url === "/fault") return answer({ status: 200, body: (state && faultOf(state)) ?? "" })
-      run(
-        Effect.map(
-          url === "/metrics"
-            ? metrics
-            : tracedAnswer(answerOf(isForwarded === true && resources.length > 0 ? ofCluster : app, asked as Asked), traceparent),
-          answer
-        )
-      )
+    const send = yield* nodeRequests(nodes, (asked) => {
+      const { isForwarded, traceparent, url } = asked
+      if (url === "/fault") return Effect.succeed({ status: 200, body: (state && faultOf(state)) ?? "" })
+      if (url === "/metrics") return metrics
+      return tracedAnswer(answerOf(isForwarded === true && resources.length > 0 ? ofCluster : app, asked), traceparent)
     })
     const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> =>
-      Effect.flatMap(currentTraceparent, (traceparent) =>
-        Effect.async<Answered | undefined>((resume) =>
-          questions.ask(target, { ...asked, traceparent }, (answer) => resume(Effect.succeed(answer as Answered | undefined)))
-        )
-      ).pipe(Effect.timeoutOption(waitMsMax), Effect.map(Option.getOrUndefined))
+      Effect.flatMap(currentTraceparent, (traceparent) => send(target, { ...asked, traceparent })).pipe(
+        Effect.timeoutOption(waitMsMax),
+        Effect.map(Option.getOrUndefined)
+      )
     const others = () => nodes.alive().filter(({ nodeId }) => nodeId !== nodes.transport.nodeId)
 
     if (state !== undefined && nodes.transport.nodeId < processStep) {

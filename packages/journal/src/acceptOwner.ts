@@ -24,6 +24,8 @@ class RemoteOwner implements ReplicaWriter {
   private isFollowing = false
   private copyBeganMs = 0
   private reported = ""
+  /** Entries get their credit when they are synced. */
+  readonly unsynced: Array<{ readonly index: number; readonly release: () => void }> = []
 
   constructor(
     readonly epoch: number,
@@ -35,6 +37,7 @@ class RemoteOwner implements ReplicaWriter {
   progressed(): void {
     if (!this.isFollowing) return
     const { fault, isWhole, synced: index } = this.replica
+    while (this.unsynced[0] !== undefined && this.unsynced[0].index <= index) this.unsynced.shift()?.release()
     const canOwn = fault === undefined && this.canOwn()
     const report = `${index} ${isWhole} ${canOwn}`
     if (report !== this.reported) this.link.send({ is: "synced", index, isWhole, canOwn })
@@ -97,6 +100,8 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
   const link: Link = new MessageLink(
     nodeLink,
     (message) => {
+      const index = Buffer.isBuffer(message) ? entryIndex(message) : 0
+      if (index > 0) owner?.unsynced.push({ index, release: link.stream.hold() })
       turns = turns.then(() => (link.isClosed ? undefined : (owner?.take(message) ?? greet(message)))).catch(failed)
     },
     () => owner?.replica.leave(owner)

@@ -6,6 +6,7 @@ import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type NodeTarget, NodeTransport, type NodeTransportService } from "@effectmq/network/NodeTransport"
+import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -18,6 +19,8 @@ export interface BrokerNodes {
   lost(): ReadonlyArray<number>
   /** The node that looks after a name: the same one on all nodes that see the same others. */
   keeperOf(name: string): NodeTarget
+  /** It runs a release that knows only the channels of 0.5. */
+  isLegacy?(nodeId: number): boolean
   /** Somebody has come or gone, or is back. Returns how to stop. */
   onChange(listener: () => void): () => void
 }
@@ -50,21 +53,27 @@ export const keeperAmong = <Node extends { readonly nodeId: number }>(nodes: Rea
 /** A node or a shard group, as others call it. */
 export interface Peer extends NodeTarget {
   readonly isLost: boolean
+  /** It runs a release that knows only the channels of 0.5. */
+  readonly isLegacy?: boolean
 }
 
+export const isLegacyNode = (node: NodeState | undefined): boolean =>
+  node !== undefined && !isAtLeast(node.version, shardGroupsSince)
+
 const nodesOf = ({ nodesById }: Image): ReadonlyArray<Peer> =>
-  [...nodesById.values()]
-    .filter(takesPart)
-    .flatMap(({ fencedAtMs, nodeId, rpcAddress: address }) =>
-      address === undefined ? [] : [{ nodeId, address, isLost: fencedAtMs !== undefined }]
-    )
+  [...nodesById.values()].filter(takesPart).flatMap((node) => {
+    const { fencedAtMs, nodeId, rpcAddress: address } = node
+    return address === undefined ? [] : [{ nodeId, address, isLost: fencedAtMs !== undefined, isLegacy: isLegacyNode(node) }]
+  })
 
 /** The groups, under their own numbers and at the addresses of their owners. */
 export const groupPeersOf = (image: Image, groups = groupsOf(image)): ReadonlyArray<Peer> =>
   groups.flatMap((group) => {
     const owner = ownerNodeOf(image, group.groupId)
     if (isImplicit(group) && (owner?.rpcAddress === undefined || !takesPart(owner))) return []
-    return [{ nodeId: group.groupId, address: owner?.rpcAddress ?? "", isLost: isOffline(image, group) }]
+    return [
+      { nodeId: group.groupId, address: owner?.rpcAddress ?? "", isLost: isOffline(image, group), isLegacy: isLegacyNode(owner) }
+    ]
   })
 
 const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<BrokerNodes | undefined> =>
@@ -78,7 +87,8 @@ const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<B
       return {
         image,
         alive: [own, ...others.filter(({ isLost }) => !isLost)],
-        lost: others.flatMap(({ isLost, nodeId }) => (isLost ? [nodeId] : []))
+        lost: others.flatMap(({ isLost, nodeId }) => (isLost ? [nodeId] : [])),
+        legacy: others.flatMap(({ isLegacy, nodeId }) => (isLegacy === true ? [nodeId] : []))
       }
     }
     let known = read(metadata.image())
@@ -87,6 +97,7 @@ const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<B
       transport,
       alive: () => now().alive,
       lost: () => now().lost,
+      isLegacy: (nodeId) => now().legacy.includes(nodeId),
       keeperOf: (name) => keeperAmong(now().alive, name),
       onChange: (listener) =>
         metadata.onChange(({ after, before }) => {

@@ -1,6 +1,6 @@
 /**
- * Small questions between nodes, thousands a second: JSON in frames on a channel of their own, answered one by one and in any order.
- * What comes in one turn of the event loop leaves in one write. For calls with types and errors see `NodeRpc`.
+ * How nodes of release 0.5 ask each other: JSON in frames on a channel of their own, answered in any order. The broker uses it only with such
+ * nodes, during a rolling upgrade. New code uses `NodeRpc`.
  *
  * Invariants
  * - Every question ends in one call of `done`: with an answer, or with undefined where the other node is not reached, has ended the link or

@@ -1,22 +1,31 @@
 /**
- * Brief calls between nodes: calls of an RPC group that answer nothing and whose handlers are done at once, as where messages are handed
- * over. On the wire they are the calls of `NodeRpc`, and each side may be either; here they cost a tenth, since no call has a fiber.
+ * The calls of an RPC group by callbacks, for those that are made thousands of times a second. They have no errors of their own and cannot be
+ * interrupted. On the wire they are the calls of `NodeRpc`, and each side may be either; here they cost a tenth, since no call has a fiber.
  */
 import type * as Rpc from "@effect/rpc/Rpc"
 import type * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Schema from "effect/Schema"
 import type { Scope } from "effect/Scope"
 import { makeBriefCaller } from "./internal/BriefCaller.js"
-import { type BriefCallerNode, hostBriefCalls } from "./internal/BriefHost.js"
-import type { NodeCallFailed } from "./NodeCallFailed.js"
+import { type BriefCall, type BriefCallerNode, hostBriefCalls } from "./internal/BriefHost.js"
+import { clientsByNode, type NodeClients } from "./internal/clientsByNode.js"
+import { NodeCallFailed } from "./NodeCallFailed.js"
 import type { NodeRpcClientOptions, NodeRpcServerOptions } from "./NodeRpc.js"
 import { NodeTransport, type NodeTarget } from "./NodeTransport.js"
 
 export type { BriefCallerNode } from "./internal/BriefHost.js"
 
+type Named<Rpcs extends Rpc.Any, Tag> = Extract<Rpcs, { readonly _tag: Tag }>
+
+/** The handler of a call that has a result calls `answer` once, at once or later. */
 export type BriefHandlers<Rpcs extends Rpc.Any> = {
-  readonly [Tag in Rpcs["_tag"]]: (payload: Rpc.Payload<Extract<Rpcs, { readonly _tag: Tag }>>, caller: BriefCallerNode) => void
+  readonly [Tag in Rpcs["_tag"]]: (
+    payload: Rpc.Payload<Named<Rpcs, Tag>>,
+    caller: BriefCallerNode,
+    answer: (result: Rpc.Success<Named<Rpcs, Tag>>) => void
+  ) => void
 }
 
 /** Carries out the calls of a group until the scope closes; the handlers are all that the channel answers to. */
@@ -29,7 +38,7 @@ export const serve = <Rpcs extends Rpc.Any>(
   Effect.flatMap(NodeTransport, (transport) => {
     const calls = Array.from(group.requests.values(), (rpc) => ({
       rpc: rpc as unknown as Rpc.AnyWithProps,
-      handler: (handlers as Record<string, unknown>)[rpc._tag] as (payload: unknown, caller: BriefCallerNode) => void
+      handler: (handlers as Record<string, unknown>)[rpc._tag] as BriefCall["handler"]
     }))
     return hostBriefCalls(transport, calls, channel, callsMax)
   })
@@ -42,8 +51,8 @@ export interface BriefClientOptions extends NodeRpcClientOptions {
 /** Makes a call; `answer` is called once, perhaps at once: undefined where it was carried out. */
 export type BriefClient<Rpcs extends Rpc.Any> = <Tag extends Rpcs["_tag"]>(
   tag: Tag,
-  payload: Rpc.Payload<Extract<Rpcs, { readonly _tag: Tag }>>,
-  answer: (failure: NodeCallFailed | undefined) => void
+  payload: Rpc.Payload<Named<Rpcs, Tag>>,
+  answer: (failure: NodeCallFailed | undefined, result?: Rpc.Success<Named<Rpcs, Tag>>) => void
 ) => void
 
 /** Calls one node, until the scope closes; otherwise as `NodeRpc.client`. */
@@ -56,10 +65,21 @@ export const client = <Rpcs extends Rpc.Any>(
   Effect.gen(function* () {
     const options = { channel, target, backOffMs, backOffMsMax, callTimeoutMs, callsMax, address }
     const call = yield* makeBriefCaller(yield* NodeTransport, options)
-    const encodeByTag = new Map<string, (payload: unknown) => unknown>()
-    for (const rpc of group.requests.values()) {
-      const { payloadSchema } = rpc as unknown as Rpc.AnyWithProps
-      encodeByTag.set(rpc._tag, Schema.encodeSync(payloadSchema as Schema.Schema<unknown, unknown>))
+    return (tag, payload, answer) => {
+      const { payloadSchema, successSchema } = group.requests.get(tag) as unknown as Rpc.AnyWithProps
+      call(tag, Schema.encodeSync(payloadSchema as Schema.Schema<unknown, unknown>)(payload), (failure, encoded) => {
+        if (failure !== undefined) return answer(failure)
+        const result = Schema.decodeUnknownEither(successSchema as unknown as Schema.Schema<never, unknown>)(encoded)
+        if (Either.isRight(result)) return answer(undefined, result.right)
+        answer(new NodeCallFailed({ nodeId: target.nodeId, reason: "refused", message: `the answer to ${tag} cannot be read` }))
+      })
     }
-    return (tag, payload, answer) => call(tag, encodeByTag.get(tag)?.(payload), answer)
   })
+
+/** A client for each node, as `NodeRpcPeers.peers`. */
+export const peers = <Rpcs extends Rpc.Any>(
+  group: RpcGroup.RpcGroup<Rpcs>,
+  channel: string,
+  options: BriefClientOptions = {}
+): Effect.Effect<NodeClients<BriefClient<Rpcs>>, never, Scope | NodeTransport> =>
+  clientsByNode((target) => client(group, channel, target, options))

@@ -92,6 +92,28 @@ const suite = (name: string, makeNode: MakeNode) =>
       })
     )
 
+    it.scopedLive("have results, which may come later and in any order, for callers of either kind", () =>
+      Effect.gen(function* () {
+        const Sums = RpcGroup.make(Rpc.make("Double", { payload: { number: Schema.Int }, success: Schema.NumberFromString }))
+        const { one, target, two } = yield* pair()
+        const waiting: Array<() => void> = []
+        yield* at(two)(
+          NodeRpcBrief.serve(Sums, "sums/1", {
+            Double: ({ number }, _, answer) => {
+              if (waiting.unshift(() => answer(2 * number)) === 3) for (const go of waiting) go()
+            }
+          })
+        )
+        const brief = yield* at(one)(NodeRpcBrief.peers(Sums, "sums/1"))
+        const full = yield* at(one)(NodeRpc.client(Sums, "sums/1", target))
+        const briefly = (number: number) =>
+          Effect.async<number | undefined>((resume) =>
+            brief.at(target)("Double", { number }, (_, result) => resume(Effect.succeed(result)))
+          )
+        expect(yield* Effect.all([briefly(1), briefly(2), full.Double({ number: 3 })], { concurrency: 3 })).toEqual([2, 4, 6])
+      })
+    )
+
     it.scopedLive("say where the caller is, on each link once", () =>
       Effect.gen(function* () {
         const { client, noted, one, target, two } = yield* pair({ address: "me:1" })
@@ -363,7 +385,7 @@ describe("brief calls over a link that is told what to do", () => {
 
   it.scopedLive("that were given up while they waited are not sent", () =>
     Effect.gen(function* () {
-      const told = yield* toldClient({ callTimeoutMs: 10 })
+      const told = yield* toldClient({ callTimeoutMs: 400 })
       told.send("first", 0)
       yield* until(told.isConnecting)
       told.open()

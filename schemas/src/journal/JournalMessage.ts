@@ -1,5 +1,5 @@
 /**
- * What an owner and a replica send each other on the channel `journal/1`. The owner connects. A message is JSON, or a `JournalEntry`.
+ * What an owner and a replica send each other on the stream `journal/1`. The owner connects. A message is JSON, or a `JournalEntry`.
  *
  *     hello -> position;  then, if the replica's log cannot be continued:  copy -> have;  entries with index 0 -> stored, each;
  *     follow;  entries and commit -> synced

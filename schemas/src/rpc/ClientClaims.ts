@@ -1,69 +1,67 @@
 /**
- * What nodes ask each other about client ids, on the channel `clients/1`.
+ * What shard groups ask each other about MQTT client ids. Each payload names its call in `is`.
  */
+import * as Rpc from "@effect/rpc/Rpc"
+import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Schema from "effect/Schema"
+
+export const claimsChannel = "clients/2"
+/** To and from release 0.5: the same payloads and results, as `NodeQuestions`. */
 export const clientsChannel = "clients/1"
 
-interface Named {
-  readonly tenant: string
-  readonly clientId: string
-}
+const named = { tenant: Schema.String, clientId: Schema.String }
 
-/** From the node that the client came to, to the keeper of its id. Answered with `Granted`, when nobody else has a claim any more. */
-export interface Claim extends Named {
-  readonly is: "claim"
-  /** The client wants nothing of what was. */
-  readonly isClean: boolean
-}
-
-export interface Granted {
-  /** For `Settled`. */
-  readonly number: number
-  /** The node that has the client's session, or shall have it. */
-  readonly home: number
-  /** A node did not say what it has: sessions are to be compared. */
-  readonly isUncertain: boolean
-}
+/** From the group that the client came to, to the keeper of its id. Answered when nobody else has a claim any more. */
+const Claim = Rpc.make("claim", {
+  payload: { is: Schema.Literal("claim"), ...named, /** The client wants nothing of what was. */ isClean: Schema.Boolean },
+  success: Schema.Struct({
+    /** For `Settled`. */
+    number: Schema.Int,
+    /** The group that has the client's session, or shall have it. */
+    home: Schema.Int,
+    /** A group did not say what it has: sessions are to be compared. */
+    isUncertain: Schema.Boolean
+  })
+})
+export type Claim = typeof Claim.payloadSchema.Type
+export type Granted = typeof Claim.successSchema.Type
 
 /** The client is in, or has gone: the next claim may be looked at. */
-export interface Settled {
-  readonly is: "settled"
-  readonly number: number
-}
+const Settled = Rpc.make("settled", { payload: { is: Schema.Literal("settled"), number: Schema.Int }, success: Schema.Boolean })
+export type Settled = typeof Settled.payloadSchema.Type
+
+/** When somebody was last connected to the session that is left; 0: there is none. */
+const Found = Schema.Struct({ seenAtMs: Schema.Number })
+export type Found = typeof Found.Type
 
 /**
  * From the keeper, to all others. A connection whose session does not outlive it is ended before the answer, and so is all there is where
  * the client wants nothing of it.
  */
-export interface Find extends Named {
-  readonly is: "find"
-  readonly isClean: boolean
-}
+const Find = Rpc.make("find", { payload: { is: Schema.Literal("find"), ...named, isClean: Schema.Boolean }, success: Found })
+export type Find = typeof Find.payloadSchema.Type
 
-export interface Found {
-  /** When somebody was last connected to the session that is left; 0: there is none. */
-  readonly seenAtMs: number
-}
+/** From the keeper, to the group that the client came to. */
+const Look = Rpc.make("look", { payload: { is: Schema.Literal("look"), ...named }, success: Found })
+export type Look = typeof Look.payloadSchema.Type
 
-/** From the keeper, to the node that the client came to; answered with `Found`. */
-export interface Look extends Named {
-  readonly is: "look"
-}
+/** Another group has a newer session. */
+const Drop = Rpc.make("drop", { payload: { is: Schema.Literal("drop"), ...named }, success: Schema.Boolean })
+export type Drop = typeof Drop.payloadSchema.Type
 
-/** Another node has a newer session. */
-export interface Drop extends Named {
-  readonly is: "drop"
-}
-
-/** From a node that was away: what it has. Of each client the session that was used last stays. */
-export interface Compare {
-  readonly is: "compare"
-  readonly tenant: string
-  readonly sessions: ReadonlyArray<readonly [clientId: string, seenAtMs: number]>
-}
-
-export interface Compared {
+/** From a group that was away: its client ids, with when each was last seen. Of each client the session that was used last stays. */
+const Compare = Rpc.make("compare", {
+  payload: {
+    is: Schema.Literal("compare"),
+    tenant: Schema.String,
+    sessions: Schema.Array(Schema.Tuple(Schema.String, Schema.Number))
+  },
   /** Clients with a newer session at who answers. */
-  readonly older: ReadonlyArray<string>
-}
+  success: Schema.Struct({ older: Schema.Array(Schema.String) })
+})
+export type Compare = typeof Compare.payloadSchema.Type
+export type Compared = typeof Compare.successSchema.Type
 
 export type ClaimWord = Claim | Settled | Find | Look | Drop | Compare
+
+export class ClaimRpcs extends RpcGroup.make(Claim, Settled, Find, Look, Drop, Compare) {}

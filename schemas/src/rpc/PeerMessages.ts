@@ -1,5 +1,5 @@
 /**
- * What goes over a link of the channel `broker/1`. Who connects publishes on it, and is told what the other's subscribers want.
+ * The messages of the stream `broker/2`. Who connects publishes on it, and is told what the other's subscribers want.
  *
  * | first byte | the frame is |
  * | --- | --- |
@@ -7,6 +7,8 @@
  * | 0 | a record batch of messages. Producer id: the tenant, by its place in what the caller said of tenants. Base sequence: the source of the caller's log that they stand in; -1: they do not, and their offsets are numbers of this link's caller; -2: they are changes of its retained messages |
  * | 1 | the offsets of the records of the next batch, where they have gaps |
  */
+export const brokerStreamChannel = "broker/2"
+/** To and from release 0.5: the same messages, each as a plain frame. */
 export const brokerChannel = "broker/1"
 
 export type RouteChange = readonly [filter: string, kinds: number]

@@ -7,13 +7,13 @@ import * as Layer from "effect/Layer"
 
 /** By channel: what the frame of each moment looks like. */
 const patterns: Readonly<Record<string, Readonly<Record<string, RegExp>>>> = {
-  "broker/1": { forwarded: /^[^{]/, acknowledged: /"is":"acks"/, routed: /"is":"routes"/, confirmed: /"is":"confirmed"/ },
-  "clients/1": {
-    claimed: /"is":"claim"/,
-    asked: /"is":"find"/,
-    found: /"seenAtMs"/,
-    granted: /"home"/,
-    settled: /"is":"settled"/
+  "broker/2": { forwarded: /^[^{\xff]/, acknowledged: /"is":"acks"/, routed: /"is":"routes"/, confirmed: /"is":"confirmed"/ },
+  "clients/2": {
+    claimed: /tag.claim/,
+    asked: /tag.find/,
+    found: /seenAtMs/,
+    granted: /home/,
+    settled: /tag.settled/
   }
 }
 
@@ -31,7 +31,7 @@ export const watchedTransport = (
       if (byMoment === undefined) return handler
       return {
         onFrame: (frame) => {
-          const text = Buffer.from(frame.subarray(0, 64)).toString("latin1")
+          const text = Buffer.from(frame.subarray(0, 96)).toString("latin1")
           for (const [moment, pattern] of Object.entries(byMoment)) if (pattern.test(text)) tell(moment, link.peerNodeId)
           handler.onFrame(frame)
         },

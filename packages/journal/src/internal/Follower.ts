@@ -1,5 +1,5 @@
 /**
- * Another replica, as the owner sees it: keeps a link to it, brings it up to date, and streams entries within a window of credit.
+ * Another replica, as the owner sees it: keeps a link to it, brings it up to date, and sends entries as the stream's credit allows.
  */
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import type { OwnerMessage, Position, ReplicaMessage, ShardState } from "@effectmq/schemas/journal/JournalMessage"
@@ -27,8 +27,6 @@ export interface FollowerParts {
 type Message = OwnerMessage<ShardOptions>
 type Link = MessageLink<Message, ReplicaMessage>
 
-/** Sent and not synced. */
-const windowBytes = 16 * 1024 * 1024
 const redialMs = 200
 const redialAfterProblemMs = 2_000
 /** Entries are kept for so long after its link has broken. */
@@ -85,7 +83,7 @@ export class Follower {
     const { tail } = this.parts.replica
     if (link === undefined || this.sent === undefined) return
     if (this.sent < tail.base) return link.close("the replica is too far behind for the log")
-    while (this.sent < tail.last && this.needsAfter >= tail.base && tail.bytesBetween(this.needsAfter, this.sent) < windowBytes) {
+    while (this.sent < tail.last && this.needsAfter >= tail.base && !link.stream.saturated) {
       link.send((tail.at(++this.sent) as TailEntry).bytes)
     }
   }
@@ -114,7 +112,8 @@ export class Follower {
       (made = new MessageLink(
         link,
         (message) => this.received(message as ReplicaMessage),
-        () => this.unlinked()
+        () => this.unlinked(),
+        () => this.sendEntries()
       ))
     this.parts.connect(this.nodeId, accept).then(
       () => this.lead(made as Link),

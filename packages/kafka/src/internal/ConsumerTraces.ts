@@ -10,7 +10,9 @@ import { ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { traceparentName } from "@effectmq/metrics/core/Traceparent"
 import { Spans, type SpansService } from "@effectmq/metrics/Spans"
-import * as NodeQuestions from "@effectmq/network/NodeQuestions"
+import * as NodeRpcBrief from "@effectmq/network/NodeRpcBrief"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { KafkaTraceRpcs, kafkaTraceChannel } from "@effectmq/schemas/rpc/KafkaTraceRpcs"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { batchBaseOffset, batchCompression } from "@effectmq/schemas/record/RecordBatch"
 import { unpackedInlineBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
@@ -18,7 +20,6 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { RecordDraft, type RecordGuard } from "./RecordDraft.js"
 
-const channel = "kafka-traces/1"
 /** Deliveries that wait for a commit; beyond it those of the consumer that has waited longest are forgotten. */
 const waitingMax = 10_000
 /** What one fetch unpacks to look for sampled records, and how many it traces. */
@@ -129,16 +130,18 @@ export const makeConsumerTraces = Effect.gen(function* () {
   const [nodes, groups] = [yield* brokerNodes, yield* brokerGroups]
   const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
   if (nodes === undefined || groups === undefined || metadata === undefined) return traces
-  const questions = yield* NodeQuestions.make(nodes.transport, channel, (commit, _, answer) => {
-    traces.acknowledge(commit as Commit)
-    answer(true)
-  })
+  const peers = yield* NodeRpcBrief.serve(KafkaTraceRpcs, kafkaTraceChannel, {
+    Committed: (commit) => traces.acknowledge(commit)
+  }).pipe(
+    Effect.zipRight(NodeRpcBrief.peers(KafkaTraceRpcs, kafkaTraceChannel)),
+    Effect.provideService(NodeTransport, nodes.transport)
+  )
   traces.tellLeader = (commit) => {
     const image = metadata.image()
     const topic = topicOf(image, commit.tenant, commit.topic)
     const groupId = topic && ownerOf(image, topic, commit.partition)
     const leader = groupId === undefined ? undefined : groups.ownerOf(groupId)
-    if (leader !== undefined) questions.ask(leader, commit, () => {})
+    if (leader !== undefined) peers.at(leader)("Committed", commit, () => {})
     return leader !== undefined
   }
   return traces

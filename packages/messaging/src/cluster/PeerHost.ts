@@ -35,7 +35,9 @@ export class PeerHost implements NodeLinkHandler {
   constructor(
     private readonly link: NodeLink,
     private readonly node: PeerNode,
-    private readonly peers: Peers
+    private readonly peers: Peers,
+    /** `NodeStream.hold`; a link of release 0.5 has none. */
+    private readonly hold?: () => () => void
   ) {}
 
   onFrame(frame: Uint8Array): void {
@@ -153,7 +155,10 @@ export class PeerHost implements NodeLinkHandler {
     }
     const source = batchSource(batch)
     node.counters.received += batchRecordCount(batch)
+    // The tenant may still have to be opened.
+    const release = this.hold?.()
     peers.withTenant(tenant.name, ({ space }) => {
+      release?.()
       if (isRetained(source)) space.retained.merge(batch)
       else if (source < 0) node.inbox.receive(space, batch)
       else node.inbox.receiveStored(space, tenant.log, source, batch, offsets)

@@ -3,6 +3,8 @@
  */
 import { haveGroupsChanged } from "@effectmq/metadata/core/Groups"
 import { groupPeersOf } from "../BrokerNodes.js"
+import { streamed } from "@effectmq/network/NodeStream"
+import { brokerChannel, brokerStreamChannel } from "@effectmq/schemas/rpc/PeerMessages"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { NodeLink, NodeLinkHandler, NodeTransportService } from "@effectmq/network/NodeTransport"
@@ -17,7 +19,6 @@ import { PeerCall } from "./PeerCall.js"
 import { PeerHost } from "./PeerHost.js"
 import type { PeerNode } from "./PeerNode.js"
 import { Peers } from "./Peers.js"
-import { brokerChannel } from "./PeerWords.js"
 
 export interface PeerLinksParts {
   readonly transport: NodeTransportService
@@ -54,26 +55,35 @@ export const make = (parts: PeerLinksParts): Effect.Effect<Peers, never, Scope> 
     yield* Effect.addFinalizer(() => Effect.sync(() => peers.stop()))
     register(meters, peers)
 
-    yield* transport.accept(brokerChannel, (link) => {
+    const accept = (link: NodeLink, hold?: () => () => void) => {
       const node = peers.node(link.peerNodeId)
       if (node === undefined || node.isFenced) return refused(link)
       node.host?.close("the other node has a newer link")
-      const host = new PeerHost(link, node, peers)
+      const host = new PeerHost(link, node, peers, hold)
       node.host = host
       return host
-    })
+    }
+    yield* transport.accept(
+      brokerStreamChannel,
+      streamed((stream) => accept(stream, () => stream.hold()))
+    )
+    yield* transport.accept(brokerChannel, accept)
 
-    const call = (node: PeerNode, address: string) =>
+    const call = (node: PeerNode, address: string, isLegacy: boolean) =>
       Effect.gen(function* () {
         const closed = yield* Deferred.make<void>()
-        const link = yield* transport.connect({ nodeId: node.nodeId, address }, brokerChannel, (made) => {
+        const greet = (made: NodeLink) => {
           const one: PeerCall = new PeerCall(made, node, peers, () => {
             peers.calls.delete(one)
             Deferred.unsafeDone(closed, Exit.void)
           })
           peers.calls.add(one)
           return one
-        })
+        }
+        const target = { nodeId: node.nodeId, address }
+        const link = yield* isLegacy
+          ? transport.connect(target, brokerChannel, greet)
+          : transport.connect(target, brokerStreamChannel, streamed(greet))
         yield* Effect.onInterrupt(Deferred.await(closed), () => Effect.sync(() => link.close("nobody needs it any more")))
       }).pipe(Effect.ignore, Effect.zipRight(Effect.sleep(retryMs)), Effect.forever)
 
@@ -91,10 +101,10 @@ export const make = (parts: PeerLinksParts): Effect.Effect<Peers, never, Scope> 
       for (const other of others) {
         const node = peers.node(other.nodeId)
         if (other.isLost || node === undefined) continue
-        const { address } = other
-        const key = `${other.nodeId}@${address}`
+        const { address, isLegacy = false } = other
+        const key = `${other.nodeId}@${address} ${isLegacy}`
         wanted.add(key)
-        if (!called.has(key)) run(key, call(node, address))
+        if (!called.has(key)) run(key, call(node, address, isLegacy))
       }
       for (const key of called) if (!wanted.has(key)) runFork(FiberMap.remove(calls, key))
       called = wanted

@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the frames of the channel `broker/1`, which `@effectmq/schemas/rpc/PeerMessages` defines.
+ * Encodes and decodes the messages between brokers, which `@effectmq/schemas/rpc/PeerMessages` defines.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"

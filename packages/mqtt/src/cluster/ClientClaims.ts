@@ -6,12 +6,11 @@
  */
 import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
 import type { Time } from "@effectmq/messaging/Time"
-import * as NodeQuestions from "@effectmq/network/NodeQuestions"
-import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { SessionRegistry } from "../SessionRegistry.js"
-import { type ClaimWord, type Compared, clientsChannel, type Found, type Granted } from "./ClaimWords.js"
+import { type ClaimHandler, claimCalls } from "../internal/claimCalls.js"
+import type { Compared, Found, Granted } from "./ClaimWords.js"
 import { ClientIdKeeper, silentMsMax } from "./ClientIdKeeper.js"
 import { OpenQuestions } from "./OpenQuestions.js"
 
@@ -42,7 +41,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     const own = nodes.transport.nodeId
     const uptimeMs = () => time.uptimeMs?.() ?? time.nowMs()
 
-    const answerTo = (word: ClaimWord, from: number, answer: (word: NodeQuestions.Word) => void): void => {
+    const answerTo: ClaimHandler = (word, from, answer) => {
       switch (word.is) {
         case "claim":
           return keeper.claim(from, word, answer)
@@ -75,10 +74,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         }
       }
     }
-    const questions = yield* NodeQuestions.make(nodes.transport, clientsChannel, (word, from, answer) =>
-      answerTo(word as ClaimWord, from, answer)
-    )
-    const ask = (target: NodeTarget, word: ClaimWord, done: (answer: unknown) => void) => questions.ask(target, word, done)
+    const ask = yield* claimCalls(nodes, answerTo)
     const targetOf = (nodeId: number) => nodes.alive().find((node) => node.nodeId === nodeId)
     const open = new OpenQuestions(time)
     const keeper: ClientIdKeeper = new ClientIdKeeper({

@@ -1,28 +1,11 @@
 /**
- * The frames of `relay/1`, which carries many connections over one link.
- *
- *     kind        1 byte
- *     connection  4 bytes, big endian: a number that who opens it gives, once for each on a link
- *     body        the rest
- *
- * | kind | body | from |
- * | --- | --- | --- |
- * | open | JSON of `RelayOpening` | who has the client |
- * | data | bytes of the connection | both |
- * | credit | 4 bytes: so many more may be sent | both |
- * | close | why, as text: there is nothing more behind it | both |
- * | destroy | why, as text: nothing counts any more | both |
- * | shutdown | nothing: who has the client stops | who has the client |
+ * Encodes and decodes the frames that `@effectmq/schemas/rpc/RelayFrames` defines.
  */
 import { Buffer } from "node:buffer"
+import { RelayKind } from "@effectmq/schemas/rpc/RelayFrames"
 import type { PeerCertificate, TransportKind } from "../Connection.js"
 
-export const relayChannel = "relay/1"
-
-export const RelayKind = { open: 1, data: 2, credit: 3, close: 4, destroy: 5, shutdown: 6 } as const
-
-/** What may be sent before the first credit, in each direction. */
-export const relayWindowBytes = 512 * 1024
+export { RelayKind, relayChannel, relayWindowBytes } from "@effectmq/schemas/rpc/RelayFrames"
 
 const headerBytes = 5
 

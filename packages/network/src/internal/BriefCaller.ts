@@ -30,7 +30,7 @@ export interface BriefCallerOptions {
   readonly address: string | undefined
 }
 
-export type Answer = (failure: NodeCallFailed | undefined) => void
+export type Answer = (failure: NodeCallFailed | undefined, encoded?: unknown) => void
 
 /** Of the encoded payload. */
 export type BriefCaller = (tag: string, payload: unknown, answer: Answer) => void
@@ -65,13 +65,13 @@ export const makeBriefCaller = (
     const failed = (reason: NodeCallFailedReason, message: string) =>
       new NodeCallFailed({ nodeId: target.nodeId, reason, message })
 
-    const finish = (id: string, failure: NodeCallFailed | undefined): void => {
+    const finish = (id: string, failure: NodeCallFailed | undefined, encoded?: unknown): void => {
       const answer = answersById.get(id)
       if (answer === undefined) return
       answersById.delete(id)
       line.delete(id)
       deadlines.end(id)
-      answer(failure)
+      answer(failure, encoded)
     }
 
     const failAll = (failure: NodeCallFailed): void => {
@@ -83,7 +83,7 @@ export const makeBriefCaller = (
       if (message?._tag === "Defect") return failAll(failed("refused", `${where} failed in its calls`))
       if (message?._tag !== "Exit") return connection.current()?.link.close("a frame is no message")
       const { requestId, exit } = message
-      if (exit._tag === "Success") finish(requestId, undefined)
+      if (exit._tag === "Success") finish(requestId, undefined, exit.value)
       else finish(requestId, failed("refused", `${where} did not answer a call: ${defectOf(message)}`))
     }
 

@@ -1,5 +1,5 @@
 /**
- * Carries out brief calls: those whose handlers are done at once. The messages are those of RPC, and who sends them cannot tell the
+ * Carries out brief calls: those whose handlers are plain functions. The messages are those of RPC, and who sends them cannot tell the
  * difference; here a call costs no fiber, it is carried out when its frame comes.
  *
  * Invariants
@@ -7,11 +7,10 @@
  * - A link whose other side sends what is no call, or takes no answers, is ended, and said so.
  * - A call that is not known here, that cannot be read or whose handler throws is answered as failed; it is nobody else's trouble.
  */
-import * as Rpc from "@effect/rpc/Rpc"
+import type * as Rpc from "@effect/rpc/Rpc"
 import type { FromServerEncoded } from "@effect/rpc/RpcMessage"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Exit from "effect/Exit"
 import * as ParseResult from "effect/ParseResult"
 import * as Runtime from "effect/Runtime"
 import * as Schema from "effect/Schema"
@@ -30,30 +29,29 @@ export interface BriefCallerNode {
 
 export interface BriefCall {
   readonly rpc: Rpc.AnyWithProps
-  readonly handler: (payload: unknown, caller: BriefCallerNode) => void
+  readonly handler: (payload: unknown, caller: BriefCallerNode, answer: (result: unknown) => void) => void
 }
 
 const linesAtOnce = 20
 const linesQuietMs = 5_000
 
-/** How a call is carried out: answers the exit as it is sent. */
+/** A call without a result is answered when its handler returns. */
 const carriedOut = ({ rpc, handler }: BriefCall) => {
   const decode = Schema.decodeUnknownEither(rpc.payloadSchema as Schema.Schema<unknown, unknown>)
-  const exitSchema = Rpc.exitSchema(rpc as unknown as Rpc.Any) as unknown as Schema.Schema<Exit.Exit<void>, FromExit>
-  const exit = Schema.encodeSync(exitSchema)(Exit.void)
-  return (requestId: string, payload: unknown, caller: BriefCallerNode): FromServerEncoded => {
+  const encode = Schema.encodeSync(rpc.successSchema as Schema.Schema<unknown, unknown>)
+  const hasResult = rpc.successSchema.ast._tag !== "VoidKeyword"
+  return (requestId: string, payload: unknown, caller: BriefCallerNode, send: (response: FromServerEncoded) => void): void => {
     const read = decode(payload)
-    if (Either.isLeft(read)) return failedExit(requestId, ParseResult.TreeFormatter.formatErrorSync(read.left))
+    if (Either.isLeft(read)) return send(failedExit(requestId, ParseResult.TreeFormatter.formatErrorSync(read.left)))
+    const answer = (result: unknown) => send({ _tag: "Exit", requestId, exit: { _tag: "Success", value: encode(result) } })
     try {
-      handler(read.right, caller)
-      return { _tag: "Exit", requestId, exit }
+      handler(read.right, caller, hasResult ? answer : () => {})
+      if (!hasResult) answer(undefined)
     } catch (error) {
-      return failedExit(requestId, String(error))
+      send(failedExit(requestId, String(error)))
     }
   }
 }
-
-type FromExit = Extract<FromServerEncoded, { readonly _tag: "Exit" }>["exit"]
 
 /** Until the scope closes. */
 export const hostBriefCalls = (
@@ -88,6 +86,7 @@ export const hostBriefCalls = (
       }
 
       const answer = (call: string, response: FromServerEncoded): void => {
+        if (ended) return
         const defect = defectIn(response)
         if (defect !== undefined) warn(link, "a node's call failed", { call, defect })
         const frame = packFrame(response)
@@ -106,14 +105,15 @@ export const hostBriefCalls = (
             return refuse("a frame is no message")
           }
           const { _tag, id, tag, payload } = message
-          // What they are about is answered already.
+          // No call can be interrupted.
           if ((_tag === "Ack" || _tag === "Interrupt") && isId(message["requestId"])) return
           if (_tag !== "Request") return refuse("a frame is no message that is known here")
           if (!isId(id) || typeof tag !== "string") return refuse("a call is not whole")
           const address = addressIn(message)
           if (address !== undefined) caller = { nodeId: link.peerNodeId, address }
           const carryOut = carryOutByTag.get(tag)
-          answer(tag, carryOut === undefined ? unknownCall(id, tag) : carryOut(id, payload, caller))
+          if (carryOut === undefined) answer(tag, unknownCall(id, tag))
+          else carryOut(id, payload, caller, (response) => answer(tag, response))
         },
         onDrain: () => {
           const waited = answers

@@ -1,0 +1,55 @@
+/**
+ * A client for each node, made when it is first asked for, and made anew when its node moves.
+ */
+import * as Effect from "effect/Effect"
+import * as ExecutionStrategy from "effect/ExecutionStrategy"
+import * as Exit from "effect/Exit"
+import * as Runtime from "effect/Runtime"
+import * as Scope from "effect/Scope"
+import type { NodeTarget } from "../NodeTransport.js"
+
+export interface NodeClients<Client> {
+  /** The client of a node; calls under way to where it was before fail. */
+  readonly at: (target: NodeTarget) => Client
+  /** Ends the clients of all other nodes, with the calls under way. */
+  readonly retain: (nodeIds: Iterable<number>) => void
+}
+
+interface Peer<Client> {
+  readonly address: string
+  readonly scope: Scope.CloseableScope
+  readonly client: Client
+}
+
+/** Until the scope closes. `make` must not wait. */
+export const clientsByNode = <Client, R>(
+  make: (target: NodeTarget) => Effect.Effect<Client, never, R>
+): Effect.Effect<NodeClients<Client>, never, Scope.Scope | Exclude<R, Scope.Scope>> =>
+  Effect.gen(function* () {
+    const whole = yield* Effect.scope
+    const runtime = yield* Effect.runtime<Exclude<R, Scope.Scope>>()
+    const runSync = Runtime.runSync(runtime)
+    const runFork = Runtime.runFork(runtime)
+    const peersByNode = new Map<number, Peer<Client>>()
+
+    const end = (nodeId: number, { scope }: Peer<Client>): void => {
+      peersByNode.delete(nodeId)
+      runFork(Scope.close(scope, Exit.void))
+    }
+
+    return {
+      at: (target) => {
+        const known = peersByNode.get(target.nodeId)
+        if (known?.address === target.address) return known.client
+        if (known !== undefined) end(target.nodeId, known)
+        const scope = runSync(Scope.fork(whole, ExecutionStrategy.sequential))
+        const made = runSync(Scope.extend(make(target), scope))
+        peersByNode.set(target.nodeId, { address: target.address, scope, client: made })
+        return made
+      },
+      retain: (nodeIds) => {
+        const kept = new Set(nodeIds)
+        for (const [nodeId, peer] of [...peersByNode]) if (!kept.has(nodeId)) end(nodeId, peer)
+      }
+    }
+  })

@@ -1,0 +1,43 @@
+/**
+ * How a node passes a request to the admin API on to another, and how it watches a client there.
+ */
+import * as Rpc from "@effect/rpc/Rpc"
+import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Schema from "effect/Schema"
+import { TracedPacket } from "../admin/Trace.js"
+
+export const adminChannel = "admin/2"
+/** To and from release 0.5: the same payload and result, as `NodeQuestions`. */
+export const legacyAdminChannel = "admin/1"
+
+export const AdminRequest = Rpc.make("AdminRequest", {
+  payload: {
+    method: Schema.String,
+    url: Schema.String,
+    body: Schema.String,
+    /** The `AdminCaller` whose rights hold on the node that answers; absent: a node asks for itself. */
+    caller: Schema.optional(Schema.parseJson()),
+    traceparent: Schema.optional(Schema.String),
+    /** To be answered for the whole cluster. */
+    isForwarded: Schema.optional(Schema.Boolean)
+  },
+  success: Schema.Struct({
+    status: Schema.Int,
+    body: Schema.String,
+    /** Of `staleHeader`. */ stale: Schema.optional(Schema.String)
+  })
+})
+
+export class AdminRpcs extends RpcGroup.make(AdminRequest) {}
+
+export const traceChannel = "trace/1"
+
+/** Begins or renews a watch, and takes what was recorded since the last poll. null: the node has too many watches. */
+export const PollTrace = Rpc.make("PollTrace", {
+  payload: { /** Unique in the cluster. */ watchId: Schema.String, clientId: Schema.String, isLast: Schema.Boolean },
+  success: Schema.NullOr(
+    Schema.parseJson(Schema.Struct({ packets: Schema.Array(TracedPacket.omit("nodeId")), missed: Schema.Int }))
+  )
+})
+
+export class TraceRpcs extends RpcGroup.make(PollTrace) {}
