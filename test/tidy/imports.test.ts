@@ -12,7 +12,7 @@ const waist = ["cluster", "bytes", "schemas", "messaging", "storage", "network",
 const mayImport: Record<string, ReadonlyArray<string>> = {
   bytes: [],
   schemas: ["bytes"],
-  queues: [],
+  queues: ["bytes", "schemas", "storage", "network"],
   seal: [],
   metrics: ["schemas"],
   storage: ["bytes", "schemas", "metrics"],

@@ -10,6 +10,7 @@ import { type AmqpMessage, framedMessage } from "./AmqpMessage.js"
 import { readProperties, writeProperties } from "./codec/ContentHeader.js"
 import { sharedExchange } from "./exchanges/Route.js"
 import { fromHeaders, toHeaders } from "./internal/PropertyHeaders.js"
+import { as091 } from "./internal/Formats.js"
 
 export { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey }
 
@@ -26,8 +27,8 @@ export const toTopicMessage = (
   if (named === "" || /[+#\u0000]/.test(named) || named.startsWith("$")) return undefined
   const topic = target(named)
   if (topic === undefined) return undefined
-  const { bodyEnd, bodyStart, bytes, expirationMs, persistent, publishedAtMs } = message
-  const given = readProperties(message.properties)
+  const { bodyEnd, bodyStart, bytes, expirationMs, persistent, publishedAtMs, properties: encoded } = as091(message)
+  const given = readProperties(encoded)
   const replyTopic = given.headers?.get(replyTopicHeader)
   const headers = toHeaders(replyTopic?.type === "S" ? { ...given, replyTo: replyTopic.value } : given)
   const properties = headers.length === 0 ? undefined : propertiesOfHeaders(headers, bytes.subarray(bodyStart, bodyEnd))

@@ -27,6 +27,7 @@ import { type ConnectionBudget, budgetOf } from "@effectmq/network/ConnectionBud
 import { Intake, waitsFor } from "../internal/Intake.js"
 import { work, workUnits } from "../internal/Work.js"
 import { traceFrames } from "../internal/packetTrace.js"
+import { as091 } from "../internal/Formats.js"
 
 const reader = new ByteReader()
 const writer = new ByteWriter({ sizeBytes: 4096 })
@@ -230,7 +231,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   deliver(deliver: DeliverWriter, message: AmqpMessage, channelId: number, tag: number, redelivered: boolean): void {
     this.context.counters.delivered++
     deliver.write(this.output, message.exchange, message.routingKey, tag, redelivered)
-    writeContent(this.output, message, channelId, this.frameMax)
+    writeContent(this.output, as091(message), channelId, this.frameMax)
     this.flushSoon()
   }
 
@@ -250,7 +251,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   }
 
   sendContent(channelId: number, message: AmqpMessage): void {
-    writeContent(this.output, message, channelId, this.frameMax)
+    writeContent(this.output, as091(message), channelId, this.frameMax)
   }
 
   /** The confirms of a channel are told at the end of this turn. */

@@ -18,6 +18,7 @@ import { SharedPrefetch } from "../internal/SharedPrefetch.js"
 import { work, workUnits } from "../internal/Work.js"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { ChannelTraces } from "../internal/ChannelTraces.js"
+import { replyTakerOf } from "./replies.js"
 
 /** Deliveries that may wait for their acknowledgement where a client set no prefetch: each costs the broker memory. */
 const unackedMax = 1_000_000
@@ -101,9 +102,12 @@ export class Channel {
   }
 
   /** For what needs the queue's messages now. RabbitMQ answers 404 too while a queue's node is down. */
-  checkAvailable({ fault, name }: Queue): void {
-    if (fault === undefined) return
-    throw new AmqpError("notFound", `the store of queue '${name}' in vhost '${this.host.name}' is down or inaccessible`)
+  checkAvailable(queue: Queue): void {
+    if (queue.fault !== undefined) throw this.unavailable(queue)
+  }
+
+  unavailable({ name }: Queue): AmqpError {
+    return new AmqpError("notFound", `the store of queue '${name}' in vhost '${this.host.name}' is down or inaccessible`)
   }
 
   /** Why the client may not consume from the queue; undefined: it may. */
@@ -208,8 +212,7 @@ export class Channel {
 
   /** Who waits for replies under this name, in this virtual host. */
   replyTaker(name: string): ReplyTaker | undefined {
-    const taker = this.connection.context.repliesByName.get(name)
-    return (taker?.host ?? this.host) === this.host ? taker : undefined
+    return replyTakerOf(this.connection.context, this.host, name)
   }
 
   stopReplies(): void {

@@ -16,8 +16,9 @@ import { passMessage, routeTraced } from "../internal/passMessage.js"
 import type { Publisher } from "../queue/Queue.js"
 import type { Channel } from "./Channel.js"
 import { checkLimit, limits } from "../internal/limits.js"
+import { replyAddress } from "./replies.js"
 
-export const replyAddress = "amq.rabbitmq.reply-to"
+export { replyAddress }
 
 /** What a channel may publish to, remembered while the publisher says the same and nothing changes. */
 export class PublishTarget {

@@ -2,10 +2,11 @@
  * A message as exchanges look at it: its headers and properties are decoded when the first one asks.
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
-import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
+import { type Properties, readProperties } from "../codec/ContentHeader.js"
 import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
 import type { Routed } from "./Matcher.js"
 import { work, workUnits } from "../internal/Work.js"
+import { as091, withHeaders } from "../internal/Formats.js"
 
 export class RoutedMessage implements Routed {
   private decoded: Properties | undefined = undefined
@@ -17,7 +18,7 @@ export class RoutedMessage implements Routed {
 
   get properties(): Properties {
     if (this.decoded === undefined) {
-      const { properties } = this.message
+      const { properties } = as091(this.message)
       work.units += workUnits.method + (properties.length >> 3)
       this.decoded = readProperties(properties)
     }
@@ -54,14 +55,13 @@ export class RoutedMessage implements Routed {
     const headers = this.headers()
     const routingKeys = this.copyKeys()
     if (!headers.has("BCC")) return { message, routingKeys }
-    const shown = new Map([...headers].filter(([name]) => name !== "BCC"))
-    const properties = writeProperties({ ...this.properties, headers: shown })
-    return { message: message.withProperties(properties, message.exchange, message.routingKey), routingKeys }
+    return { message: withHeaders(message, new Map([["BCC", undefined]])), routingKeys }
   }
 }
 
 /** Most headers have neither CC nor BCC: then nothing is decoded. */
-export const mayHaveCopies = ({ bytes, propertiesEnd, propertiesStart }: AmqpMessage): boolean => {
+export const mayHaveCopies = (message: AmqpMessage): boolean => {
+  const { bytes, propertiesEnd, propertiesStart } = as091(message)
   for (let at = propertiesStart + 2; at < propertiesEnd; at++) {
     if (bytes[at] !== 0x43 || bytes[at - 1] !== 0x43) continue
     if (bytes[at - 2] === 2 || (bytes[at - 2] === 0x42 && bytes[at - 3] === 3)) return true

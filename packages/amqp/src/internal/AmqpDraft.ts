@@ -9,6 +9,7 @@ import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
 import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { topicOfKey } from "../TopicMessage.js"
 import { fromHeaders, toHeaders } from "./PropertyHeaders.js"
+import { as091 } from "./Formats.js"
 
 /** What holds for the publisher. */
 export interface AmqpGuard {
@@ -26,7 +27,8 @@ const propertiesBytesMax = 127 * 1024
 const fieldName = Buffer.from(`${String.fromCharCode(traceparentName.length)}${traceparentName}`)
 
 /** Without decoding the table: behind the name come the type, a length of 4 bytes and the text. */
-export const traceParentOf = (message: AmqpMessage): SpanContext | undefined => {
+export const traceParentOf = (given: AmqpMessage): SpanContext | undefined => {
+  const message = as091(given)
   if (message.propertiesEnd - message.propertiesStart < fieldName.length) return undefined
   const { properties } = message
   const at = properties.indexOf(fieldName)
@@ -53,14 +55,18 @@ const changedProperties = (before: Properties, changes: HeaderChanges): Properti
 
 export class AmqpDraft extends Draft {
   constructor(
-    private readonly message: AmqpMessage,
+    private readonly published: AmqpMessage,
     private readonly guard: AmqpGuard
   ) {
     super()
   }
 
+  private get message(): AmqpMessage {
+    return as091(this.published)
+  }
+
   protected readKey(): Buffer {
-    return Buffer.from(this.message.routingKey)
+    return Buffer.from(this.published.routingKey)
   }
 
   protected readPayload(): Buffer {
@@ -72,7 +78,7 @@ export class AmqpDraft extends Draft {
   }
 
   private get routingKey(): string {
-    return this.newKey?.toString() ?? this.message.routingKey
+    return this.newKey?.toString() ?? this.published.routingKey
   }
 
   get topic(): string {
@@ -92,7 +98,7 @@ export class AmqpDraft extends Draft {
     if (newKey !== undefined && (newKey.length > keyBytesMax || !isUtf8(newKey))) {
       return { code: "invalid", reason: "the changed routing key is not valid" }
     }
-    if (routingKey !== this.message.routingKey && !guard.mayUseKey(routingKey)) {
+    if (routingKey !== this.published.routingKey && !guard.mayUseKey(routingKey)) {
       return { code: "denied", reason: "the publisher may not use the changed routing key" }
     }
     const addedBytes = [...(newHeaders?.values() ?? [])].reduce((sum, value) => sum + Buffer.byteLength(value ?? ""), 0)
@@ -104,8 +110,8 @@ export class AmqpDraft extends Draft {
 
   /** The same object where nothing has changed. */
   result(): AmqpMessage {
+    if (!this.isChanged) return this.published
     const { message } = this
-    if (!this.isChanged) return message
     const changed = framedMessage(message.exchange, this.routingKey, this.properties(), this.newPayload ?? message.body, message)
     changed.hasDied = message.hasDied
     return changed

@@ -9,26 +9,12 @@
  * only where a queue of this broker wrote them (`AmqpMessage.hasDied`).
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
-import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
+import { readProperties } from "../codec/ContentHeader.js"
 import { emptyTable, type Field, type FieldTable, long, text } from "../codec/FieldTable.js"
+import { type Buried, type Death, type DeathReason, mayEnter } from "@effectmq/queues/Death"
+import { as091, propertiesWith, withHeaders } from "../internal/Formats.js"
 
-export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit"
-
-export interface Death {
-  readonly queue: string
-  readonly reason: DeathReason
-  readonly timeMs: number
-  /** Undefined: the keys that the message came with. */
-  readonly routingKey: string | undefined
-  readonly deadLetterExchange: string
-}
-
-export interface Buried {
-  readonly message: AmqpMessage
-  readonly routingKeys: ReadonlyArray<string>
-  /** Queue and reason of each death, the newest first. */
-  readonly deaths: ReadonlyArray<Pick<Death, "queue" | "reason">>
-}
+export { type Buried, type Death, type DeathReason, mayEnter }
 
 const textsOf = (field: Field | undefined): ReadonlyArray<string> =>
   field?.type === "A" ? field.value.flatMap((one) => (one.type === "S" ? [one.value] : [])) : []
@@ -63,8 +49,9 @@ const firstDeath = (
 
 /** The message as it goes on to the exchange for dead letters. */
 export const bury = (message: AmqpMessage, death: Death): Buried => {
-  const properties = readProperties(message.properties)
-  const headers = new Map(properties.headers ?? emptyTable)
+  const properties = readProperties(as091(message).properties)
+  const headers = properties.headers ?? emptyTable
+  const changes = new Map<string, Field | undefined>()
   const keys = [message.routingKey, ...textsOf(headers.get("CC"))]
   const earlier = message.hasDied ? deathTables(headers) : []
   const isSame = (one: FieldTable) => textOf(one, "queue") === death.queue && textOf(one, "reason") === death.reason
@@ -74,20 +61,24 @@ export const bury = (message: AmqpMessage, death: Death): Buried => {
       ? firstDeath(message, death, keys, properties.expiration)
       : new Map(known).set("count", long(Number(known.get("count")?.value ?? 0) + 1))
   const deaths = [newest, ...earlier.filter((one) => one !== known)]
-  headers.set("x-death", { type: "A", value: deaths.map((value): Field => ({ type: "F", value })) })
+  changes.set("x-death", { type: "A", value: deaths.map((value): Field => ({ type: "F", value })) })
   const facts: ReadonlyArray<readonly [string, string]> = [
     ["reason", death.reason],
     ["queue", death.queue],
     ["exchange", message.exchange]
   ]
   for (const [name, value] of facts) {
-    if (earlier.length === 0) headers.set(`x-first-death-${name}`, text(value))
-    headers.set(`x-last-death-${name}`, text(value))
+    if (earlier.length === 0) changes.set(`x-first-death-${name}`, text(value))
+    changes.set(`x-last-death-${name}`, text(value))
   }
-  if (death.routingKey !== undefined) headers.delete("CC")
+  if (death.routingKey !== undefined) changes.set("CC", undefined)
   const routingKeys = death.routingKey === undefined ? keys : [death.routingKey]
-  const written: Properties = { ...properties, headers, expiration: undefined }
-  const buried = message.withProperties(writeProperties(written), death.deadLetterExchange, routingKeys[0] as string, -1)
+  const buried = message.withProperties(
+    propertiesWith(message, changes, true),
+    death.deadLetterExchange,
+    routingKeys[0] as string,
+    -1
+  )
   buried.hasDied = true
   return {
     message: buried,
@@ -96,19 +87,6 @@ export const bury = (message: AmqpMessage, death: Death): Buried => {
   }
 }
 
-/**
- * Whether a message may enter a queue after its last death: not where it died there before and everything since happened by itself, for
- * then it would go round for ever.
- */
-export const mayEnter = (deaths: Buried["deaths"], queue: string): boolean => {
-  if (deaths[0]?.reason === "rejected") return true
-  const before = deaths.findIndex((death) => death.queue === queue)
-  return before === -1 || deaths.slice(0, before + 1).some(({ reason }) => reason === "rejected")
-}
-
 /** The message with one more header. */
-export const withHeader = (message: AmqpMessage, name: string, value: Field): AmqpMessage => {
-  const properties = readProperties(message.properties)
-  const headers = new Map(properties.headers ?? emptyTable).set(name, value)
-  return message.withProperties(writeProperties({ ...properties, headers }), message.exchange, message.routingKey)
-}
+export const withHeader = (message: AmqpMessage, name: string, value: Field): AmqpMessage =>
+  withHeaders(message, new Map([[name, value]]))

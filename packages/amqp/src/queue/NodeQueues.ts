@@ -15,7 +15,7 @@ import { StoredQueues } from "./StoredQueues.js"
 import { StreamQueue } from "./StreamQueue.js"
 import { Turns } from "./Turns.js"
 import { WritePressure } from "./WritePressure.js"
-import { QueueOpener } from "../internal/QueueOpener.js"
+import { QueueOpener } from "@effectmq/queues/QueueOpener"
 
 export interface NodeQueuesOptions {
   /** Of queues that name none, and of what is settled. */

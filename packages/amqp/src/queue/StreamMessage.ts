@@ -2,6 +2,10 @@
  * A stream's message as a record, which clients of other protocols read as it stands: its headers are the vocabulary of
  * `@effectmq/schemas/record/Headers`, and before them `emq-amqp` with everything that AMQP said (`MessageRecord`). What others wrote comes
  * to AMQP clients by the vocabulary.
+ *
+ * A message of another format than 0.9.1 is stored converted, and what it was follows in the last header, `emq-native`:
+ *
+ *     format u8 | has value u8 | properties: size u32, bytes | body before the value: size u32, bytes | body behind the value
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -10,11 +14,74 @@ import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
 import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { type FieldTable, long } from "../codec/FieldTable.js"
 import { fromHeaders, toHeaders } from "../internal/PropertyHeaders.js"
-import { amqpHeader, decodeAmqpHeader } from "./MessageRecord.js"
+import { amqpHeader, decodeAmqpHeader, MessageWriter } from "@effectmq/queues/MessageRecord"
 import type { StreamFilter } from "./Queue.js"
+import { ByteReader } from "@effectmq/bytes/ByteReader"
+import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import type { StreamWriter } from "@effectmq/queues/MessageFormats"
+import { packedMessage } from "@effectmq/queues/QueueMessage"
+import type { HeaderFields } from "../internal/AmqpFormat.js"
+import { as091, withHeaders } from "../internal/Formats.js"
 
 export const streamHeaders = (message: AmqpMessage): EncodedHeaders =>
   encodeHeaders([amqpHeader(message), ...toHeaders(readProperties(message.properties))])
+
+const nativeHeader = "emq-native"
+
+/** Its body is left out as far as the record's value has it. */
+const encodeNative = ({ body, format, properties }: AmqpMessage, value: Buffer): Buffer => {
+  const at = body.indexOf(value)
+  const before = at < 0 ? body : body.subarray(0, at)
+  const writer = new ByteWriter({ sizeBytes: properties.length + before.length + 64 })
+  writer.uint8(format)
+  writer.uint8(at < 0 ? 0 : 1)
+  for (const part of [properties, before]) {
+    writer.uint32(part.length)
+    writer.bytes(part)
+  }
+  if (at >= 0) writer.bytes(body.subarray(at + value.length))
+  return writer.view()
+}
+
+/** undefined where there is none, or where a Kafka client has written or changed it. */
+const nativeOf = (record: RecordCursor, exchange: string, key: string, offset: HeaderFields): AmqpMessage | undefined => {
+  const last = record.headers().at(-1)
+  if (last?.name !== nativeHeader || last.value === undefined) return undefined
+  try {
+    const reader = new ByteReader(last.value)
+    const format = reader.uint8()
+    const value = reader.uint8() === 1 && record.value !== undefined ? [record.value] : []
+    const properties = reader.bytes(reader.uint32())
+    const body = [reader.bytes(reader.uint32()), ...value, reader.bytes(reader.remaining)]
+    const native = packedMessage(exchange, key, properties, body, { ...factsOf(record), format })
+    // What Kafka's readers see is what counts.
+    return as091(native).body.equals(record.value ?? Buffer.alloc(0)) ? withHeaders(native, offset) : undefined
+  } catch {
+    return undefined
+  }
+}
+
+const factsOf = ({ timestampMs }: RecordCursor) => ({
+  persistent: true,
+  priority: -1,
+  expirationMs: -1,
+  publishedAtMs: timestampMs
+})
+
+export const streamWriter = (): StreamWriter => {
+  const writer = new MessageWriter(streamHeaders)
+  return {
+    append: (builder, message, arrivedAtMs) => {
+      const converted = as091(message)
+      if (converted === message) return writer.append(builder, message, arrivedAtMs)
+      const { body, properties, routingKey } = converted
+      const native = { name: nativeHeader, value: encodeNative(message, body) }
+      const headers = encodeHeaders([amqpHeader(converted), ...toHeaders(readProperties(properties)), native])
+      builder.appendRange(arrivedAtMs, routingKey, body, 0, body.length, headers)
+    },
+    forget: () => writer.forget()
+  }
+}
 
 const foreignProperties = (record: RecordCursor): Properties => ({ ...fromHeaders(record.headers()), deliveryMode: 2 })
 
@@ -41,13 +108,11 @@ export const streamMessageAt = (record: RecordCursor, filter?: StreamFilter): Am
   const known = publishedByAmqp(record)
   const properties = known?.properties ?? foreignProperties(record)
   if (filter !== undefined && !passes(filter, properties.headers)) return undefined
-  const headers = new Map(properties.headers).set("x-stream-offset", long(record.offset))
-  const key = record.key?.toString("utf8") ?? ""
-  return framedMessage(
-    known?.exchange ?? "",
-    Buffer.byteLength(key) <= 255 ? key : "",
-    writeProperties({ ...properties, headers }),
-    record.value ?? Buffer.alloc(0),
-    { persistent: true, priority: -1, expirationMs: -1, publishedAtMs: record.timestampMs }
-  )
+  const offset = new Map([["x-stream-offset", long(record.offset)]])
+  const given = record.key?.toString("utf8") ?? ""
+  const key = Buffer.byteLength(given) <= 255 ? given : ""
+  const native = known && nativeOf(record, known.exchange, key, offset)
+  if (native !== undefined) return native
+  const written = writeProperties({ ...properties, headers: new Map([...(properties.headers ?? []), ...offset]) })
+  return framedMessage(known?.exchange ?? "", key, written, record.value ?? Buffer.alloc(0), factsOf(record))
 }

@@ -12,7 +12,7 @@ import type { Channel } from "../Channel.js"
 import { ChannelConsumer } from "../ChannelConsumer.js"
 import type { Handler } from "../methodHandlers.js"
 import { queueNameOf } from "../names.js"
-import { replyAddress } from "../publish.js"
+import { newReplyName, replyAddress } from "../replies.js"
 
 export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
   const { connection, host } = channel
@@ -52,16 +52,19 @@ export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
     filter: queue.kind === "stream" ? filterOf(given) : undefined
   }
   const subscription = queue.consume(consumer, consumer.options)
-  if (subscription === undefined) throw new AmqpError("accessRefused", `queue '${name}' in vhost '${host.name}' in exclusive use`)
+  const inUse = () => new AmqpError("accessRefused", `queue '${name}' in vhost '${host.name}' in exclusive use`)
+  if (subscription === undefined) throw inUse()
   consumer.subscription = subscription
   channel.addConsumer(consumer)
-  if (!nowait) channel.send("basic.consume-ok", { consumerTag: tag })
+  const answer = () => nowait || channel.send("basic.consume-ok", { consumerTag: tag })
+  if (subscription.whenAccepted === undefined) answer()
+  else channel.wait((done) => subscription.whenAccepted?.((is) => done(is ? undefined : inUse(), answer)), "basic.consume")
 }
 
 const takeReplies = (channel: Channel, tag: string, { noAck, nowait }: MethodOf<"basic.consume">): void => {
   if (channel.replyName !== undefined) throw new AmqpError("preconditionFailed", "reply consumer already set")
   if (!noAck) throw new AmqpError("preconditionFailed", "reply consumer cannot acknowledge")
-  channel.takeReplies(tag, `${replyAddress}.${channel.connection.context.randomName()}`)
+  channel.takeReplies(tag, newReplyName(channel.connection.context, channel.host))
   if (!nowait) channel.send("basic.consume-ok", { consumerTag: tag })
 }
 

@@ -2,6 +2,7 @@
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Handler } from "../methodHandlers.js"
 import { queueNameOf } from "../names.js"
+import { purgeQueue } from "@effectmq/queues/Queue"
 
 export const queuePurge: Handler<"queue.purge"> = (channel, { nowait, queue: given }) => {
   const { connection, host, rights } = channel
@@ -12,7 +13,13 @@ export const queuePurge: Handler<"queue.purge"> = (channel, { nowait, queue: giv
     throw new AmqpError("notImplemented", `queue.purge not supported by stream queue '${name}' in vhost '${host.name}'`)
   channel.whenCurrent(queue, "queue.purge", () => {
     channel.checkAvailable(queue)
-    const messageCount = queue.purge()
-    if (!nowait) channel.send("queue.purge-ok", { messageCount })
+    channel.wait(
+      (done) =>
+        purgeQueue(queue, (messageCount) => {
+          if (messageCount === undefined) done(channel.unavailable(queue))
+          else done(undefined, () => nowait || channel.send("queue.purge-ok", { messageCount }))
+        }),
+      "queue.purge"
+    )
   })
 }

@@ -1,7 +1,7 @@
 /**
  * Those who wait for `Queue.whenCurrent`. Their connections wait with them, so a store that does not answer holds them only for a while.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "../Time.js"
 
 const waitMsMax = 1000
 

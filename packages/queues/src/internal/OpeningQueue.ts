@@ -3,10 +3,10 @@
  *
  * Until then consumers and messages wait. Each failed try refuses the messages whose publishers can be told; the others slow their connections.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "../Time.js"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
-import type { AmqpMessage } from "../AmqpMessage.js"
+import type { QueueMessage } from "../QueueMessage.js"
 import type {
   Consumer,
   ConsumeOptions,
@@ -17,13 +17,13 @@ import type {
   QueueCounts,
   QueueDeclaration,
   Subscription
-} from "../queue/Queue.js"
-import type { QueueKind, QueueSettings } from "../queue/QueueSettings.js"
-import type { WritePressure } from "../queue/WritePressure.js"
+} from "../Queue.js"
+import type { QueueKind, QueueSettings } from "../QueueSettings.js"
+import type { WritePressure } from "../WritePressure.js"
 import { Observers } from "./Observers.js"
 
 interface Held {
-  readonly message: AmqpMessage
+  readonly message: QueueMessage
   readonly publisher: Publisher | undefined
   readonly tag: number
 }
@@ -43,7 +43,7 @@ export interface OpeningQueuePorts {
   readonly discard: Effect.Effect<void, StorageError>
 }
 
-const costOf = (message: AmqpMessage): number => message.sizeBytes + 512
+const costOf = (message: QueueMessage): number => message.sizeBytes + 512
 
 export class OpeningQueue implements Queue {
   readonly name: string
@@ -110,7 +110,7 @@ export class OpeningQueue implements Queue {
     return this.queue?.mqttFilter?.()
   }
 
-  publish(message: AmqpMessage, publisher: Publisher | undefined, tag: number): void {
+  publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
     if (this.queue !== undefined) return this.queue.publish(message, publisher, tag)
     const { pressure, time } = this.ports
     if (pressure.isOverrun) time.afterTick(() => publisher?.settled(tag, false))

@@ -1,14 +1,14 @@
 /**
  * Opens queues that are declared already. One that fails or takes long becomes an `OpeningQueue`, and is tried until it is open or deleted.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "./Time.js"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
-import type { WritePressure } from "../queue/WritePressure.js"
-import { OpeningQueue, type OpeningQueuePorts } from "./OpeningQueue.js"
+import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
+import type { WritePressure } from "./WritePressure.js"
+import { OpeningQueue, type OpeningQueuePorts } from "./internal/OpeningQueue.js"
 
 /** How long a virtual host waits for a queue, unless another is overdue already. */
 const patienceMs = 2000

@@ -1,10 +1,10 @@
 /**
  * Cancels the consumers of a queue that keep a message for too long.
  */
-import type { Consumers } from "../queue/Consumers.js"
-import type { Entry } from "../queue/Entry.js"
-import type { Queue } from "../queue/Queue.js"
-import type { QueueSubscription } from "../queue/QueueSubscription.js"
+import type { Consumers } from "../Consumers.js"
+import type { Entry } from "../Entry.js"
+import type { Queue } from "../Queue.js"
+import type { QueueSubscription } from "../QueueSubscription.js"
 
 export class ConsumerTimeouts {
   /** When a consumer may have kept a message for too long. */

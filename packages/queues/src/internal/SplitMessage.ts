@@ -9,8 +9,8 @@ import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { noHeaders } from "@effectmq/schemas/record/RecordHeaders"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
-import { AmqpMessage } from "../AmqpMessage.js"
-import { recordHeaders } from "../queue/MessageRecord.js"
+import { QueueMessage } from "../QueueMessage.js"
+import { recordHeaders } from "../MessageRecord.js"
 
 export const partsMax = 32
 const partBytes = 4 * 1024 * 1024
@@ -18,7 +18,7 @@ const partBytes = 4 * 1024 * 1024
 export const partCountOf = (bodySize: number): number => Math.max(1, Math.min(partsMax, Math.ceil(bodySize / partBytes)))
 
 /** The batch with one part of a message. */
-export const encodePart = (message: AmqpMessage, index: number, arrivedAtMs: number): Buffer => {
+export const encodePart = (message: QueueMessage, index: number, arrivedAtMs: number): Buffer => {
   const { bodyEnd, bodySize, bodyStart, bytes, routingKey } = message
   const count = partCountOf(bodySize)
   const size = Math.ceil(bodySize / count)
@@ -33,7 +33,7 @@ export const encodePart = (message: AmqpMessage, index: number, arrivedAtMs: num
 export const isLaterPart = ({ bytes, valueEnd }: RecordCursor): boolean => bytes[valueEnd] === 0
 
 /** The whole of the message whose first part is at `offset`; undefined where a part is missing. */
-export const joinParts = (shard: Shard, offset: number, first: AmqpMessage, bodySize: number) =>
+export const joinParts = (shard: Shard, offset: number, first: QueueMessage, bodySize: number) =>
   Effect.gen(function* () {
     const { exchange, expirationMs, persistent, priority, properties, publishedAtMs, routingKey } = first
     const bytes = Buffer.allocUnsafeSlow(properties.length + bodySize)
@@ -45,8 +45,8 @@ export const joinParts = (shard: Shard, offset: number, first: AmqpMessage, body
       if (cursor?.next() !== true || cursor.offset !== at || !isLaterPart(cursor)) return undefined
       end += cursor.bytes.copy(bytes, end, cursor.valueStart, cursor.valueEnd)
     }
-    const facts = [persistent, priority, expirationMs, publishedAtMs] as const
-    const message = new AmqpMessage(exchange, routingKey, bytes, 0, start, start, end, false, ...facts)
+    const facts = [persistent, priority, expirationMs, publishedAtMs, first.format] as const
+    const message = new QueueMessage(exchange, routingKey, bytes, 0, start, start, end, false, ...facts)
     message.hasDied = first.hasDied
     return message
   })

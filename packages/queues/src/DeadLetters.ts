@@ -1,0 +1,168 @@
+/**
+ * What leaves a queue for its exchange for dead letters, in order.
+ *
+ * At most once: a letter is handed over and forgotten. At least once: it stays in the queue, and counts in its length, until every queue
+ * that it came to has it; what is refused is tried again.
+ */
+import type { Time } from "./Time.js"
+import type { QueueMessage } from "./QueueMessage.js"
+import { type DeathReason, mayEnter } from "./Death.js"
+import type { MessageFormats } from "./MessageFormats.js"
+import { type Entry, entryState } from "./Entry.js"
+import { Fifo } from "./core/Fifo.js"
+import { noProgress } from "./Progress.js"
+import type { Progress, Publisher, QueueHost } from "./Queue.js"
+import type { QueueSettings } from "./QueueSettings.js"
+import { work, workUnits } from "./Work.js"
+import type { WritePressure } from "./WritePressure.js"
+
+/** Letters on their way at a time, at least once. */
+const sentMax = 64
+/** Letters that wait to be sent before no more messages expire. */
+const waitingMax = 1024
+/** Refused letters, which are held in memory, before no others are tried. */
+const refusedMax = 1024
+/** Letters that may wait for a later turn's work budget. */
+const postponedMax = 100_000
+const retryMs = 1000
+
+/** What dead letters need of their queue. */
+export interface DeadLetterOwner {
+  readonly name: string
+  readonly settings: QueueSettings
+  readonly formats: MessageFormats
+  wake(): void
+  settle(entry: Entry): void
+  fetch(entry: Entry, callback: (message: QueueMessage | undefined) => void): void
+}
+
+interface Letter {
+  /** Undefined for a message that never entered the queue. */
+  readonly entry: Entry | undefined
+  message: QueueMessage | undefined
+  readonly reason: DeathReason
+  progress?: Progress
+}
+
+export class DeadLetters implements Publisher {
+  private readonly waiting = new Fifo<Letter>()
+  private readonly sentByTag = new Map<number, Letter>()
+  private refused: Array<Letter> = []
+  private nextTag = 0
+  private isFetching = false
+  /** The last turn ended before all letters were sent: its work budget was spent, or storage is behind. */
+  isBehind = false
+  private waitsForStorage = false
+
+  constructor(
+    private readonly owner: DeadLetterOwner,
+    private readonly host: QueueHost,
+    private readonly time: Time,
+    private readonly pressure?: WritePressure
+  ) {}
+
+  private get waitingCount(): number {
+    return this.waiting.length + this.sentByTag.size + this.refused.length
+  }
+
+  /** Those that count in the queue's length: at most once nothing waits for longer than a turn. */
+  get keptCount(): number {
+    return this.owner.settings.deadLetterAtLeastOnce ? this.waitingCount : 0
+  }
+
+  hasRoom(): boolean {
+    return this.waitingCount < waitingMax
+  }
+
+  add(entry: Entry, reason: DeathReason): void {
+    entry.state = entryState.dying
+    this.waiting.push({ entry, message: entry.message, reason })
+    this.owner.wake()
+  }
+
+  addMessage(message: QueueMessage, reason: DeathReason): void {
+    this.waiting.push({ entry: undefined, message, reason })
+  }
+
+  /** Sends what waits, in order. */
+  send(nowMs: number): void {
+    const { deadLetterAtLeastOnce } = this.owner.settings
+    this.isBehind = false
+    while (!this.isFetching && this.waiting.length > 0 && this.sentByTag.size < sentMax && this.refused.length < refusedMax) {
+      const letter = this.waiting.at(0) as Letter
+      if (letter.message === undefined) {
+        this.fetch(letter)
+        return
+      }
+      this.waiting.shift()
+      const isAwaited = deadLetterAtLeastOnce && letter.entry !== undefined
+      if (isAwaited) {
+        letter.progress ??= noProgress()
+        this.sentByTag.set(++this.nextTag, letter)
+      }
+      this.hand(letter.message, letter, nowMs, isAwaited ? this.nextTag : 0)
+      if (!isAwaited && letter.entry !== undefined) this.owner.settle(letter.entry)
+      work.units += workUnits.rewrite
+      if (this.waiting.length > 0 && this.waiting.length < postponedMax && this.postpones()) return
+    }
+  }
+
+  private postpones(): boolean {
+    const { pressure } = this
+    this.isBehind = pressure?.isHigh === true || work.isTickSpent
+    if (pressure?.isHigh !== true) {
+      if (this.isBehind) this.owner.wake()
+    } else if (!this.waitsForStorage) {
+      this.waitsForStorage = true
+      pressure.wait(() => {
+        this.waitsForStorage = false
+        this.owner.wake()
+      })
+    }
+    return this.isBehind
+  }
+
+  private hand(message: QueueMessage, { progress, reason }: Letter, timeMs: number, tag: number): void {
+    const { deadLetterExchange, deadLetterRoutingKey: routingKey } = this.owner.settings
+    if (deadLetterExchange === undefined) {
+      if (tag !== 0) this.settled(tag, true)
+      return
+    }
+    const death = { queue: this.owner.name, reason, timeMs, routingKey, deadLetterExchange }
+    const { message: buried, routingKeys, deaths } = this.owner.formats.bury(message, death)
+    const letter = { message: buried, routingKeys, progress, mayEnter: (queue: string) => mayEnter(deaths, queue) }
+    this.host.deadLetter(letter, tag === 0 ? undefined : this, tag)
+  }
+
+  private fetch(letter: Letter): void {
+    const entry = letter.entry as Entry
+    this.isFetching = true
+    this.owner.fetch(entry, (message) => {
+      this.isFetching = false
+      if (message === undefined) {
+        this.waiting.shift()
+        this.owner.settle(entry)
+      } else letter.message = message
+      this.owner.wake()
+    })
+  }
+
+  /** A letter has arrived everywhere, or was refused. */
+  settled(tag: number, accepted: boolean): void {
+    const letter = this.sentByTag.get(tag)
+    if (letter === undefined) return
+    this.sentByTag.delete(tag)
+    if (accepted) this.owner.settle(letter.entry as Entry)
+    else {
+      if (this.refused.length === 0) this.time.after(retryMs, () => this.retry())
+      this.refused.push(letter)
+    }
+    this.owner.wake()
+  }
+
+  private retry(): void {
+    for (const letter of this.refused.reverse()) this.waiting.unshift(letter)
+    this.refused = []
+    this.owner.wake()
+  }
+}

@@ -1,0 +1,299 @@
+/**
+ * The ready messages of one priority, in order: some that came back, then a window in memory, then what is only in the store.
+ *
+ * Invariants
+ * - `returned` and `window` are ordered by `order`, and all of `returned` comes before all of `window`.
+ * - What is only in the store is a range of offsets, from `loadOffset` on: it costs no memory, however long it is. While there is
+ *   any, a new message joins it there.
+ */
+import type { QueueMessage } from "./QueueMessage.js"
+import { Entry, entryState } from "./Entry.js"
+import { Fifo } from "./core/Fifo.js"
+import { Returned } from "./core/Returned.js"
+import type { LaneStore, LaneStoreOwner, StoredMessage } from "./LaneStore.js"
+import type { MemoryBudget } from "./MemoryBudget.js"
+import { MessageSlab } from "./MessageSlab.js"
+import type { Publisher } from "./Queue.js"
+
+/** Bytes of one read. */
+const readBytesMax = 192 * 1024
+/** Messages that the window has when the next read begins. */
+const windowLow = 1024
+
+/** What a waiting message costs beside its bytes. */
+const entryBytes = 256
+
+const orderOf = ({ order }: Entry): number => order
+
+/** What a lane needs of its queue. */
+export interface LaneOwner {
+  /** When a message that came then is void; Infinity: never. */
+  expiresAtMs(message: QueueMessage, arrivedAtMs: number): number
+  /** There may be something to give out that was not there. */
+  wake(): void
+  /** So many ready messages are gone that nobody took. */
+  lost(count: number, bytes: number): void
+}
+
+export class Lane implements LaneStoreOwner {
+  private readonly returned = new Returned(orderOf)
+  private readonly window = new Fifo<Entry>()
+  private windowBytes = 0
+  private nextOrder = 0
+  private isLoading = false
+  private loadOffset = 0
+  /** Unsettled messages that are only in the store, and the bytes of their bodies. */
+  private storedCount = 0
+  private storedBytes = 0
+  /** What came in this turn may be given out although it expires at once: from this order on, or from this offset. */
+  private freshFrom = 0
+  private givenOutEnd = 0
+  private toldGivenOut = 0
+  /** Entries of the window that have bytes of their own. */
+  private keptCount = 0
+  private readonly slab = new MessageSlab()
+  store: LaneStore | undefined
+
+  constructor(
+    readonly priority: number,
+    private readonly owner: LaneOwner,
+    private readonly budget: MemoryBudget,
+    /** Nobody gets a message before it is durable. */
+    private readonly isQuorum: boolean
+  ) {}
+
+  private get isStoredFirst(): boolean {
+    return this.isQuorum && this.store !== undefined
+  }
+
+  get length(): number {
+    return this.returned.length + this.window.length + this.storedCount
+  }
+
+  /** What the store holds from before. */
+  restore(fromOffset: number, count: number, bytes: number): void {
+    this.loadOffset = fromOffset
+    this.storedCount = count
+    this.storedBytes = bytes
+  }
+
+  /**
+   * Takes a message; `mustStore` false: it may be in memory alone while there is room. Answers whether the store tells its publisher.
+   */
+  publish(
+    message: QueueMessage,
+    mustStore: boolean,
+    arrivedAtMs: number,
+    publisher: Publisher | undefined,
+    tag: number
+  ): boolean {
+    const { store } = this
+    const fits = this.storedCount === 0 && (store === undefined || this.budget.allows(this.windowBytes))
+    let entry: Entry | undefined
+    if (fits) {
+      const expiresAtMs = this.owner.expiresAtMs(message, arrivedAtMs)
+      entry = new Entry(message, this.priority, this.nextOrder++, message.bodySize, expiresAtMs)
+      this.enter(entry, message)
+    }
+    if (store === undefined || (fits && !mustStore)) return false
+    const offset = store.append(message, arrivedAtMs, entry, publisher, tag)
+    if (!fits) {
+      if (this.storedCount === 0) this.loadOffset = offset
+      this.storedCount++
+      this.storedBytes += message.bodySize
+    }
+    return true
+  }
+
+  private enter(entry: Entry, message: QueueMessage): void {
+    const size = message.sizeBytes
+    this.windowBytes += size
+    this.budget.usedBytes += size + entryBytes
+    this.window.push(entry)
+  }
+
+  /** The next message; undefined where there is none, or where it is not there yet. */
+  first(): Entry | undefined {
+    for (let entry = this.returned.at(0); entry !== undefined; entry = this.returned.at(0)) {
+      if (entry.message !== undefined) return entry
+      if (entry.offset !== -1) {
+        this.reload(entry)
+        // A store may answer at once.
+        if (entry.message === undefined && this.returned.at(0) === entry) return undefined
+        continue
+      }
+      // It was given out before its store refused it, and its publisher knows.
+      this.returned.shift()
+      this.owner.lost(1, entry.bodySize)
+    }
+    if (this.storedCount > 0 && this.window.length < windowLow && this.budget.allows(this.windowBytes)) this.load()
+    const entry = this.window.at(0)
+    if (entry === undefined || !this.isStoredFirst) return entry
+    return entry.offset < (this.store as LaneStore).committedOffset() ? entry : undefined
+  }
+
+  /** Its next message is being read: what comes after it has to wait too. */
+  get isWaiting(): boolean {
+    return this.returned.length > 0 || (this.isLoading && this.window.length === 0)
+  }
+
+  isFresh(entry: Entry): boolean {
+    return (this.isStoredFirst ? entry.offset : entry.order) >= this.freshFrom
+  }
+
+  /** A message that somebody holds, without a store. */
+  keep(message: QueueMessage): QueueMessage {
+    return this.slab.keep(message)
+  }
+
+  /** What stays longer than the turn in which it came gets bytes of its own. */
+  endTurn(): void {
+    for (; this.keptCount < this.window.length; this.keptCount++) {
+      const entry = this.window.at(this.keptCount) as Entry
+      entry.message = this.slab.keep(entry.message as QueueMessage)
+    }
+    if (this.window.length === 0) this.slab.clear()
+    this.freshFrom = this.isStoredFirst ? (this.store as LaneStore).committedOffset() : this.nextOrder
+    if (this.givenOutEnd > this.toldGivenOut) {
+      this.toldGivenOut = this.givenOutEnd
+      this.store?.givenOut(this.givenOutEnd)
+    }
+  }
+
+  /** Takes out what `first` answered. */
+  take(): Entry {
+    if (this.returned.length > 0) return this.returned.shift() as Entry
+    const entry = this.window.shift() as Entry
+    this.left(entry)
+    if (entry.offset >= this.givenOutEnd) this.givenOutEnd = entry.offset + 1
+    return entry
+  }
+
+  private left(entry: Entry): void {
+    const size = (entry.message as QueueMessage).sizeBytes
+    this.windowBytes -= size
+    this.budget.usedBytes -= size + entryBytes
+    if (this.keptCount > 0) this.keptCount--
+  }
+
+  /** Puts it back where it was. */
+  giveBack(entry: Entry): void {
+    entry.state = entryState.ready
+    this.returned.giveBack(entry)
+  }
+
+  /** Drops all; `visit` sees those that are in memory. */
+  clear(visit: (entry: Entry) => void): void {
+    while (this.returned.length > 0) visit(this.returned.shift() as Entry)
+    while (this.window.length > 0) {
+      const entry = this.window.shift() as Entry
+      this.left(entry)
+      visit(entry)
+    }
+    if (this.storedCount > 0) this.store?.settleFrom(this.loadOffset, this.storedBytes)
+    this.storedCount = 0
+    this.storedBytes = 0
+  }
+
+  committed(): void {
+    if (this.isStoredFirst || (this.storedCount > 0 && this.window.length === 0) || this.returned.length > 0) this.owner.wake()
+  }
+
+  refused(entries: ReadonlyArray<Entry>, otherCount: number, otherBytes: number): void {
+    // Fewer where the queue was purged meanwhile.
+    let count = Math.min(otherCount, this.storedCount)
+    let bytes = Math.min(otherBytes, this.storedBytes)
+    this.storedCount -= count
+    this.storedBytes -= bytes
+    const refused = new Set<Entry>()
+    for (const entry of entries) {
+      // Its offset will be another's: whoever holds it settles nothing.
+      entry.offset = -1
+      if (entry.state !== entryState.ready) continue
+      refused.add(entry)
+      entry.state = entryState.gone
+      count++
+      bytes += entry.bodySize
+    }
+    if (refused.size > 0) {
+      this.window.filter((entry) => {
+        if (!refused.has(entry)) return true
+        this.left(entry)
+        return false
+      })
+      this.returned.filter((entry) => !refused.has(entry))
+    }
+    this.owner.lost(count, bytes)
+  }
+
+  private load(): void {
+    const store = this.store as LaneStore
+    const from = this.loadOffset
+    if (this.isLoading || from >= store.committedOffset()) return
+    this.isLoading = true
+    store.read(from, readBytesMax, (found, nextOffset) => {
+      this.isLoading = false
+      // What was purged meanwhile is not wanted.
+      if (this.storedCount > 0 && this.loadOffset === from) this.enterFound(found, nextOffset)
+      this.owner.wake()
+    })
+  }
+
+  /** Takes as many as there is room for. */
+  private enterFound(found: ReadonlyArray<StoredMessage>, nextOffset: number): void {
+    for (const one of found) {
+      if (!this.budget.allows(this.windowBytes)) {
+        this.loadOffset = one.offset
+        return
+      }
+      this.enterStored(one)
+    }
+    this.loadOffset = nextOffset
+    if (this.storedCount === 0 || nextOffset < (this.store as LaneStore).endOffset()) return
+    // The store had fewer than it said.
+    this.owner.lost(this.storedCount, this.storedBytes)
+    this.storedCount = 0
+    this.storedBytes = 0
+  }
+
+  /** Reads the message of an entry that is in the store alone and in no order here. */
+  fetch(entry: Entry, callback: (message: QueueMessage | undefined) => void): void {
+    ;(this.store as LaneStore).read(entry.offset, 1, (found) => {
+      callback(found.find(({ offset }) => offset === entry.offset)?.message)
+    })
+  }
+
+  private enterStored({ message, offset, arrivedAtMs, failures, wasGivenOut }: StoredMessage): void {
+    const expiresAtMs = this.owner.expiresAtMs(message, arrivedAtMs)
+    const entry = new Entry(message, this.priority, this.nextOrder++, message.bodySize, expiresAtMs)
+    entry.offset = offset
+    entry.failures = failures
+    if (wasGivenOut) entry.deliveryCount = Math.max(1, failures)
+    // It has waited, so it may have expired.
+    if (!this.isStoredFirst) this.freshFrom = this.nextOrder
+    this.storedCount--
+    this.storedBytes -= message.bodySize
+    this.enter(entry, message)
+  }
+
+  /** Reads what was let go of while somebody held it, and others that came back with it. */
+  private reload(first: Entry): void {
+    const store = this.store as LaneStore
+    if (this.isLoading || first.offset >= store.committedOffset()) return
+    this.isLoading = true
+    store.read(first.offset, 1, (found) => {
+      this.isLoading = false
+      const messageByOffset = new Map(found.map(({ offset, message }) => [offset, message]))
+      for (let index = 0; index < this.returned.length && index < found.length; index++) {
+        const entry = this.returned.at(index) as Entry
+        entry.message ??= messageByOffset.get(entry.offset)
+      }
+      if (first.message === undefined && this.returned.at(0) === first) {
+        this.returned.shift()
+        first.state = entryState.gone
+        this.owner.lost(1, first.bodySize)
+      }
+      this.owner.wake()
+    })
+  }
+}

@@ -1,0 +1,494 @@
+/**
+ * A classic or quorum queue: what enters, who gets it, and what becomes of it. It runs no effect, reads no clock of its own and knows no
+ * disk: `Turns` says when, `LaneStore` keeps.
+ *
+ * Invariants
+ * - `readyCount` and `readyBytes` are those of all lanes together.
+ * - In a turn: late publishes enter, consumers get what they can take, what is over the limits or expired leaves, publishers are told.
+ */
+import type { StorageError } from "@effectmq/storage/StorageError"
+import type * as Effect from "effect/Effect"
+import type { QueueMessage } from "./QueueMessage.js"
+import { Consumers } from "./Consumers.js"
+import { DeadLetters } from "./DeadLetters.js"
+import type { DeathReason } from "./Death.js"
+import type { MessageFormats } from "./MessageFormats.js"
+import { type Entry, entryState } from "./Entry.js"
+import { Fifo } from "./core/Fifo.js"
+import { Lane, type LaneOwner } from "./Lane.js"
+import type { MemoryBudget } from "./MemoryBudget.js"
+import type {
+  Consumer,
+  ConsumeOptions,
+  Delivery,
+  GetCallback,
+  Publisher,
+  Queue,
+  QueueCounts,
+  QueueDeclaration,
+  QueueHost,
+  QueueTotals,
+  Subscription
+} from "./Queue.js"
+import type { QueueSettings } from "./QueueSettings.js"
+import type { QueueStorage } from "./QueueStorage.js"
+import { QueueSubscription, type SubscriptionOwner } from "./QueueSubscription.js"
+import { QueueTimer } from "./QueueTimer.js"
+import { Receipts } from "./Receipts.js"
+import { restMsOf, RestingEntries } from "./RestingEntries.js"
+import type { Turns, TurnTaker } from "./Turns.js"
+import { ConsumerTimeouts } from "./internal/ConsumerTimeouts.js"
+import { Observers } from "./internal/Observers.js"
+
+/** Bytes of messages without a store that consumers may hold before the queue waits for them. */
+const heldBytesMax = 64 * 1024 * 1024
+
+interface Late {
+  readonly message: QueueMessage
+  readonly publisher: Publisher | undefined
+  readonly tag: number
+}
+
+export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOwner {
+  readonly name: string
+  readonly kind: QueueDeclaration["kind"]
+  settings: QueueSettings
+  /** Highest priority first. */
+  private readonly lanes: Array<Lane> = []
+  private readonly consumers: Consumers
+  private readonly deadLetters: DeadLetters
+  private readonly receipts = new Receipts()
+  private readonly timer: QueueTimer
+  /** Publishes that find the queue full and wait for whether consumers make room in this turn. */
+  private readonly late = new Fifo<Late>()
+  private readonly getting = new Fifo<{ readonly noAck: boolean; readonly callback: GetCallback }>()
+  /** They count as held. */
+  private readonly resting = new RestingEntries()
+  private readyCount = 0
+  private readyBytes = 0
+  private heldCount = 0
+  private heldBytes = 0
+  private isMarked = false
+  private isRemoved = false
+  private hadConsumer = false
+  private enteredCount = 0
+  private deliveredCount = 0
+  private redeliveredCount = 0
+  private acknowledgedCount = 0
+  private observers: Observers | undefined
+  private readonly timeouts: ConsumerTimeouts
+
+  constructor(
+    readonly declaration: QueueDeclaration,
+    private readonly host: QueueHost,
+    private readonly turns: Turns,
+    private readonly budget: MemoryBudget,
+    private readonly storage: QueueStorage,
+    readonly formats: MessageFormats
+  ) {
+    this.name = declaration.name
+    this.kind = declaration.kind
+    this.settings = declaration.settings
+    this.consumers = new Consumers(this.settings.singleActiveConsumer, this.kind === "quorum")
+    this.timeouts = new ConsumerTimeouts(this, this.consumers)
+    this.deadLetters = new DeadLetters(this, host, turns.time, turns.pressure)
+    this.timer = new QueueTimer(turns.time, () => this.wake())
+    this.timer.used(turns.now())
+    for (const priority of storage.priorities) this.lane(priority)
+    if (this.settings.expiresMs !== undefined || this.readyCount > 0) this.wake()
+  }
+
+  counts(): QueueCounts {
+    return {
+      ready: this.readyCount + this.late.length,
+      unacknowledged: this.heldCount,
+      consumers: this.consumers.count,
+      readyBytes: this.readyBytes
+    }
+  }
+
+  totals(): QueueTotals {
+    const { acknowledgedCount: acknowledged, deliveredCount: delivered, enteredCount, redeliveredCount } = this
+    return { published: enteredCount, delivered, acknowledged, redelivered: redeliveredCount }
+  }
+
+  whenCurrent(callback: () => void): void {
+    if (!this.isMarked && !this.waitsForStore()) return callback()
+    this.observers ??= new Observers(this.turns.time)
+    this.observers.add(this.enteredCount + this.late.length, callback)
+  }
+
+  private waitsForStore(): boolean {
+    return this.lanes.some((lane) => lane.length > 0 && lane.first() === undefined)
+  }
+
+  // What comes in
+
+  publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
+    this.wake()
+    if (this.isRemoved) this.receipts.add(publisher, tag, true)
+    else if (this.late.length > 0 || this.refuses(message)) this.late.push({ message, publisher, tag })
+    else this.enter(message, publisher, tag)
+  }
+
+  private refuses(message: QueueMessage): boolean {
+    const { overflow, lengthMax, lengthBytesMax } = this.settings
+    if (overflow === "drop-head") return false
+    const count = this.readyCount + this.deadLetters.keptCount
+    return (
+      (lengthMax !== undefined && count + 1 > lengthMax) ||
+      (lengthBytesMax !== undefined && this.readyBytes + message.bodySize > lengthBytesMax)
+    )
+  }
+
+  private enter(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
+    const lane = this.laneOf(message.priority)
+    const mustStore = this.declaration.durable && (message.persistent || this.kind === "quorum")
+    this.enteredCount++
+    this.readyCount++
+    this.readyBytes += message.bodySize
+    if (!lane.publish(message, mustStore, this.turns.now(), publisher, tag)) this.receipts.add(publisher, tag, true)
+  }
+
+  private laneOf(priority: number): Lane {
+    const { priorityMax } = this.settings
+    if (priorityMax === 0 && this.lanes.length === 1) return this.lanes[0] as Lane
+    if (this.kind === "quorum") return this.lane(priority < 0 ? 4 : Math.min(priority, priorityMax))
+    return this.lane(Math.max(0, Math.min(priority, priorityMax)))
+  }
+
+  private lane(priority: number): Lane {
+    let index = 0
+    while (index < this.lanes.length && (this.lanes[index] as Lane).priority > priority) index++
+    const known = this.lanes[index]
+    if (known?.priority === priority) return known
+    const lane = new Lane(priority, this, this.budget, this.kind === "quorum" && this.declaration.durable)
+    const stored = this.storage.lane(priority, lane)
+    if (stored !== undefined) {
+      lane.store = stored.store
+      lane.restore(stored.fromOffset, stored.count, stored.bytes)
+      this.readyCount += stored.count
+      this.readyBytes += stored.bytes
+    }
+    this.lanes.splice(index, 0, lane)
+    return lane
+  }
+
+  expiresAtMs(message: QueueMessage, arrivedAtMs: number): number {
+    const { messageTtlMs } = this.settings
+    const { expirationMs } = message
+    if (expirationMs < 0) return messageTtlMs === undefined ? Number.POSITIVE_INFINITY : arrivedAtMs + messageTtlMs
+    return arrivedAtMs + (messageTtlMs === undefined ? expirationMs : Math.min(messageTtlMs, expirationMs))
+  }
+
+  lost(count: number, bytes: number): void {
+    this.readyCount -= count
+    this.readyBytes -= bytes
+  }
+
+  // Turns
+
+  wake(): void {
+    if (this.isMarked) return
+    this.isMarked = true
+    this.turns.add(this)
+  }
+
+  takeTurn(nowMs: number): void {
+    this.isMarked = false
+    const wasBehind = this.deadLetters.isBehind && !this.isRemoved
+    if (!this.isRemoved && this.host.isRestoring !== true) {
+      this.resting.takeDue(nowMs, this.giveBackRested)
+      this.serve(nowMs)
+      while (this.late.length > 0) this.admit(this.late.shift() as Late, nowMs)
+      this.keepWithinLimits(nowMs)
+      for (const lane of this.lanes) lane.endTurn()
+      this.deadLetters.send(nowMs)
+      if (wasBehind && !this.deadLetters.isBehind) this.wake()
+      this.lookAhead(nowMs)
+    }
+    this.receipts.send()
+    if (this.observers?.isEmpty === false && !this.deadLetters.isBehind && !wasBehind)
+      this.observers.notify(this.waitsForStore() ? this.enteredCount - this.readyCount : undefined)
+  }
+
+  /** The next message that can be given out. What has expired before it leaves. */
+  private first(nowMs: number): Entry | undefined {
+    for (let index = 0; index < this.lanes.length; index++) {
+      const lane = this.lanes[index] as Lane
+      for (let entry = lane.first(); entry !== undefined; entry = lane.first()) {
+        if (entry.expiresAtMs > nowMs || lane.isFresh(entry)) return entry
+        if (!this.deadLetters.hasRoom()) return undefined
+        this.bury(this.take(entry), "expired")
+      }
+      if (lane.isWaiting) return undefined
+    }
+    return undefined
+  }
+
+  /** Takes what `first` answered. */
+  private take(entry: Entry): Entry {
+    this.laneWith(entry).take()
+    this.readyCount--
+    this.readyBytes -= entry.bodySize
+    return entry
+  }
+
+  private laneWith(entry: Entry): Lane {
+    return this.lanes.length === 1 ? (this.lanes[0] as Lane) : this.lane(entry.lane)
+  }
+
+  private serve(nowMs: number): void {
+    while (this.getting.length > 0) {
+      const entry = this.first(nowMs)
+      if (entry === undefined && this.readyCount > 0) return
+      const { noAck, callback } = this.getting.shift() as { noAck: boolean; callback: GetCallback }
+      this.answer(entry, noAck, callback)
+    }
+    if (this.consumers.count === 0) return
+    while (this.readyCount > 0 && this.heldBytes < heldBytesMax) {
+      const entry = this.first(nowMs)
+      if (entry === undefined) return
+      const subscription = this.consumers.next()
+      if (subscription === undefined) return
+      this.take(entry)
+      const message = this.asDelivered(entry)
+      const isRedelivered = entry.deliveryCount > 0
+      if (subscription.options.noAck) {
+        this.settle(entry)
+        subscription.consumer.deliver(message, isRedelivered, undefined)
+        continue
+      }
+      this.hold(entry, subscription, nowMs)
+      subscription.consumer.deliver(message, isRedelivered, entry)
+      entry.deliveryCount++
+    }
+  }
+
+  private asDelivered(entry: Entry): QueueMessage {
+    this.deliveredCount++
+    if (entry.deliveryCount > 0) this.redeliveredCount++
+    const message = entry.message as QueueMessage
+    return this.kind === "quorum" && entry.deliveryCount > 0 ? this.formats.redelivered(message, entry) : message
+  }
+
+  private hold(entry: Entry, subscription: QueueSubscription | undefined, nowMs: number): void {
+    entry.state = entryState.held
+    entry.holder = subscription
+    this.heldCount++
+    if (subscription !== undefined) {
+      subscription.unsettled++
+      this.timeouts.held(entry, subscription, nowMs)
+    }
+    // What is stored is read again if it comes back.
+    if (entry.offset !== -1) entry.message = undefined
+    else {
+      entry.message = this.laneWith(entry).keep(entry.message as QueueMessage)
+      this.heldBytes += entry.bodySize
+    }
+  }
+
+  private admit(late: Late, nowMs: number): void {
+    const { message, publisher, tag } = late
+    if (!this.refuses(message)) {
+      this.enter(message, publisher, tag)
+      if (this.late.length > 0 || this.consumers.count > 0) this.serve(nowMs)
+      return
+    }
+    if (this.settings.overflow === "reject-publish-dlx") this.deadLetters.addMessage(message, "maxlen")
+    this.receipts.add(publisher, tag, false)
+  }
+
+  private keepWithinLimits(nowMs: number): void {
+    const { overflow, lengthMax = Number.POSITIVE_INFINITY, lengthBytesMax = Number.POSITIVE_INFINITY } = this.settings
+    if (overflow !== "drop-head" || this.deadLetters.isBehind) return
+    while (this.readyCount > lengthMax || this.readyBytes > lengthBytesMax) {
+      const before = this.readyCount
+      const entry = this.first(nowMs)
+      if (entry === undefined) return
+      // Where some expired on the way there may be no need any more.
+      if (this.readyCount === before) this.bury(this.take(entry), "maxlen")
+    }
+  }
+
+  /** Says when the queue has to look again although nothing happens. */
+  private lookAhead(nowMs: number): void {
+    const head = this.first(nowMs)
+    if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY) this.timer.at(head.expiresAtMs, nowMs)
+    const { dueMs: restedMs } = this.resting
+    if (restedMs !== Number.POSITIVE_INFINITY) this.timer.at(restedMs, nowMs)
+    this.timeouts.check(nowMs)
+    this.timer.at(this.timeouts.dueMs, nowMs)
+    const { expiresMs } = this.settings
+    const isIdle = this.consumers.count === 0
+    if (isIdle && this.declaration.autoDelete && this.hadConsumer) this.host.ended(this)
+    else if (isIdle && expiresMs !== undefined) {
+      const dueMs = this.timer.usedAtMs + expiresMs
+      if (dueMs <= nowMs) this.host.ended(this)
+      else this.timer.at(dueMs, nowMs)
+    }
+  }
+
+  // Consumers
+
+  consume(consumer: Consumer, options: ConsumeOptions): Subscription | undefined {
+    const { consumers } = this
+    if (consumers.isExclusive || (options.exclusive && consumers.count > 0)) return undefined
+    const subscription = new QueueSubscription(consumer, options, this)
+    consumers.add(subscription)
+    this.hadConsumer = true
+    this.wake()
+    return subscription
+  }
+
+  left(subscription: QueueSubscription): void {
+    if (!this.consumers.remove(subscription)) return
+    this.timer.used(this.turns.now())
+    this.wake()
+  }
+
+  get(noAck: boolean, callback: GetCallback): void {
+    this.touch()
+    const entry = this.getting.length === 0 && this.late.length === 0 ? this.first(this.turns.now()) : undefined
+    if (entry !== undefined || this.readyCount + this.late.length === 0) this.answer(entry, noAck, callback)
+    else {
+      this.getting.push({ noAck, callback })
+      this.wake()
+    }
+  }
+
+  private answer(entry: Entry | undefined, noAck: boolean, callback: GetCallback): void {
+    if (entry === undefined) {
+      callback(undefined, false, undefined, 0)
+      return
+    }
+    this.take(entry)
+    const message = this.asDelivered(entry)
+    const isRedelivered = entry.deliveryCount > 0
+    if (noAck) this.settle(entry)
+    else this.hold(entry, undefined, this.turns.now())
+    // The next message is at the head now, and may have expired: then it is not among those that are left.
+    this.first(this.turns.now())
+    this.wake()
+    callback(message, isRedelivered, noAck ? undefined : entry, this.readyCount)
+    entry.deliveryCount++
+  }
+
+  // What is done with deliveries
+
+  ack(delivery: Delivery): void {
+    const entry = delivery as Entry
+    if (!this.takeBack(entry)) return
+    this.acknowledgedCount++
+    this.settle(entry)
+  }
+
+  reject(delivery: Delivery): void {
+    const entry = delivery as Entry
+    if (this.takeBack(entry)) this.bury(entry, "rejected")
+  }
+
+  release(delivery: Delivery, failed: boolean): void {
+    const entry = delivery as Entry
+    if (!this.takeBack(entry)) return
+    const { deliveryLimit } = this.settings
+    if (failed) {
+      entry.failures++
+      if (deliveryLimit !== undefined && entry.failures > deliveryLimit) {
+        this.bury(entry, "delivery_limit")
+        return
+      }
+      if (entry.offset !== -1) this.laneWith(entry).store?.failed(entry.offset, entry.failures)
+    }
+    const restMs = restMsOf(this.settings, entry.failures, failed)
+    if (restMs === 0) {
+      this.giveBack(entry)
+      return
+    }
+    entry.state = entryState.resting
+    this.heldCount++
+    this.resting.add(entry, restMs, this.turns.now())
+  }
+
+  private readonly giveBackRested = (entry: Entry): void => {
+    this.heldCount--
+    this.giveBack(entry)
+  }
+
+  private giveBack(entry: Entry): void {
+    this.laneWith(entry).giveBack(entry)
+    this.readyCount++
+    this.readyBytes += entry.bodySize
+  }
+
+  /** Whoever held the entry no longer does; false where nobody did. */
+  private takeBack(entry: Entry): boolean {
+    if (entry.state !== entryState.held || this.isRemoved) return false
+    this.heldCount--
+    if (entry.message !== undefined) this.heldBytes -= entry.bodySize
+    if (entry.holder !== undefined) entry.holder.unsettled--
+    this.wake()
+    return true
+  }
+
+  /** The entry has left the queue for good. */
+  settle(entry: Entry): void {
+    entry.state = entryState.gone
+    if (entry.offset !== -1) this.laneWith(entry).store?.settle(entry.offset, entry.bodySize)
+  }
+
+  private bury(entry: Entry, reason: DeathReason): void {
+    if (this.settings.deadLetterExchange === undefined) this.settle(entry)
+    else this.deadLetters.add(entry, reason)
+  }
+
+  /** Reads the message of an entry that nobody holds and that is not ready. */
+  fetch(entry: Entry, callback: (message: QueueMessage | undefined) => void): void {
+    this.laneWith(entry).fetch(entry, callback)
+  }
+
+  whenSettled(callback: (isDurable: boolean) => void): void {
+    this.storage.whenSettled(callback)
+  }
+
+  // The queue as a whole
+
+  purge(): number {
+    const count = this.readyCount
+    for (const lane of this.lanes) lane.clear((entry) => this.settle(entry))
+    this.readyCount = 0
+    this.readyBytes = 0
+    return count
+  }
+
+  touch(): void {
+    this.timer.used(this.turns.now())
+  }
+
+  configure(settings: QueueSettings): void {
+    this.settings = settings
+    this.consumers.isSingle = settings.singleActiveConsumer
+    this.wake()
+  }
+
+  remove(): { readonly ready: number; readonly done: Effect.Effect<void, StorageError> } {
+    const ready = this.readyCount
+    this.isRemoved = true
+    this.timer.stop()
+    for (const lane of this.lanes) lane.clear(() => {})
+    while (this.late.length > 0) {
+      const { publisher, tag } = this.late.shift() as Late
+      this.receipts.add(publisher, tag, true)
+    }
+    while (this.getting.length > 0) this.getting.shift()?.callback(undefined, false, undefined, 0)
+    const subscriptions = this.consumers.all()
+    this.turns.add({
+      takeTurn: () => {
+        for (const subscription of subscriptions) if (subscription.isActive) subscription.consumer.cancelled("deleted")
+      }
+    })
+    this.readyCount = 0
+    this.readyBytes = 0
+    return { ready, done: this.storage.remove }
+  }
+}

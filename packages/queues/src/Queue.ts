@@ -1,0 +1,208 @@
+/**
+ * A queue as a channel sees it.
+ *
+ * Invariants
+ * - Messages, receipts and cancellations come at the end of the tick (`Time.afterTick`), never within a call that a channel makes: what
+ *   a channel answers in its turn (consume-ok, basic.return) goes out before them, and nothing comes after `cancel`.
+ * - Every message published with a publisher gets one receipt, whatever happens.
+ * - A delivery is settled once, by one of `ack`, `reject` and `release`; a second time has no effect. After `cancel` what a
+ *   consumer holds stays its channel's, who settles it or releases it when it closes.
+ * - There is no promise, closure or effect per message.
+ */
+import type { StorageError } from "@effectmq/storage/StorageError"
+import type * as Effect from "effect/Effect"
+import type { QueueMessage } from "./QueueMessage.js"
+import type { QueueKind, QueueSettings } from "./QueueSettings.js"
+
+/** Who wants to know what became of what it published: a channel in confirm mode, a transaction, a queue with dead letters. */
+export interface Publisher {
+  /**
+   * The queue has the message as durably as it promises, or refuses it. `tag` is as given to `publish`.
+   *
+   * @param isByRule the refusal is by a rule of the queue, such as its length limit, and no failure of the disk
+   */
+  settled(tag: number, accepted: boolean, isByRule?: boolean): void
+}
+
+/** A message that a consumer or a get holds. It is the queue's: the channel keeps it beside its delivery tag and gives it back. */
+export interface Delivery {
+  /** How often it was given out before, as far as is known; above 0 it is `redelivered`. */
+  readonly deliveryCount: number
+  /** How often it came back because something went wrong. */
+  readonly failures?: number
+  /** Its queue is elsewhere and was out of reach since. Settling it has no effect, and the message comes again. */
+  readonly isLost?: boolean
+}
+
+/** One basic.consume of a channel. */
+export interface Consumer {
+  /** Whether channel and connection can take another message; where it said no, the channel calls `Subscription.resume` later. */
+  hasRoom(): boolean
+  /** How many more it can take, where its protocol counts them: a queue elsewhere sends no more. `Subscription.resume` follows each change but by a delivery. */
+  creditLeft?(): number
+  /** `delivery` is undefined where the consumer does not acknowledge. */
+  deliver(message: QueueMessage, redelivered: boolean, delivery: Delivery | undefined): void
+  /**
+   * The queue has ended the subscription: it was deleted, or the consumer kept a message for too long. In the second case what it holds
+   * is ready again.
+   */
+  cancelled(reason: "deleted" | "timeout"): void
+}
+
+/** Where a consumer of a stream begins: first, last (the newest batch), next, an offset, or a time. */
+export type StreamStart =
+  | { readonly at: "first" | "last" | "next" }
+  | { readonly at: "offset"; readonly offset: number }
+  | { readonly at: "time"; readonly timeMs: number }
+
+/** Which messages of a stream a consumer wants, by their header `x-stream-filter-value`. */
+export interface StreamFilter {
+  readonly values: ReadonlySet<string>
+  /** Those without the header too. */
+  readonly matchesUnfiltered: boolean
+}
+
+export interface ConsumeOptions {
+  readonly noAck: boolean
+  readonly exclusive: boolean
+  /** Unsettled messages at most; 0: no limit. */
+  readonly prefetch: number
+  /** Higher ones get all while they have room. */
+  readonly priority: number
+  /** Overrides the queue's. */
+  readonly timeoutMs?: number | undefined
+  /** Streams only; next where it is missing. */
+  readonly start?: StreamStart | undefined
+  /** Streams only; all messages where it is missing. */
+  readonly filter?: StreamFilter | undefined
+}
+
+export interface Subscription {
+  /** Of a queue elsewhere: calls back, before any delivery, with whether it has taken the consumer. */
+  whenAccepted?(callback: (isAccepted: boolean) => void): void
+  /** The consumer has room again. */
+  resume(): void
+  /** Nothing is delivered from now on. */
+  cancel(): void
+}
+
+/** What basic.get found. `left` is what is ready behind it. */
+export type GetCallback = (
+  message: QueueMessage | undefined,
+  redelivered: boolean,
+  delivery: Delivery | undefined,
+  left: number
+) => void
+
+export interface QueueCounts {
+  readonly ready: number
+  readonly unacknowledged: number
+  readonly consumers: number
+  /** Of the bodies of ready messages. */
+  readonly readyBytes: number
+}
+
+/** Messages since the queue was opened. */
+export interface QueueTotals {
+  readonly published: number
+  readonly delivered: number
+  readonly acknowledged: number
+  readonly redelivered: number
+}
+
+/** A topic that a stream uses and that was not made for it. Clients need the rights to it that a Kafka client needs. */
+export interface ForeignTopic {
+  readonly name: string
+  readonly mqttFilter?: string | undefined
+}
+
+export interface Queue {
+  readonly name: string
+  readonly kind: QueueKind
+  readonly settings: QueueSettings
+  /** Of a stream that has a `ForeignTopic`: its name. */
+  readonly foreignTopic?: string | undefined
+  /** Why its store could not be opened yet. Until then it is not known what the queue holds. */
+  readonly fault?: string | undefined
+  /** Of a stream whose topic was created for it: the name of that. */
+  readonly ownTopic?: string | undefined
+  counts(): QueueCounts
+  totals?(): QueueTotals
+  /** Calls back, perhaps at once, when limits, expiry and consumers have acted on all that the queue was given; after a second at the latest. */
+  whenCurrent?(callback: () => void): void
+  /** Of a stream whose topic is bound to one: its consumers must be allowed to subscribe to this MQTT filter. */
+  mqttFilter?(): string | undefined
+  /** Puts a message at its end. `publisher` undefined: nobody wants to know. */
+  publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void
+  /** undefined where another consumer has the queue for itself, or this one wants it so and there are others. */
+  consume(consumer: Consumer, options: ConsumeOptions): Subscription | undefined
+  /** Takes the next message. The answer may come at once, and comes later where the message has to be read. */
+  get(noAck: boolean, callback: GetCallback): void
+  /** The message is done. */
+  ack(delivery: Delivery): void
+  /** The message is given up: it becomes a dead letter where the queue has an exchange for them. */
+  reject(delivery: Delivery): void
+  /** The message goes back to its old place. `failed`: it counts towards the delivery limit (not after nack or a plain close). */
+  release(delivery: Delivery, failed: boolean): void
+  /** Calls back when a restart would know all that was settled before, or false where the disk fails: for tx.commit. */
+  whenSettled(callback: (isDurable: boolean) => void): void
+  /** Drops what is ready; answers how many there were. */
+  purge(): number
+  /** Of a queue elsewhere: as `purgeQueue`. */
+  purgeThen?(callback: (count: number | undefined) => void): void
+  /** Declared again, or looked at: its time without use begins anew. */
+  touch(): void
+  /** A policy has changed. */
+  configure(settings: QueueSettings): void
+  /**
+   * Ends the queue: consumers are cancelled, publishes on their way accepted, and its contents forgotten when the effect is done. The
+   * queue takes nothing from the call of `remove` on; the effect must be run. Answers how many were ready.
+   */
+  remove(): { readonly ready: number; readonly done: Effect.Effect<void, StorageError> }
+}
+
+/** Drops what is ready, and answers how many there were; undefined: the queue is out of reach. */
+export const purgeQueue = (queue: Queue, callback: (count: number | undefined) => void): void =>
+  queue.purgeThen === undefined ? callback(queue.purge()) : queue.purgeThen(callback)
+
+/** How far a message has come that is tried again until all have it. */
+export interface Progress {
+  /** `topics`: the subscribers of other protocols. */
+  readonly reached: Set<Queue | "topics">
+  /** In the last try somebody could not store it. A queue that is only full does not count. */
+  hasFailed: boolean
+}
+
+/** A message on its way out of a queue that has an exchange for dead letters. `x-death` is written, `expiration` taken off. */
+export interface DeadLetter {
+  /** `exchange` is the one for dead letters, `routingKey` the first of the keys. */
+  readonly message: QueueMessage
+  readonly routingKeys: ReadonlyArray<string>
+  /** Of a letter that is sent at least once: the same at each try. */
+  readonly progress?: Progress | undefined
+  /** False for a queue in which the message has died already without anybody rejecting it: it would go round for ever. */
+  mayEnter(queueName: string): boolean
+}
+
+/** What a queue needs of the virtual host that it is in. Called at the end of a tick. */
+export interface QueueHost {
+  /** Its queues and bindings are not all there yet, so nothing may expire. The host calls `Queue.configure` when they are. */
+  readonly isRestoring?: boolean
+  /**
+   * Routes a dead letter. The publisher, where there is one, is told once all queues that it came to have it: true, or false where one
+   * refused, or there was no exchange or no queue. Without one, what has nowhere to go is dropped.
+   */
+  deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void
+  /** The queue has come to its end: its last consumer left (`auto-delete`), or nobody used it (`expires`). The host removes it. */
+  ended(queue: Queue): void
+}
+
+/** What a queue is made with. */
+export interface QueueDeclaration {
+  readonly name: string
+  readonly kind: QueueKind
+  /** Stays after a restart, with its persistent messages. */
+  readonly durable: boolean
+  readonly autoDelete: boolean
+  readonly settings: QueueSettings
+}

@@ -1,0 +1,46 @@
+/**
+ * Messages of a quorum queue that came back and rest before they are given out again (`x-delayed-retry-type`).
+ *
+ * Those that rest equally long are due in the order in which they came, so a row for each length needs no sorting.
+ */
+import type { Entry } from "./Entry.js"
+import { Fifo } from "./core/Fifo.js"
+import type { QueueSettings } from "./QueueSettings.js"
+
+interface Resting {
+  readonly entry: Entry
+  readonly dueMs: number
+}
+
+/** How long a message rests that came back: longer with each failure. `failed`: this time something went wrong. */
+export const restMsOf = ({ retryDelay }: QueueSettings, failures: number, failed: boolean): number => {
+  if (retryDelay === undefined || (retryDelay.after !== "all" && (retryDelay.after === "failed") !== failed)) return 0
+  return Math.min(retryDelay.minMs * Math.max(1, failures), retryDelay.maxMs)
+}
+
+export class RestingEntries {
+  private readonly rowByRestMs = new Map<number, Fifo<Resting>>()
+
+  /** When the next one is due; Infinity: none is. */
+  get dueMs(): number {
+    let dueMs = Number.POSITIVE_INFINITY
+    for (const row of this.rowByRestMs.values()) dueMs = Math.min(dueMs, (row.at(0) as Resting).dueMs)
+    return dueMs
+  }
+
+  add(entry: Entry, restMs: number, nowMs: number): void {
+    let row = this.rowByRestMs.get(restMs)
+    if (row === undefined) {
+      row = new Fifo()
+      this.rowByRestMs.set(restMs, row)
+    }
+    row.push({ entry, dueMs: nowMs + restMs })
+  }
+
+  takeDue(nowMs: number, take: (entry: Entry) => void): void {
+    for (const [restMs, row] of this.rowByRestMs) {
+      while (row.length > 0 && (row.at(0) as Resting).dueMs <= nowMs) take((row.shift() as Resting).entry)
+      if (row.length === 0) this.rowByRestMs.delete(restMs)
+    }
+  }
+}

@@ -1,0 +1,296 @@
+/**
+ * Keeps what the lanes of all queues have settled, in one compacted shard (`SettledRecords`). Nobody waits for it: a crash gives out again
+ * what was settled in the last moments. It is not known then which messages were delivered, so all are marked as redelivered.
+ *
+ * Invariant: changes are written in the tick in which they came, and then at most every 20 ms; all that changed makes one batch.
+ */
+import type { Time } from "./Time.js"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { replayShard } from "@effectmq/storage/replayShard"
+import type { Shard } from "@effectmq/storage/Shard"
+
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import { pageOffsets, SettledOffsets, type SettledPage } from "./core/SettledOffsets.js"
+import {
+  decodeHead,
+  decodePage,
+  encodeHead,
+  encodePage,
+  headKey,
+  type LaneHead,
+  leftoverSuffix,
+  pageKey,
+  readKey,
+  removedKey,
+  runningKey
+} from "./SettledRecords.js"
+import type { ShardLane } from "./ShardLane.js"
+
+const intervalMs = 20
+const beyondAllOffsets = 2 ** 50
+const retryMs = 1000
+const batchBytesMax = 512 * 1024
+
+type Records = ReadonlyArray<readonly [key: string, value: Buffer | undefined]>
+
+interface Restored {
+  head: LaneHead | undefined
+  readonly pagesByNumber: Map<number, SettledPage>
+}
+
+export class SettledJournal {
+  private readonly restoredByShard = new Map<string, Restored>()
+  /** Queues whose removal had begun when the process ended. */
+  readonly removedQueues = new Set<string>()
+  /** Queues that were not declared when a new one took their name. */
+  readonly leftoverQueues = new Set<string>()
+  private hasCrashed = false
+  private isRunning = false
+  private isClosed = false
+  private changed = new Set<ShardLane>()
+  /** Lanes of which not everything could be written yet. */
+  private readonly again: Array<ShardLane> = []
+  private isScheduled = false
+  private writtenAtMs = 0
+  /** The last write was refused. */
+  private isBehind = false
+  /** The last write left out what was settled before it was committed. */
+  private isPartial = false
+  private readonly builder = new RecordBatchBuilder()
+  private readonly task = () => this.write()
+
+  private constructor(
+    private readonly shard: Shard,
+    /** Durable by its sync, and so is then all that the log took before. */
+    private readonly barrier: Shard,
+    private readonly time: Time,
+    private readonly run: (effect: Effect.Effect<void>) => void
+  ) {}
+
+  static open(
+    shard: Shard,
+    barrier: Shard,
+    time: Time,
+    run: (effect: Effect.Effect<void>) => void
+  ): Effect.Effect<SettledJournal, StorageError | OffsetOutOfRange> {
+    const journal = new SettledJournal(shard, barrier, time, run)
+    const replay = replayShard(shard, shard.startOffset(), (batch) =>
+      forEachRecord(batch, (record) => journal.restore((record.key as Buffer).toString("utf8"), record.value))
+    )
+    return Effect.as(replay, journal)
+  }
+
+  private restore(key: string, value: Buffer | undefined): void {
+    if (key === runningKey) this.hasCrashed = value !== undefined
+    else if (!key.endsWith(leftoverSuffix)) this.restoreLane(key, value)
+    else if (value === undefined) this.leftoverQueues.delete(key.slice(0, -leftoverSuffix.length))
+    else this.leftoverQueues.add(key.slice(0, -leftoverSuffix.length))
+  }
+
+  private restoreLane(key: string, value: Buffer | undefined): void {
+    const { name, page } = readKey(key)
+    if (page === "removed") {
+      if (value === undefined) this.removedQueues.delete(name)
+      else this.removedQueues.add(name)
+      return
+    }
+    let restored = this.restoredByShard.get(name)
+    if (restored === undefined) {
+      restored = { head: undefined, pagesByNumber: new Map() }
+      this.restoredByShard.set(name, restored)
+    }
+    if (page !== undefined) {
+      if (value === undefined) restored.pagesByNumber.delete(page)
+      else restored.pagesByNumber.set(page, decodePage(value))
+    } else if (value === undefined) this.restoredByShard.delete(name)
+    else restored.head = decodeHead(value)
+  }
+
+  /** Gives a lane what was stored of it. It is kept for another try until `adopt`. */
+  hand(lane: ShardLane, shard: Shard): LaneHead | undefined {
+    const restored = this.restoredByShard.get(lane.name)
+    lane.settled = new SettledOffsets(Math.max(shard.startOffset(), restored?.head?.lowest ?? 0))
+    const pages = [...(restored?.pagesByNumber ?? [])].sort(([left], [right]) => left - right)
+    for (const [number, page] of pages) lane.settled.restorePage(number, { ...page, bits: page.bits?.slice() })
+    // After a loss of power a page may reach beyond what is there.
+    lane.settled.rollBack(shard.endOffset())
+    const givenOut = this.hasCrashed ? undefined : restored?.head?.givenOut
+    lane.restoredGivenOut = Math.min(givenOut ?? Number.POSITIVE_INFINITY, shard.endOffset())
+    lane.givenOutOffset = lane.restoredGivenOut
+    ;[lane.passingFrom, lane.passingTo] = restored?.head?.passing ?? [0, 0]
+    for (const [offset, failures] of restored?.head?.failures ?? []) lane.failuresByOffset.set(offset, failures)
+    return restored?.head
+  }
+
+  /** The lane is in use from now on. */
+  adopt(lane: ShardLane): void {
+    if (lane.givenOutOffset !== this.restoredByShard.get(lane.name)?.head?.givenOut) this.change(lane)
+    this.restoredByShard.delete(lane.name)
+  }
+
+  /** Whether a shard whose name begins so was in use and has not been opened. */
+  knows(prefix: string): boolean {
+    for (const name of this.restoredByShard.keys()) if (name.startsWith(prefix)) return true
+    return false
+  }
+
+  /** To be done before a stored message is delivered. A full disk must not keep consumers from emptying it. */
+  readonly begin: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.isRunning || this.hasCrashed) return Effect.void
+    return Effect.match(this.putDurably([[runningKey, Buffer.of(1)]]), {
+      onSuccess: () => {
+        this.isRunning = true
+      },
+      onFailure: () => void this.time.after(retryMs, () => this.isClosed || this.run(this.begin))
+    })
+  })
+
+  /** Nothing is delivered any more: the next start may believe what is stored. */
+  readonly close: Effect.Effect<void, StorageError> = Effect.gen(this, function* () {
+    this.isClosed = true
+    if (!this.isRunning && !this.hasCrashed) return
+    const isDurable = yield* Effect.async<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
+    if (!isDurable || this.isPartial) return
+    const unopened = [...(this.hasCrashed ? this.restoredByShard : [])].flatMap(([name, { head }]) =>
+      head === undefined ? [] : [[headKey(name), encodeHead({ ...head, givenOut: beyondAllOffsets })] as const]
+    )
+    yield* this.put([...unopened, [runningKey, undefined]])
+  })
+
+  change(lane: ShardLane): void {
+    this.changed.add(lane)
+    if (this.isScheduled) return
+    this.isScheduled = true
+    const waitMs = this.writtenAtMs + intervalMs - this.time.nowMs()
+    // A clock that was set back must not hold this up.
+    if (waitMs <= 0 || waitMs > intervalMs) this.time.afterTick(this.task)
+    else this.time.after(waitMs, this.task)
+  }
+
+  private write(): void {
+    this.isScheduled = false
+    this.writtenAtMs = this.time.nowMs()
+    const changed = this.changed
+    this.changed = new Set()
+    const refused = () => {
+      this.isBehind = true
+      for (const lane of changed) {
+        lane.settled.keepAllChanged()
+        this.changed.add(lane)
+      }
+      if (!this.isClosed) this.time.after(retryMs, this.task)
+    }
+    const drops: Array<() => void> = []
+    for (const lane of changed) {
+      lane.isChanged = false
+      this.add(lane, refused)
+      if (lane.wantsTrim()) this.run(Effect.ignoreLogged(lane.trim))
+      const drop = lane.takeDrop()
+      if (drop !== undefined) drops.push(drop)
+    }
+    for (const lane of this.again.splice(0)) this.changed.add(lane)
+    this.append(refused, drops)
+  }
+
+  private add(lane: ShardLane, refused: () => void): void {
+    const { settled, name } = lane
+    const nowMs = this.writtenAtMs
+    const committed = lane.committedOffset()
+    const lowest = Math.min(settled.lowest, committed)
+    if (settled.end > committed || lane.givenOutOffset > committed) {
+      this.isPartial = true
+      this.again.push(lane)
+    }
+    const passingTo = Math.min(lane.passingTo, committed)
+    const head: LaneHead = {
+      ...(passingTo > lowest ? { passing: [Math.max(lane.passingFrom, lowest), passingTo] } : {}),
+      lowest,
+      givenOut: Math.min(lane.givenOutOffset, committed),
+      countedTo: committed,
+      bytes: Math.max(0, lane.unsettledBytes - lane.waitingBytes),
+      failures: [...lane.failuresByOffset].filter(([offset]) => offset >= lowest && offset < committed)
+    }
+    this.builder.append(nowMs, headKey(name), encodeHead(head))
+    settled.takeChanged((number, page) => {
+      const bitsMax = Math.min(pageOffsets, committed - number * pageOffsets)
+      const value = page === undefined || bitsMax <= 0 ? undefined : encodePage(page, bitsMax)
+      this.builder.append(nowMs, pageKey(name, number), value)
+      // The rest follows when it is committed, which is a change.
+      if (page !== undefined && bitsMax < pageOffsets && lane.endOffset() > committed) settled.keepChanged(number)
+      if (this.builder.sizeBytes > batchBytesMax) this.append(refused)
+    })
+  }
+
+  /** What is refused is written with the next change, or in a while. */
+  private append(refused: () => void, drops: ReadonlyArray<() => void> = []): void {
+    if (this.builder.count === 0) return
+    this.shard.append(this.builder.finish(), (error) => {
+      if (error !== undefined) return refused()
+      this.isBehind = false
+      for (const drop of drops) drop()
+    })
+  }
+
+  /** Calls back when all that changed before would survive the loss of power. */
+  whenDurable(callback: (isDurable: boolean) => void, isSecond = false): void {
+    for (const lane of this.changed) lane.flush()
+    this.isPartial = false
+    this.write()
+    const { isPartial } = this
+    this.builder.append(this.time.nowMs(), "barrier", Buffer.of(1))
+    this.barrier.append(this.builder.finish(), (error) => {
+      if (error !== undefined || this.isBehind) callback(false)
+      // By now the messages are committed whose settling had to be left out.
+      else if (isPartial && !isSecond) this.whenDurable(callback, true)
+      else callback(true)
+    })
+  }
+
+  /** Notes that a queue is being removed; done when a restart would know. */
+  markRemoved(queue: string): Effect.Effect<void, StorageError> {
+    return this.put([[removedKey(queue), Buffer.of(1)]])
+  }
+
+  /** Done when a restart would know. */
+  setLeftover(queue: string, isLeftover: boolean): Effect.Effect<void, StorageError> {
+    if (this.leftoverQueues.has(queue) === isLeftover) return Effect.void
+    return Effect.map(this.putDurably([[queue + leftoverSuffix, isLeftover ? Buffer.of(1) : undefined]]), () => {
+      if (isLeftover) this.leftoverQueues.add(queue)
+      else this.leftoverQueues.delete(queue)
+    })
+  }
+
+  /** Forgets a queue whose shards are gone. What is left of their pages is cleared at the next start. */
+  forget(queue: string, lanes: ReadonlyArray<ShardLane>): Effect.Effect<void, StorageError> {
+    for (const lane of lanes) this.changed.delete(lane)
+    this.removedQueues.delete(queue)
+    const keys = [...lanes.map(({ name }) => headKey(name)), removedKey(queue)]
+    if (this.leftoverQueues.delete(queue)) keys.push(queue + leftoverSuffix)
+    return this.put(keys.map((key) => [key, undefined]))
+  }
+
+  /** Clears what is said of shards that are no more. */
+  clear(exists: (shard: string) => boolean): Effect.Effect<void, StorageError> {
+    const keys: Array<string> = []
+    for (const [name, { pagesByNumber }] of this.restoredByShard) {
+      if (exists(name)) continue
+      keys.push(headKey(name), ...[...pagesByNumber.keys()].map((page) => pageKey(name, page)))
+      this.restoredByShard.delete(name)
+    }
+    return keys.length === 0 ? Effect.void : this.put(keys.map((key) => [key, undefined]))
+  }
+
+  private putDurably(records: Records): Effect.Effect<void, StorageError> {
+    return Effect.zipRight(this.put(records), this.put([["barrier", Buffer.of(1)]], this.barrier))
+  }
+
+  private put(records: Records, shard = this.shard): Effect.Effect<void, StorageError> {
+    return Effect.async((resume) => {
+      const builder = new RecordBatchBuilder()
+      for (const [key, value] of records) builder.append(this.time.nowMs(), key, value)
+      shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
+    })
+  }
+}

@@ -1,0 +1,331 @@
+/**
+ * A stream: a topic that clients write to like a queue, and read by offset without taking anything out.
+ *
+ * Each consumer has a place of its own. An acknowledgement makes room for another message and says nothing else; what a consumer gives
+ * back it has had.
+ */
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import { decompressBatch } from "@effectmq/storage/DecompressBatch"
+import type { Shard } from "@effectmq/storage/Shard"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import type { QueueMessage } from "./QueueMessage.js"
+import { Fifo } from "./core/Fifo.js"
+import type { MessageFormats, StreamWriter } from "./MessageFormats.js"
+import type {
+  Consumer,
+  ConsumeOptions,
+  Delivery,
+  GetCallback,
+  Publisher,
+  Queue,
+  QueueCounts,
+  QueueDeclaration,
+  StreamStart,
+  Subscription
+} from "./Queue.js"
+import type { QueueSettings } from "./QueueSettings.js"
+import { Receipts } from "./Receipts.js"
+import type { Turns, TurnTaker } from "./Turns.js"
+import type { WritePressure } from "./WritePressure.js"
+
+const readBytesMax = 256 * 1024
+const readRetryMs = 1000
+const batchBytesMax = 512 * 1024
+
+class StreamDelivery implements Delivery {
+  readonly deliveryCount = 0
+  isSettled = false
+
+  constructor(readonly reader: StreamReader) {}
+}
+
+class StreamReader implements Subscription {
+  readonly ready = new Fifo<QueueMessage>()
+  unsettled = 0
+  isReading = false
+  isActive = true
+
+  constructor(
+    readonly stream: StreamQueue,
+    readonly committed: CommittedReader,
+    readonly consumer: Consumer,
+    readonly options: ConsumeOptions,
+    /** Where the next read begins; undefined until it is found. */
+    public nextOffset: number | undefined
+  ) {}
+
+  resume(): void {
+    this.stream.wake()
+  }
+
+  cancel(): void {
+    this.isActive = false
+    this.stream.readers.delete(this)
+  }
+
+  canTake(): boolean {
+    const { prefetch } = this.options
+    return this.isActive && (prefetch === 0 || this.unsettled < prefetch) && this.consumer.hasRoom()
+  }
+
+  /** Gives out what was read. */
+  serve(): void {
+    while (this.ready.length > 0 && this.canTake()) {
+      const message = this.ready.shift() as QueueMessage
+      if (this.options.noAck) this.consumer.deliver(message, false, undefined)
+      else {
+        this.unsettled++
+        this.consumer.deliver(message, false, new StreamDelivery(this))
+      }
+    }
+  }
+}
+
+export class StreamQueue implements Queue, TurnTaker {
+  readonly name: string
+  readonly kind = "stream"
+  readonly foreignTopic: string | undefined
+  readonly ownTopic: string | undefined
+  settings: QueueSettings
+  readonly readers = new Set<StreamReader>()
+  private readonly builder = new RecordBatchBuilder()
+  private readonly writer: StreamWriter
+  private readonly refused = new Receipts()
+  private publishers: Array<Publisher> = []
+  private tags: Array<number> = []
+  private isMarked = false
+  private isRemoved = false
+  private readonly stopListening: () => void
+
+  constructor(
+    private readonly formats: MessageFormats,
+    declaration: QueueDeclaration,
+    private readonly shard: Shard,
+    private readonly turns: Turns,
+    private readonly run: (effect: Effect.Effect<void>) => void,
+    private readonly removeShard: Effect.Effect<void, StorageError>,
+    private readonly more: {
+      /** Bytes on their way to the disk, of all queues together. */
+      readonly pressure?: WritePressure
+      /** The topic that the stream is. */
+      readonly topic?: Pick<Queue, "configure" | "foreignTopic" | "ownTopic"> & { mqttFilter(): string | undefined }
+    } = {}
+  ) {
+    this.name = declaration.name
+    this.writer = formats.streamWriter()
+    this.foreignTopic = more.topic?.foreignTopic
+    this.ownTopic = more.topic?.ownTopic
+    this.settings = declaration.settings
+    this.stopListening = shard.onCommitted(() => {
+      if (this.readers.size > 0) this.wake()
+    })
+  }
+
+  counts(): QueueCounts {
+    let unacknowledged = 0
+    for (const { unsettled } of this.readers) unacknowledged += unsettled
+    const ready = this.shard.endOffset() - this.shard.startOffset() + this.builder.count
+    return { ready, unacknowledged, consumers: this.readers.size, readyBytes: this.shard.sizeBytes() }
+  }
+
+  /** The filter whose MQTT messages come in here: who reads the stream must be allowed to subscribe to it. */
+  mqttFilter(): string | undefined {
+    return this.more.topic?.mqttFilter()
+  }
+
+  publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
+    if (this.mqttFilter() !== undefined) {
+      // It would reach MQTT subscribers past the rules for their topics: `amq.topic` is the way there.
+      this.refused.add(publisher, tag, false)
+      this.wake()
+      return
+    }
+    // If the shard refuses it for its size, that must hit no others.
+    if (message.bodySize >= batchBytesMax) this.flush()
+    this.more.pressure?.touch()
+    this.writer.append(this.builder, message, this.turns.now())
+    if (publisher !== undefined) {
+      this.publishers.push(publisher)
+      this.tags.push(tag)
+    }
+    if (this.builder.sizeBytes >= batchBytesMax) this.flush()
+    else this.wake()
+  }
+
+  private flush(): void {
+    if (this.builder.count === 0) return
+    const { publishers, tags } = this
+    this.publishers = []
+    this.tags = []
+    this.writer.forget()
+    const batch = this.builder.finish()
+    const tell = (accepted: boolean) => {
+      for (const [index, publisher] of publishers.entries()) publisher.settled(tags[index] as number, accepted)
+    }
+    // Publishes on their way to a queue that is deleted are confirmed.
+    if (this.isRemoved) {
+      tell(true)
+      return
+    }
+    const { pressure } = this.more
+    const { length } = batch
+    pressure?.add(length)
+    this.shard.append(batch, (error) => {
+      pressure?.remove(length)
+      tell(error === undefined)
+    })
+  }
+
+  wake(): void {
+    if (this.isMarked) return
+    this.isMarked = true
+    this.turns.add(this)
+  }
+
+  takeTurn(): void {
+    this.isMarked = false
+    this.refused.send()
+    this.flush()
+    for (const reader of this.readers) {
+      reader.serve()
+      if (reader.ready.length === 0 && !reader.isReading && reader.canTake()) this.read(reader)
+    }
+  }
+
+  consume(consumer: Consumer, options: ConsumeOptions): Subscription {
+    const start = options.start ?? { at: "next" }
+    const reader = new StreamReader(this, new CommittedReader(this.shard), consumer, options, this.offsetOf(start))
+    this.readers.add(reader)
+    this.findTime(reader)
+    this.wake()
+    return reader
+  }
+
+  private findTime(reader: StreamReader): void {
+    const { start } = reader.options
+    if (start?.at !== "time") return
+    reader.isReading = true
+    this.background(reader, this.shard.offsetForTimestamp(start.timeMs), (offset) => {
+      reader.nextOffset = offset
+    })
+  }
+
+  private offsetOf(start: StreamStart): number | undefined {
+    switch (start.at) {
+      case "first":
+        return this.shard.startOffset()
+      case "last":
+        return Math.max(this.shard.startOffset(), this.shard.committedOffset() - 1)
+      case "next":
+        return this.shard.endOffset()
+      case "offset":
+        // Beyond the end is the end, as in RabbitMQ: the consumer may have its offset from another broker.
+        return start.offset < this.shard.endOffset() ? Math.ceil(start.offset) : this.shard.endOffset()
+      case "time":
+        return undefined
+    }
+  }
+
+  private read(reader: StreamReader): void {
+    if (reader.nextOffset === undefined) {
+      this.findTime(reader)
+      return
+    }
+    const { shard } = this
+    const from = Math.max(reader.nextOffset, shard.startOffset())
+    if (!reader.committed.hasMore(from)) return
+    reader.isReading = true
+    const reading = reader.committed.read(from, { bytesMax: readBytesMax }).pipe(
+      // Retention was faster: it goes on with what is left.
+      Effect.catchTag("OffsetOutOfRange", () => Effect.succeed({ batches: [], nextOffset: from }))
+    )
+    this.background(reader, reading, ({ batches, nextOffset }) => {
+      for (const batch of batches) this.take(reader, batch, from)
+      reader.nextOffset = nextOffset
+    })
+  }
+
+  private take(reader: StreamReader, batch: Uint8Array, from: number): void {
+    const cursor = new RecordCursor(decompressBatch(batch))
+    while (cursor.next()) {
+      if (cursor.offset < from) continue
+      const message = this.formats.streamMessageAt(cursor, reader.options.filter)
+      if (message !== undefined) reader.ready.push(message)
+      // If a later record cannot be read, the next try must not bring this one again.
+      reader.nextOffset = cursor.offset + 1
+    }
+  }
+
+  private background<A>(reader: StreamReader, effect: Effect.Effect<A, StorageError>, take: (result: A) => void): void {
+    const again = () => {
+      reader.isReading = false
+      this.wake()
+    }
+    this.run(
+      effect.pipe(
+        Effect.flatMap((result) => Effect.try({ try: () => take(result), catch: (error) => error as Error })),
+        Effect.map(again),
+        Effect.catchAll((error) =>
+          Effect.zipRight(
+            Effect.logError("a stream cannot be read; trying again", { stream: this.name, error: error.message }),
+            Effect.sync(() => void this.turns.time.after(readRetryMs, again))
+          )
+        )
+      )
+    )
+  }
+
+  /** Streams are read by consumers alone: the channel refuses basic.get. */
+  get(_noAck: boolean, callback: GetCallback): void {
+    callback(undefined, false, undefined, 0)
+  }
+
+  ack(delivery: Delivery): void {
+    const settled = delivery as StreamDelivery
+    if (settled.isSettled) return
+    settled.isSettled = true
+    settled.reader.unsettled--
+    this.wake()
+  }
+
+  reject(delivery: Delivery): void {
+    this.ack(delivery)
+  }
+
+  release(delivery: Delivery): void {
+    this.ack(delivery)
+  }
+
+  whenSettled(callback: (isDurable: boolean) => void): void {
+    queueMicrotask(() => callback(true))
+  }
+
+  /** Nothing can be taken out of a stream: the channel refuses queue.purge. */
+  purge(): number {
+    return 0
+  }
+
+  touch(): void {}
+
+  configure(settings: QueueSettings): void {
+    this.settings = settings
+    this.more.topic?.configure(settings)
+  }
+
+  remove(): { readonly ready: number; readonly done: Effect.Effect<void, StorageError> } {
+    const { ready } = this.counts()
+    this.isRemoved = true
+    this.stopListening()
+    const readers = [...this.readers]
+    this.readers.clear()
+    this.turns.add({
+      takeTurn: () => {
+        for (const reader of readers) if (reader.isActive) reader.consumer.cancelled("deleted")
+      }
+    })
+    return { ready, done: this.removeShard }
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Runs the queues in which something happened, once, at the end of the tick, and then what they have to write.
+ */
+import type { Time } from "./Time.js"
+import { work } from "./Work.js"
+import type { WritePressure } from "./WritePressure.js"
+
+export interface TurnTaker {
+  /** `nowMs`: wall clock. */
+  takeTurn(nowMs: number): void
+}
+
+export interface TickWriter {
+  flush(): void
+}
+
+export class Turns {
+  private waiting: Array<TurnTaker> = []
+  private spare: Array<TurnTaker> = []
+  private nowMs = 0
+  private writers: Array<TickWriter> = []
+  private isScheduled = false
+  private readonly task = () => this.run()
+
+  constructor(
+    readonly time: Time,
+    /** What queues publish by themselves waits for it. */
+    readonly pressure?: WritePressure
+  ) {}
+
+  /** The time of this tick: read once. */
+  now(): number {
+    return this.waiting.length === 0 ? this.time.nowMs() : this.nowMs
+  }
+
+  /** To be called once before each turn. */
+  add(taker: TurnTaker): void {
+    if (this.waiting.length === 0) this.nowMs = this.time.nowMs()
+    this.waiting.push(taker)
+    this.schedule()
+  }
+
+  /** To be called once before each flush. */
+  addWriter(writer: TickWriter): void {
+    this.writers.push(writer)
+    this.schedule()
+  }
+
+  private schedule(): void {
+    if (this.isScheduled) return
+    this.isScheduled = true
+    this.time.afterTick(this.task)
+  }
+
+  private run(): void {
+    this.isScheduled = false
+    const takers = this.waiting
+    this.waiting = this.spare
+    const nowMs = this.time.nowMs()
+    work.beginTick()
+    for (let index = 0; index < takers.length; index++) (takers[index] as TurnTaker).takeTurn(nowMs)
+    takers.length = 0
+    this.spare = takers
+    const writers = this.writers
+    if (writers.length === 0) return
+    this.writers = []
+    for (const writer of writers) writer.flush()
+  }
+}

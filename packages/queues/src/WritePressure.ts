@@ -1,0 +1,88 @@
+/**
+ * How many bytes of messages are on their way to a store. Connections that publish read no more while there are too many: whoever asks
+ * for no confirms would otherwise lose what the store cannot take.
+ *
+ * The node's own disk slows all publishers. Any other store, and each shard group that can move, has a `branch`, which slows only those who write to it.
+ */
+import { Fifo } from "./core/Fifo.js"
+
+/** Given to an engine at a time. Engines refuse appends once 64 MiB wait. */
+const appendingBytesMax = 24 * 1024 * 1024
+
+export class WritePressure {
+  private bytes = 0
+  private waiting: Array<() => void> = []
+  private appendingBytes = 0
+  private readonly appenders = new Fifo<() => void>()
+  private root: WritePressure = this
+  private readonly branches = new Set<WritePressure>()
+  private highBranch: WritePressure | undefined
+
+  constructor(readonly bytesMax = 16 * 1024 * 1024) {}
+
+  get isHigh(): boolean {
+    return this.bytes > this.bytesMax
+  }
+
+  /** So far over the limit that the writers are not among those who can be slowed. */
+  get isOverrun(): boolean {
+    return this.root !== this && this.bytes > 16 * this.bytesMax
+  }
+
+  branch(): WritePressure {
+    const branch = new WritePressure(this.bytesMax)
+    branch.root = this.root
+    this.branches.add(branch)
+    return branch
+  }
+
+  /** Its shard group has left the node: nobody waits for what it had not written. */
+  end(): void {
+    this.root.branches.delete(this)
+    for (const branch of this.branches) branch.end()
+    this.remove(Number.POSITIVE_INFINITY)
+  }
+
+  /** A message was published to this store. */
+  touch(): void {
+    if (this.isHigh) this.root.highBranch = this
+  }
+
+  /** What those have to wait for who published since the last call. */
+  takeHigh(): WritePressure | undefined {
+    const { highBranch } = this
+    this.highBranch = undefined
+    if (highBranch?.isHigh === true) return highBranch
+    return this.isHigh ? this : undefined
+  }
+
+  add(bytes: number): void {
+    this.bytes += bytes
+  }
+
+  remove(bytes: number): void {
+    this.bytes -= bytes
+    if (this.waiting.length === 0 || this.bytes > this.bytesMax / 2) return
+    const waiting = this.waiting
+    this.waiting = []
+    for (const callback of waiting) callback()
+  }
+
+  /** Calls back when half of it is written. */
+  wait(callback: () => void): void {
+    this.waiting.push(callback)
+  }
+
+  /** Whether the engine may be given these bytes now. If not, `again` is called when it has room. */
+  beginAppend(bytes: number, again: () => void): boolean {
+    const hasRoom = this.appendingBytes < appendingBytesMax
+    if (hasRoom) this.appendingBytes += bytes
+    else this.appenders.push(again)
+    return hasRoom
+  }
+
+  endAppend(bytes: number): void {
+    this.appendingBytes -= bytes
+    while (this.appenders.length > 0 && this.appendingBytes < appendingBytesMax) this.appenders.shift()?.()
+  }
+}
