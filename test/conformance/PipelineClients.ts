@@ -36,7 +36,9 @@ export const clientsOf = ({ adminPort, amqpPort, kafkaPort, port }: Ports) => {
     amqp: async (name?: string) => (await (await amqpConnection(name)).createConfirmChannel()).on("error", ignore),
     api: async (method: string, path: string, body?: object, headers: Record<string, string> = {}) => {
       const answer = await fetch(`http://127.0.0.1:${adminPort}/api/v1/${path}`, { method, headers, body: JSON.stringify(body) })
-      expect(answer.ok, await answer.text()).toBe(true)
+      const text = await answer.text()
+      expect(answer.ok, text).toBe(true)
+      return text === "" ? undefined : JSON.parse(text)
     },
     subscribe: async (filter: string, options: IClientOptions = {}) => {
       const packets: Array<IPublishPacket> = []

@@ -17,6 +17,13 @@ import { RawKafkaClient } from "./RawKafkaClient.js"
 
 const seen: Array<Interceptor.MessageSource & { readonly topic: string; readonly payload: string }> = []
 
+const diverted: Array<string> = []
+const storeDiverted = async (name: string) => {
+  await new Promise(setImmediate)
+  if (name === "in-vain") throw new Error("there is no room")
+  diverted.push(name)
+}
+
 /** Does what the payload says. */
 const obedient = Interceptor.layer({
   name: "a-obedient",
@@ -27,6 +34,7 @@ const obedient = Interceptor.layer({
       seen.push({ ...source, topic: message.topic, payload })
       const [verb, argument = ""] = payload.replace(source.cause === "dead-letter" ? /^dead / : /^$/, "").split(" ")
       if (verb === "refuse") message.refuse(argument === "denied" ? "denied" : "invalid", "it was asked for")
+      else if (verb === "divert") message.divert("it was asked for", () => storeDiverted(argument))
       else if (verb === "throw") throw new Error("it was asked for")
       else if (verb === "move") message.change({ key: argument })
       else if (verb === "forge") message.change({ headers: { "emq-publisher": "somebody" } })
@@ -56,6 +64,7 @@ beforeAll(async () => {
 afterEach(async () => {
   await clients.close()
   seen.length = 0
+  diverted.length = 0
 })
 afterAll(() => broker?.stop())
 
@@ -89,6 +98,47 @@ it("the example of docs/composing.md holds for every protocol", async () => {
     "kafka orders/k"
   ])
   expect(lines.join()).toMatch(/refused in the pipeline.*an order must be JSON/)
+})
+
+describe("a diverted message is acknowledged once it is stored, and reaches nobody", () => {
+  it("MQTT", async () => {
+    const packets = await clients.subscribe("d/#")
+    const client = await clients.mqtt()
+    for (const qos of [1, 2] as const) {
+      await client.publishAsync("d/a", `divert ${qos}`, { qos })
+      expect(diverted.at(-1)).toBe(String(qos))
+      await expect(client.publishAsync("d/a", "divert in-vain", { qos })).rejects.toMatchObject({ code: 0x83 })
+    }
+    await client.publishAsync("d/a", "last", { qos: 1 })
+    await until(() => packets.length > 0, "the last message")
+    expect(packets.map(({ payload }) => String(payload))).toEqual(["last"])
+  })
+
+  it("AMQP", async () => {
+    const channel = await clients.amqp()
+    await channel.assertQueue("diverting")
+    expect(await confirmed(channel, "", "diverting", "divert a")).toBe(true)
+    expect(diverted).toEqual(["a"])
+    expect(await confirmed(channel, "", "diverting", "divert in-vain")).toBe(false)
+    expect((await channel.checkQueue("diverting")).messageCount).toBe(0)
+  })
+
+  it.each([CompressionTypes.None, CompressionTypes.GZIP])("Kafka, with compression %i", async (compression) => {
+    const topic = `diverting-${compression}`
+    await clients.api("PUT", `topics/${topic}`, {})
+    const producer = await clients.producer("idempotent", true)
+    const send = (...values: ReadonlyArray<string>) =>
+      producer.send({ topic, compression, messages: values.map((value) => ({ value })) })
+    await send("divert a", "1", "divert b")
+    await send("divert c")
+    await send("2")
+    await expect(send("divert d", "refuse")).rejects.toMatchObject({ type: "INVALID_RECORD" })
+    expect(diverted).toEqual(["a", "b", "c"])
+    const { records } = await clients.api("GET", `topics/${topic}/records`)
+    expect(records.map(({ offset }: { offset: number }) => offset)).toEqual([1, 4])
+    const consumed = await clients.consume(topic)
+    await until(() => consumed.length === 2, "both records")
+  })
 })
 
 describe("MQTT", () => {

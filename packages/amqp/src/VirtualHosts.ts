@@ -19,7 +19,7 @@ import * as Effect from "effect/Effect"
 import { declarationOf } from "./queue/QueueArguments.js"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import { mayBind } from "./internal/Binders.js"
-import { passDeadLetter } from "./internal/passMessage.js"
+import { passDeadLetter, reachOf } from "./internal/passMessage.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -205,7 +205,8 @@ export class VirtualHosts {
           pipeline,
           tenant,
           (topic) => host.rewritten(topic),
-          (...letter) => host.router.deadLetter(...letter)
+          (...letter) => host.router.deadLetter(...letter),
+          (message, key) => reachOf(host, message, key)
         ),
       rewritten: (topic) => topics.rewritten?.(topic),
       anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),

@@ -1,5 +1,5 @@
 /**
- * The port through which a deployment sees every message that enters the broker, and passes, changes or refuses it. It comes after
+ * The port through which a deployment sees every message that enters the broker, and passes, changes, diverts or refuses it. It comes after
  * rights and limits, and before routing. docs/composing.md has an example.
  *
  * Synchronous, like the `Authorizer`: an adapter answers from memory.
@@ -29,6 +29,14 @@ export interface MessageChange {
   readonly headers?: Readonly<Record<string, string | Uint8Array | undefined>>
 }
 
+/** Where an AMQP message would go by the bindings of now. */
+export interface MessageReach {
+  /** With the one that it is published to. */
+  readonly exchanges: ReadonlyArray<string>
+  /** The topics of the streams among its queues. */
+  readonly topics: ReadonlyArray<string>
+}
+
 /** One message, decoded as far as it is asked. It shows the changes so far. Its bytes are lent for the call, and must not be written to. */
 export interface MessageView {
   /** The MQTT topic, the key of the record, or the routing key. */
@@ -39,12 +47,21 @@ export interface MessageView {
   readonly payload: Buffer | undefined
   /** In the vocabulary of `@effectmq/schemas/record/Headers`. */
   readonly headers: ReadonlyArray<RecordHeader>
+  /** It deletes its key: a record without a value, or an empty retained message. */
+  readonly isTombstone: boolean
+  /** Of an AMQP message. */
+  reach(): MessageReach | undefined
   /** The first of that name, as text. */
   header(name: string): string | undefined
   /** The result must pass the publisher's rights and the limits again. */
   change(change: MessageChange): void
   /** `reason` goes to the log, and to the publisher where its protocol has room for it. Kafka refuses the whole batch. */
   refuse(code: "invalid" | "denied", reason: string): void
+  /**
+   * The message is not routed, and later interceptors do not see it. `store` is called unless its batch is refused; the publisher is
+   * acknowledged when that resolves, and told of a failure when it rejects. Copy the bytes that it needs before `intercept` returns.
+   */
+  divert(reason: string, store: () => Promise<unknown>): void
 }
 
 export interface MessageBatch extends MessageSource {
@@ -55,6 +72,10 @@ export interface MessageBatch extends MessageSource {
 export interface Interceptor {
   /** For the log. */
   readonly name: string
+  /** Lower ones run first; default 0. Schemas are checked at 100. */
+  readonly order?: number
+  /** While all answer false, messages skip the pipeline. Asked for every message. Absent: true. */
+  isActive?(): boolean
   /** Asked for each batch before anything is decoded. Absent: it sees all. */
   appliesTo?(source: MessageSource): boolean
   /** What it neither changes nor refuses passes. If it throws, the batch is refused. */
@@ -76,10 +97,11 @@ export const layerEffect = <E, R>(make: Effect.Effect<Interceptor, E, R>) =>
     )
   )
 
-/** Those that were provided, in the order in which they run: by name. */
+/** Those that were provided, in the order in which they run: by `order`, then by name. */
 export const all: Effect.Effect<ReadonlyArray<Interceptor>> = Effect.contextWith(({ unsafeMap }: Context.Context<never>) =>
   [...unsafeMap.keys()]
     .filter((key) => key.startsWith(keyPrefix))
     .sort()
     .map((key) => unsafeMap.get(key) as Interceptor)
+    .sort((left, right) => (left.order ?? 0) - (right.order ?? 0))
 )

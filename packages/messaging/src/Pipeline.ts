@@ -7,6 +7,7 @@
  * Invariants
  * - What an interceptor changed is checked again as if its publisher had sent it.
  * - An interceptor that fails lets nothing pass.
+ * - A diverted message is acknowledged only once its interceptor has stored it.
  * - Tracing refuses nothing, and never alters a valid `traceparent`.
  */
 import { formatTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
@@ -35,6 +36,12 @@ const call = (interceptor: Interceptor.Interceptor, batch: Interceptor.MessageBa
   if (result instanceof Promise || Effect.isEffect(result)) throw new Error("intercept must be synchronous")
 }
 
+const wants = (one: Interceptor.Interceptor, source: Interceptor.MessageSource): boolean =>
+  one.isActive?.() !== false && one.appliesTo?.(source) !== false
+
+const isStopped = ({ refusal }: Draft): boolean => refusal !== undefined
+const isRefused = ({ refusal }: Draft): boolean => refusal !== undefined && refusal.divert === undefined
+
 export class Pipeline {
   private readonly lines = new ClientLines(() => performance.now())
 
@@ -45,13 +52,15 @@ export class Pipeline {
   ) {}
 
   get isActive(): boolean {
-    return this.interceptors.length > 0 || this.spans.isOn
+    const { interceptors } = this
+    for (let at = 0; at < interceptors.length; at++) if (interceptors[at].isActive?.() !== false) return true
+    return this.spans.isOn
   }
 
   /** Whether any interceptor wants to see such a batch. One that cannot say fails in `intercept`. */
   applies(source: Interceptor.MessageSource): boolean {
     try {
-      return this.interceptors.some((one) => one.appliesTo?.(source) !== false)
+      return this.interceptors.some((one) => wants(one, source))
     } catch {
       return true
     }
@@ -70,26 +79,46 @@ export class Pipeline {
     return { refusal, trace }
   }
 
-  /** Answers the first refusal; each draft has its own. `context` is for the log. */
+  /**
+   * Answers the first refusal; each draft has its own. One with `divert` is answered only if no draft is refused outright.
+   * `context` is for the log.
+   */
   intercept(source: Interceptor.MessageSource, drafts: ReadonlyArray<Draft>, context?: SpanContext): Refusal | undefined {
     let now = source
+    let passing = drafts
     let interceptor: string | undefined
     try {
       for (const one of this.interceptors) {
         interceptor = one.name
-        if (one.appliesTo?.(now) === false) continue
-        call(one, { ...now, messages: drafts })
-        const refusal = drafts.find((draft) => draft.refusal !== undefined)?.refusal
-        if (refusal !== undefined) return this.refused(source, refusal, { interceptor }, context)
+        if (!wants(one, now)) continue
+        const { cause, clientId, destination, protocol, tenant, user } = now
+        call(one, { tenant, protocol, cause, destination, clientId, user, messages: passing })
+        if (passing.some(isStopped)) {
+          const refusal = passing.find(isRefused)?.refusal
+          if (refusal !== undefined) return this.refused(source, refusal, { interceptor }, context)
+          for (const draft of passing) if (draft.refusal !== undefined) this.logFailureOf(draft, source, one.name)
+          passing = passing.filter((draft) => !isStopped(draft))
+          if (passing.length === 0) break
+        }
         // Those that guard the new topic must see the message.
-        if (source.protocol === "mqtt") now = { ...source, destination: drafts[0].topic }
+        if (source.protocol === "mqtt" && drafts[0].isChanged) now = { ...source, destination: drafts[0].topic }
       }
     } catch (error) {
       return this.refused(source, failed, { interceptor, error: error instanceof Error ? error.stack : String(error) }, context)
     }
-    for (const draft of drafts) if (draft.isChanged) draft.refusal = draft.check()
-    const refusal = drafts.find((draft) => draft.refusal !== undefined)?.refusal
-    return refusal && this.refused(source, refusal, {}, context)
+    for (const draft of passing) if (draft.isChanged) draft.refusal = draft.check()
+    const refusal = passing.find(isStopped)?.refusal
+    if (refusal !== undefined) return this.refused(source, refusal, {}, context)
+    return passing === drafts ? undefined : drafts.find(isStopped)?.refusal
+  }
+
+  private logFailureOf(draft: Draft, source: Interceptor.MessageSource, interceptor: string): void {
+    const { code, divert, reason } = draft.refusal as Required<Refusal>
+    const logged = (error: unknown): never => {
+      this.refused(source, failed, { interceptor, error: `a diverted message was not stored: ${String(error)}` }, undefined)
+      throw error
+    }
+    draft.refusal = { code, reason, divert: () => divert().catch(logged) }
   }
 
   /** Gives a message that came without a trace context that of its new trace. */

@@ -9,6 +9,7 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
+import { divert } from "../internal/passMessage.js"
 import type { Channel } from "./Channel.js"
 import { give, returnMessage } from "./publish.js"
 import type { Holder } from "./Unacked.js"
@@ -40,6 +41,7 @@ export const settle = (queue: Queue, delivery: Delivery, how: Settling): void =>
 
 export class Transaction {
   private publishes: Array<Publish> = []
+  private diverts: Array<() => Promise<unknown>> = []
   private settled: Array<Settled> = []
   private sizeBytes = 0
   /** Settled deliveries of consumers: they count towards the channel's prefetch until the commit. */
@@ -53,6 +55,12 @@ export class Transaction {
     this.publishes.push({ exchange, message: kept, hasHeaders, mandatory, trace })
   }
 
+  /** A message that an interceptor has diverted is stored at the commit. */
+  divert(store: () => Promise<unknown>, sizeBytes: number): void {
+    this.grow(sizeBytes + 256)
+    this.diverts.push(store)
+  }
+
   settle(tag: number, delivery: Delivery, holder: Holder, how: Settling): void {
     // First, so that the rollback after a refusal gives it back too.
     this.settled.push({ tag, delivery, holder, how })
@@ -61,7 +69,7 @@ export class Transaction {
   }
 
   commit(done: (error?: AmqpError) => void): void {
-    const { publishes, settled, channel, sizeBytes } = this
+    const { diverts, publishes, settled, channel, sizeBytes } = this
     const { budget, intake } = channel.connection
     this.clear()
     let open = 1
@@ -84,6 +92,11 @@ export class Transaction {
           if (mandatory && !channel.isClosing) returnMessage(channel, message)
           finish()
         }
+        yield
+      }
+      for (const store of diverts) {
+        open++
+        divert(store, publisher, 0)
         yield
       }
       for (const { delivery, holder, how } of settled) {
@@ -122,6 +135,7 @@ export class Transaction {
 
   private clear(): void {
     this.publishes = []
+    this.diverts = []
     this.settled = []
     this.sizeBytes = 0
     this.consumed = 0

@@ -12,7 +12,7 @@ import type { PublishHead } from "../codec/PublishReader.js"
 import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
-import { passMessage, routeTraced } from "../internal/passMessage.js"
+import { divert, passMessage, reachOf, routeTraced } from "../internal/passMessage.js"
 import type { Publisher } from "../queue/Queue.js"
 import type { Channel } from "./Channel.js"
 import { checkLimit, limits } from "../internal/limits.js"
@@ -88,7 +88,7 @@ export const publish = (channel: Channel, head: PublishHead, given: AmqpMessage,
   const { pipeline } = connection.context
   if (pipeline?.isActive === true) {
     const passed = pass(channel, pipeline, head, exchange, message)
-    if (passed.refusal !== undefined) return refuse(channel, passed.refusal)
+    if (passed.refusal !== undefined) return refuse(channel, passed.refusal, message.sizeBytes)
     hasHeaders ||= passed.message !== message
     message = passed.message
     trace = passed.trace
@@ -120,11 +120,15 @@ const pass = (channel: Channel, pipeline: Pipeline, head: PublishHead, exchange:
   const isDelayed = exchange.isDelayed && new RoutedMessage(message, message.routingKey).delayMs() > 0
   const from = { tenant: opened?.tenant ?? "", cause: isDelayed ? "delayed" : "publish", clientId, user } as const
   const rewritten = (topic: string) => host.rewritten(topic)
-  return passMessage(pipeline, message, from, { rewritten, mayUseKey, bodyBytesMax: context.options.messageSizeMax })
+  const reach = (routed: AmqpMessage, key: string) => reachOf(host, routed, key)
+  return passMessage(pipeline, message, from, { rewritten, reach, mayUseKey, bodyBytesMax: context.options.messageSizeMax })
 }
 
 /** basic.nack where the client waits for confirms. Else it hears of it only by the end of its channel, as it does of missing rights. */
-const refuse = ({ confirms }: Channel, { code, reason }: Refusal): void => {
+const refuse = ({ confirms, transaction }: Channel, { code, divert: store, reason }: Refusal, sizeBytes: number): void => {
+  if (store !== undefined) {
+    return transaction === undefined ? divert(store, confirms, confirms?.next() ?? 0) : transaction.divert(store, sizeBytes)
+  }
   if (confirms !== undefined && code !== "denied") return confirms.settled(confirms.next(), false)
   throw new AmqpError(code === "denied" ? "accessRefused" : "preconditionFailed", reason, "basic.publish")
 }

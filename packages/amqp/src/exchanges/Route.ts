@@ -13,6 +13,8 @@ export interface Route {
   /** Of the virtual host when it was found: another one since then may lead elsewhere. */
   readonly epoch: number
   readonly queues: ReadonlyArray<Queue>
+  /** All that it passes. */
+  readonly exchanges?: ReadonlyArray<Exchange>
   /** It passes `amq.topic`, whose messages MQTT clients get as well. */
   readonly isShared: boolean
   /** One of its queues is a stream, whose topic has rights of its own. */
@@ -95,5 +97,5 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
   }
   // The set grows while it is walked: chains of any length need no recursion.
   for (const exchange of reached) visit(exchange)
-  return { epoch: topology.epoch, queues: [...queues], isShared, hasForeignTopic, isKept }
+  return { epoch: topology.epoch, queues: [...queues], exchanges: [...reached], isShared, hasForeignTopic, isKept }
 }

@@ -60,7 +60,7 @@ export class Router {
   }
 
   private keep(exchange: Exchange, routingKey: string, route: Route): void {
-    this.keptWeight += 24 + (routingKey.length >> 2) + route.queues.length
+    this.keptWeight += 24 + (routingKey.length >> 2) + route.queues.length + (route.exchanges?.length ?? 0)
     if (this.keptWeight > keptWeightMax) {
       for (const keeper of this.keepers) keeper.forgetRoutes()
       this.keepers.clear()

@@ -2,6 +2,7 @@
  * An AMQP message in the pipeline. Headers that are not changed keep their types.
  */
 import { isUtf8 } from "node:buffer"
+import type { MessageReach } from "@effectmq/messaging/Interceptor"
 import { Draft, type HeaderChanges, type Refusal } from "@effectmq/messaging/pipeline/Draft"
 import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
@@ -16,6 +17,8 @@ export interface AmqpGuard {
   /** Where a publish to the topic goes. */
   rewritten(topic: string): string
   mayUseKey(routingKey: string): boolean
+  /** Absent: only its own exchange is known. */
+  readonly reach?: ((message: AmqpMessage, routingKey: string) => MessageReach) | undefined
   readonly bodyBytesMax: number
 }
 
@@ -85,6 +88,11 @@ export class AmqpDraft extends Draft {
     return this.guard.rewritten(topicOfKey(this.routingKey))
   }
 
+  override reach(routingKey = this.routingKey): MessageReach {
+    const message = this.newHeaders === undefined ? this.message : this.result()
+    return this.guard.reach?.(message, routingKey) ?? { exchanges: [message.exchange], topics: [] }
+  }
+
   override traceParent(): SpanContext | undefined {
     return traceParentOf(this.message)
   }
@@ -149,6 +157,10 @@ export class CopyDraft extends Draft {
 
   get topic(): string {
     return this.guard.rewritten(topicOfKey(this.newKey?.toString() ?? this.copyKey))
+  }
+
+  override reach(): MessageReach {
+    return this.original.reach(this.newKey?.toString() ?? this.copyKey)
   }
 
   check(): undefined {

@@ -4,9 +4,11 @@
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
-import type { MessageSource } from "@effectmq/messaging/Interceptor"
+import type { MessageReach, MessageSource } from "@effectmq/messaging/Interceptor"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
+import type { Router } from "../exchanges/Router.js"
+import type { Topology } from "../exchanges/Route.js"
 import type { DeadLetter, Publisher } from "../queue/Queue.js"
 import { AmqpDraft, type AmqpGuard, CopyDraft } from "./AmqpDraft.js"
 import { work, workUnits } from "./Work.js"
@@ -16,6 +18,25 @@ export interface PassedMessage {
   readonly refusal: Refusal | undefined
   readonly trace: PublishTrace | undefined
 }
+
+export const reachOf = (
+  { router, topology }: { readonly router: Router; readonly topology: Topology },
+  message: AmqpMessage,
+  routingKey: string
+): MessageReach => {
+  const exchange = topology.exchange(message.exchange)
+  if (exchange === undefined) return { exchanges: [], topics: [] }
+  const { exchanges = [exchange], hasForeignTopic, queues } = router.route(exchange, message, routingKey)
+  const topics = hasForeignTopic === true ? queues.flatMap(({ foreignTopic, ownTopic }) => foreignTopic ?? ownTopic ?? []) : []
+  return { exchanges: exchanges.map(({ name }) => name), topics }
+}
+
+/** Accepts a diverted message once it is stored. */
+export const divert = (store: () => Promise<unknown>, publisher: Publisher | undefined, tag: number): void =>
+  void store().then(
+    () => publisher?.settled(tag, true),
+    () => publisher?.settled(tag, false)
+  )
 
 const copyKeysOf = (message: AmqpMessage): ReadonlyArray<string> =>
   mayHaveCopies(message) ? new RoutedMessage(message, message.routingKey).copyKeys() : []
@@ -85,13 +106,20 @@ export type RouteDeadLetter = (letter: DeadLetter, publisher: Publisher | undefi
 
 /** A letter that is refused fares as one that no queue takes. Rights to a changed key are the router's, as for every dead letter. */
 export const passDeadLetter =
-  (pipeline: Pipeline, tenant: string, rewritten: AmqpGuard["rewritten"], route: RouteDeadLetter): RouteDeadLetter =>
+  (
+    pipeline: Pipeline,
+    tenant: string,
+    rewritten: AmqpGuard["rewritten"],
+    route: RouteDeadLetter,
+    reach?: AmqpGuard["reach"]
+  ): RouteDeadLetter =>
   (given, publisher, tag) => {
     if (!pipeline.isActive) return route(given, publisher, tag)
     const from = { tenant, cause: "dead-letter", clientId: "", user: undefined } as const
-    const guard = { rewritten, mayUseKey: () => true, bodyBytesMax: Math.max(given.message.bodySize, letterBytesMax) }
+    const guard = { rewritten, reach, mayUseKey: () => true, bodyBytesMax: Math.max(given.message.bodySize, letterBytesMax) }
     const moreKeys = given.routingKeys.slice(1)
     const { message, refusal, trace } = passMessage(pipeline, given.message, from, guard, moreKeys)
+    if (refusal?.divert !== undefined) return divert(refusal.divert, publisher, tag)
     if (refusal !== undefined) return publisher?.settled(tag, false)
     const letter = { ...given, message, routingKeys: [message.routingKey, ...moreKeys] }
     if (trace === undefined) return route(letter, publisher, tag)

@@ -139,7 +139,8 @@ export class BatchAdmission {
     { session }: Call
   ): Promise<Buffer | BatchProblem> {
     // A new checksum would hide the damage.
-    if (validateBatch(batch) !== undefined) return damaged
+    if (validateBatch(batch, 0, batch.length, "stored") !== undefined) return damaged
+    if (batchRecordCount(batch) === 0) return batch
     const unpacked = records ?? (unpackRecords(await decompressBatchAsync(batch), 0) as Buffer)
     if (!session.takeMemory(unpacked.length)) return noMemory
     try {

@@ -1,8 +1,8 @@
 /**
  * A checked batch through the pipeline, in runs of records and within the connection's budgets.
  *
- * A batch is refused whole, and none of its records is left out: producers count on their sequence numbers. One that was changed is
- * written anew, with its own header and compression.
+ * A batch is refused whole. One that was changed is written anew, with its own header and compression. Diverted records leave gaps, as
+ * after compaction: the batch keeps its range of offsets, because producers count on their sequence numbers.
  */
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { MessageSource } from "@effectmq/messaging/Interceptor"
@@ -12,7 +12,7 @@ import { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import { streamKeyOf } from "@effectmq/messaging/StreamRecord"
 import { traceparentName } from "@effectmq/metrics/core/Traceparent"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { batchRecordCount, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import { batchRecordCount, sealBatch, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import { repackBatch, unpackedBytesMax } from "@effectmq/storage/DecompressBatch"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -75,6 +75,8 @@ const codeByRefusal: Readonly<Record<Refusal["code"], number>> = {
 
 const damaged = { errorCode: ErrorCode.corruptMessage, message: "the checksum of the batch is wrong" }
 const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: "the changed batch is larger than the topic takes" }
+/** Producers retry. */
+const notDiverted = { errorCode: ErrorCode.kafkaStorageError, message: "a diverted record was not stored" }
 const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory budget has no room to intercept the batch" }
 
 const guardOf = (client: Client, { mqttFilter, name }: Topic): RecordGuard => {
@@ -104,6 +106,7 @@ class Passing {
   readonly traces = new Map<number, PublishTrace>()
   /** The records up to `copiedEnd`, where one has changed. */
   private readonly parts: Array<Buffer> = []
+  private readonly diverts: Array<() => Promise<unknown>> = []
   private copiedEnd = 0
   private sizeBytes: number
   private isIntercepted = false
@@ -123,13 +126,14 @@ class Passing {
     const { pipeline } = this
     const begun = run.flatMap((draft, at) => this.sample(draft, first + at))
     const refusal = pipeline.intercept(this.source, run, this.traces.values().next().value?.span)
-    if (refusal !== undefined) {
-      const recordIndexes = run.flatMap((draft, at) => (draft.refusal === undefined ? [] : [first + at]))
+    if (refusal !== undefined && refusal.divert === undefined) {
+      const isRefused = ({ refusal }: RecordDraft) => refusal !== undefined && refusal.divert === undefined
+      const recordIndexes = run.flatMap((draft, at) => (isRefused(draft) ? [first + at] : []))
       return { errorCode: codeByRefusal[refusal.code], message: refusal.reason.slice(0, 1000), recordIndexes }
     }
-    this.isIntercepted ||= run.some((draft) => draft.isChanged)
+    this.isIntercepted ||= refusal !== undefined || run.some((draft) => draft.isChanged)
     for (const [draft, trace] of begun) pipeline.inject(draft, trace)
-    for (const draft of run) if (draft.isChanged) this.replace(draft)
+    for (const draft of run) if (draft.isChanged || draft.refusal !== undefined) this.replace(draft)
     return this.isIntercepted && this.sizeBytes > unpackedBytesMax ? tooLarge : undefined
   }
 
@@ -137,9 +141,15 @@ class Passing {
   async result(): Promise<PassedBatch | BatchProblem> {
     const { batch, bytesMax, records } = this.checked
     if (this.parts.length === 0 || this.sizeBytes > unpackedBytesMax) return new PassedBatch(batch, this.traces)
-    const changed = await repackBatch(batch, Buffer.concat([...this.parts, records.subarray(this.copiedEnd)]))
-    if (changed.length <= bytesMax) return new PassedBatch(changed, this.traces)
-    return this.isIntercepted ? tooLarge : new PassedBatch(batch, this.traces)
+    const kept = Buffer.concat([...this.parts, records.subarray(this.copiedEnd)])
+    const changed = await repackBatch(batch, kept, kept.length === 0 ? "none" : undefined)
+    if (changed.length > bytesMax) return this.isIntercepted ? tooLarge : new PassedBatch(batch, this.traces)
+    if (this.diverts.length > 0) {
+      sealBatch(changed, 0, changed.length, batchRecordCount(batch) - this.diverts.length)
+      const stored = await Promise.allSettled(this.diverts.map((divert) => divert()))
+      if (stored.some(({ status }) => status === "rejected")) return notDiverted
+    }
+    return new PassedBatch(changed, this.traces)
   }
 
   /** Answers the record if a trace begins with it. */
@@ -156,7 +166,9 @@ class Passing {
   }
 
   private replace(draft: RecordDraft): void {
-    const encoded = draft.encode()
+    const divert = draft.refusal?.divert
+    if (divert !== undefined) this.diverts.push(divert)
+    const encoded = divert === undefined ? draft.encode() : []
     this.parts.push(this.checked.records.subarray(this.copiedEnd, draft.start), ...encoded)
     this.copiedEnd = draft.end
     this.sizeBytes += encoded.reduce((sum, { length }) => sum + length, draft.start - draft.end)

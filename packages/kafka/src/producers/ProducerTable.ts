@@ -75,7 +75,7 @@ export class ProducerTable {
   append(batch: Uint8Array, done: ProducedCallback): number {
     this.bytesSinceSnapshot += batch.length
     const header = readBatchHeader(batch)
-    if (header.producerId < 0) return this.shard.append(batch, done)
+    if (header.producerId < 0) return this.store(batch, header, done)
     const verdict = this.sequences.check(header)
     if (verdict !== "append") {
       if (typeof verdict === "object") this.answerDuplicate(verdict, done)
@@ -84,7 +84,7 @@ export class ProducerTable {
     }
     if (!this.isKept) this.host.begins(this)
     let given = -1
-    given = this.shard.append(batch, (error, baseOffset) => {
+    given = this.store(batch, header, (error, baseOffset) => {
       if (error !== undefined && given >= 0) this.refused(header, given)
       done(error, baseOffset)
       if (this.waitingByOffset.size > 0) this.settle(given, error)
@@ -93,6 +93,13 @@ export class ProducerTable {
     this.sequences.appended(header, given, this.host.nowMs())
     if (header.transactional) this.transactions.begin(header.producerId, given)
     return given
+  }
+
+  /** Only the pipeline leaves gaps in a batch: a producer's own is refused before. */
+  private store(batch: Uint8Array, { lastOffsetDelta, recordCount }: BatchHeader, done: AppendCallback): number {
+    const { shard } = this
+    const hasGaps = recordCount <= lastOffsetDelta
+    return hasGaps && shard.appendStored !== undefined ? shard.appendStored(batch, done) : shard.append(batch, done)
   }
 
   /** Ends the producer's transaction, if it has one here. */

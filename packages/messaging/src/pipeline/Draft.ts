@@ -4,13 +4,15 @@
 import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
 import { headerName, isReservedHeader } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
-import type { MessageChange, MessageView } from "../Interceptor.js"
+import type { MessageChange, MessageReach, MessageView } from "../Interceptor.js"
 import { headerBytes } from "../MessageHeaders.js"
 
 export interface Refusal {
   /** `too-large`: after a change. `failed`: an interceptor threw. */
   readonly code: "invalid" | "denied" | "too-large" | "failed"
   readonly reason: string
+  /** Set where an interceptor has diverted it: the protocol calls this, and acknowledges when it resolves. It never throws. */
+  readonly divert?: () => Promise<unknown>
 }
 
 export type HeaderChanges = ReadonlyMap<string, RecordHeader["value"]>
@@ -61,6 +63,14 @@ export abstract class Draft implements MessageView {
     return this.newKey !== undefined || this.newPayload !== undefined || this.newHeaders !== undefined
   }
 
+  get isTombstone(): boolean {
+    return this.payload === undefined
+  }
+
+  reach(): MessageReach | undefined {
+    return undefined
+  }
+
   header(name: string): string | undefined {
     const value = this.headers.find((header) => header.name === name)?.value
     return typeof value === "object" ? headerBytes(value).toString() : value
@@ -88,5 +98,9 @@ export abstract class Draft implements MessageView {
 
   refuse(code: "invalid" | "denied", reason: string): void {
     this.refusal ??= { code: code === "denied" ? code : "invalid", reason: String(reason) }
+  }
+
+  divert(reason: string, store: () => Promise<unknown>): void {
+    this.refusal ??= { code: "invalid", reason: String(reason), divert: async () => store() }
   }
 }

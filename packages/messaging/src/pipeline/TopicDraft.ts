@@ -69,6 +69,10 @@ export class TopicDraft extends Draft {
     return this.newKey?.toString() ?? this.message.topic
   }
 
+  override get isTombstone(): boolean {
+    return this.message.retain && this.payload?.length === 0
+  }
+
   override traceParent(): SpanContext | undefined {
     return traceParentOf(this.message)
   }

@@ -18,7 +18,7 @@ export interface WillOwner {
 /** What a PUBLISH packet can hold. */
 const sizeBytesMax = 256 * 1024 * 1024 - 1
 
-/** undefined: it is refused. */
+/** undefined: it is refused or diverted. */
 export const passWill = (
   pipeline: Pipeline | undefined,
   message: Message,
@@ -29,5 +29,7 @@ export const passWill = (
   const judge = (topic: string) => rules.judge(topic, { clientId, user, permissions: { publish: mayPublish } }, retain)
   const draft = new TopicDraft(message, { judge, sizeBytesMax })
   const { refusal, trace } = pipeline.pass({ tenant, protocol: "mqtt", cause: "will", destination, clientId, user }, draft)
+  // Nobody waits for a will. The pipeline logs a failure.
+  refusal?.divert?.().catch(() => undefined)
   return refusal === undefined ? { message: draft.result(), trace } : undefined
 }

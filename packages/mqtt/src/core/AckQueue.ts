@@ -59,14 +59,15 @@ export class AckQueue {
       const index = this.head & (this.flags.length - 1)
       const flags = this.flags[index] as number
       if ((flags & ready) === 0) return
-      this.head = (this.head + 1) & tokenMask
+      const sent = this.head
+      this.head = (sent + 1) & tokenMask
       this.count--
       const packetId = this.packetIds[index] as number
       const reason = this.reasons[index] as number
       if ((flags & isPubrec) === 0) {
         this.pubacks--
-        send.sendPuback(packetId, reason)
-      } else send.sendPubrec(packetId, reason)
+        send.sendPuback(packetId, reason, sent)
+      } else send.sendPubrec(packetId, reason, sent)
     }
   }
 
@@ -90,6 +91,6 @@ export class AckQueue {
 }
 
 export interface AckSender {
-  sendPuback(packetId: number, reasonCode: number): void
-  sendPubrec(packetId: number, reasonCode: number): void
+  sendPuback(packetId: number, reasonCode: number, token: number): void
+  sendPubrec(packetId: number, reasonCode: number, token: number): void
 }

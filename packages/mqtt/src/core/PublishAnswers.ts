@@ -6,7 +6,7 @@ import type { Acknowledger } from "@effectmq/messaging/Publish"
 import type { Connection } from "@effectmq/network/Connection"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { encodePuback, encodePubrec } from "../codec/Acknowledgement.js"
-import type { ProtocolVersion } from "../codec/Packets.js"
+import type { Diagnostics, ProtocolVersion } from "../codec/Packets.js"
 import { ReasonCode } from "../codec/ReasonCode.js"
 import { type AckKind, AckQueue, type AckSender } from "./AckQueue.js"
 import type { Session } from "./Session.js"
@@ -17,16 +17,20 @@ export interface PublisherConnection {
   readonly context: { readonly counters: { acknowledgementsSent: number } }
   readonly version: ProtocolVersion
   readonly state: string
+  readonly packetSizeMax?: number
   /** Whose publishes they are, also when the connection has left it. */
   readonly owner: Session | undefined
   end(reasonCode: number, reasonString: string): void
 }
+
+const reasonLengthMax = 500
 
 export class PublishAnswers implements Acknowledger, AckSender {
   private readonly queue = new AckQueue()
   /** Called once, when no more than `roomAt` are owed. */
   private onRoom: (() => void) | undefined = undefined
   private roomAt = 0
+  private reasonsByToken: Map<number, string> | undefined = undefined
 
   constructor(private readonly publisher: PublisherConnection) {}
 
@@ -56,6 +60,20 @@ export class PublishAnswers implements Acknowledger, AckSender {
     const { onRoom } = this
     this.onRoom = undefined
     onRoom()
+  }
+
+  /** Gives the answer a Reason String, if the packet has room for it [MQTT-3.4.2-2]. Before `finish`. */
+  explain(token: number, reason: string): void {
+    this.reasonsByToken ??= new Map()
+    // Control characters make a packet malformed [MQTT5 1.5.4].
+    this.reasonsByToken.set(token, reason.slice(0, reasonLengthMax).replace(/[\p{Cc}\p{Noncharacter_Code_Point}]/gu, " "))
+  }
+
+  private diagnosticsOf(token: number): Diagnostics | undefined {
+    const reasonString = this.reasonsByToken?.get(token)
+    if (reasonString === undefined) return undefined
+    this.reasonsByToken?.delete(token)
+    return { reasonString }
   }
 
   whenRoom(roomAt: number, onRoom: () => void): void {
@@ -124,16 +142,16 @@ export class PublishAnswers implements Acknowledger, AckSender {
 
   // --- AckSender: it is its turn
 
-  sendPuback(packetId: number, reasonCode: number): void {
+  sendPuback(packetId: number, reasonCode: number, token: number): void {
     const { connection, context, version } = this.publisher
     context.counters.acknowledgementsSent++
-    encodePuback(connection, version, packetId, reasonCode)
+    encodePuback(connection, version, packetId, reasonCode, this.diagnosticsOf(token), this.publisher.packetSizeMax)
   }
 
-  sendPubrec(packetId: number, reasonCode: number): void {
+  sendPubrec(packetId: number, reasonCode: number, token: number): void {
     const { connection, context, version } = this.publisher
     context.counters.acknowledgementsSent++
-    encodePubrec(connection, version, packetId, reasonCode)
+    encodePubrec(connection, version, packetId, reasonCode, this.diagnosticsOf(token), this.publisher.packetSizeMax)
   }
 }
 

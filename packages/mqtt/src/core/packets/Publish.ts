@@ -9,7 +9,7 @@ import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import { TopicDraft } from "@effectmq/messaging/pipeline/TopicDraft"
 import type { Acknowledger } from "@effectmq/messaging/Publish"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError } from "@effectmq/storage/StorageError"
 import type { ParsedPublish } from "../../codec/ParsedPublish.js"
 import { receivedFrame } from "../../codec/PublishEncoder.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
@@ -212,7 +212,11 @@ const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, to
   const source = { tenant, protocol: "mqtt", cause, destination, clientId, user } as const
   const { refusal, trace } = pipeline.pass(source, draft, { "messaging.message.body.size": size })
   machine.charge(8 + (size >> 7))
-  if (refusal !== undefined) return refuseLater(machine, qos, token, codeByRefusal[refusal.code])
+  if (refusal?.divert !== undefined) return divert(machine, qos, token, refusal.divert)
+  if (refusal !== undefined) {
+    if (qos > 0 && machine.version === 5 && machine.problemInformation) machine.answers.explain(token, refusal.reason)
+    return refuseLater(machine, qos, token, codeByRefusal[refusal.code])
+  }
   const message = draft.result()
   const routeOrRefuse = (acknowledger: Acknowledger | undefined) => {
     if (route(machine, message, acknowledger, token)) return
@@ -222,6 +226,16 @@ const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, to
   const answers = qos === 0 ? undefined : machine.answers
   if (trace === undefined) routeOrRefuse(answers)
   else trace.around(message, answers, routeOrRefuse)
+}
+
+const notStored = new StorageError({ reason: "io", message: "a diverted message was not stored" })
+
+const divert = ({ answers }: ConnectionMachine, qos: number, token: number, store: () => Promise<unknown>): void => {
+  const answer = (error: StorageError | undefined) => qos > 0 && answers.acknowledged(token, error, 1, -1)
+  store().then(
+    () => answer(undefined),
+    () => answer(notStored)
+  )
 }
 
 /** What failed by a fault of the broker's is not acknowledged, in any version. */
