@@ -125,8 +125,8 @@ describe("imports", () => {
     expect(circlesOf(targets)).toEqual([])
   })
 
-  it("make no circle between the files of messaging and mqtt, types included", () => {
-    const files = product.filter(({ path }) => /^packages\/(messaging|mqtt)\//.test(path))
+  it("make no circle between the files of messaging, mqtt, queues and amqp, types included", () => {
+    const files = product.filter(({ path }) => /^packages\/(messaging|mqtt|queues|amqp)\//.test(path))
     const targets = new Map(
       files.map(({ imports, path }) => [
         path,

@@ -30,6 +30,8 @@ export interface Delivery {
   readonly deliveryCount: number
   /** How often it came back because something went wrong. */
   readonly failures?: number
+  /** In a stream: of its record. */
+  readonly offset?: number
   /** Its queue is elsewhere and was out of reach since. Settling it has no effect, and the message comes again. */
   readonly isLost?: boolean
 }
@@ -80,6 +82,10 @@ export interface ConsumeOptions {
 export interface Subscription {
   /** Of a queue elsewhere: calls back, before any delivery, with whether it has taken the consumer. */
   whenAccepted?(callback: (isAccepted: boolean) => void): void
+  /** Calls back when the queue has nothing more for the consumer now, or the consumer has no room. */
+  whenDrained?(callback: () => void): void
+  /** Of a stream: the offset of the next record that it gets, where that is known. */
+  readonly position?: number | undefined
   /** The consumer has room again. */
   resume(): void
   /** Nothing is delivered from now on. */

@@ -8,6 +8,7 @@ import type { Consumer, ConsumeOptions, Subscription } from "./Queue.js"
 /** What a subscription needs of its queue. */
 export interface SubscriptionOwner {
   wake(): void
+  whenCurrent(callback: () => void): void
   left(subscription: QueueSubscription): void
 }
 
@@ -36,6 +37,11 @@ export class QueueSubscription implements Subscription {
   resume(): void {
     this.isFull = false
     if (this.isActive) this.owner.wake()
+  }
+
+  whenDrained(callback: () => void): void {
+    this.resume()
+    this.owner.whenCurrent(callback)
   }
 
   cancel(): void {

@@ -39,11 +39,15 @@ class StreamDelivery implements Delivery {
   readonly deliveryCount = 0
   isSettled = false
 
-  constructor(readonly reader: StreamReader) {}
+  constructor(
+    readonly reader: StreamReader,
+    readonly offset: number
+  ) {}
 }
 
 class StreamReader implements Subscription {
-  readonly ready = new Fifo<QueueMessage>()
+  readonly ready = new Fifo<{ readonly message: QueueMessage; readonly offset: number }>()
+  readonly drains: Array<() => void> = []
   unsettled = 0
   isReading = false
   isActive = true
@@ -56,6 +60,15 @@ class StreamReader implements Subscription {
     /** Where the next read begins; undefined until it is found. */
     public nextOffset: number | undefined
   ) {}
+
+  get position(): number | undefined {
+    return this.ready.at(0)?.offset ?? this.nextOffset
+  }
+
+  whenDrained(callback: () => void): void {
+    this.drains.push(callback)
+    this.stream.wake()
+  }
 
   resume(): void {
     this.stream.wake()
@@ -74,11 +87,11 @@ class StreamReader implements Subscription {
   /** Gives out what was read. */
   serve(): void {
     while (this.ready.length > 0 && this.canTake()) {
-      const message = this.ready.shift() as QueueMessage
+      const { message, offset } = this.ready.shift() as { message: QueueMessage; offset: number }
       if (this.options.noAck) this.consumer.deliver(message, false, undefined)
       else {
         this.unsettled++
-        this.consumer.deliver(message, false, new StreamDelivery(this))
+        this.consumer.deliver(message, false, new StreamDelivery(this, offset))
       }
     }
   }
@@ -192,6 +205,7 @@ export class StreamQueue implements Queue, TurnTaker {
     for (const reader of this.readers) {
       reader.serve()
       if (reader.ready.length === 0 && !reader.isReading && reader.canTake()) this.read(reader)
+      if (reader.drains.length > 0 && !reader.isReading) for (const drained of reader.drains.splice(0)) drained()
     }
   }
 
@@ -253,7 +267,7 @@ export class StreamQueue implements Queue, TurnTaker {
     while (cursor.next()) {
       if (cursor.offset < from) continue
       const message = this.formats.streamMessageAt(cursor, reader.options.filter)
-      if (message !== undefined) reader.ready.push(message)
+      if (message !== undefined) reader.ready.push({ message, offset: cursor.offset })
       // If a later record cannot be read, the next try must not bring this one again.
       reader.nextOffset = cursor.offset + 1
     }

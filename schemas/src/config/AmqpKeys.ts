@@ -61,6 +61,10 @@ export const amqpKeys = {
     fallback: "fsync",
     doc: "When a persistent message in a classic queue is confirmed: once it is synced, within `storage.wal.syncIntervalMs`, or once it is written. Quorum queues always sync."
   }),
+  "amqp.queues.nackCountsAsFailure": flag({
+    fallback: false,
+    doc: "Whether `basic.nack` with `requeue` counts towards the delivery limit of a quorum queue, as in RabbitMQ before 4.3."
+  }),
   "amqp.transactionBytesMax": integer({
     fallback: 128 * 1024 * 1024,
     min: 1024,

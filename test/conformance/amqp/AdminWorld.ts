@@ -17,11 +17,13 @@ export const adminWorld = () => {
     const text = await response.text()
     return { status: response.status, body: text === "" ? undefined : JSON.parse(text) }
   }
-  const open = async (vhost = "", login = "guest:guest") => {
-    const connection = await connect(`amqp://${login}@127.0.0.1:${port}/${vhost}`, { noDelay: true })
-    connections.push(connection.on("error", () => undefined))
-    return (await connection.createConfirmChannel()).on("error", () => undefined)
+  const connection = async (vhost = "", login = "guest:guest") => {
+    const opened = await connect(`amqp://${login}@127.0.0.1:${port}/${vhost}`, { noDelay: true })
+    connections.push(opened.on("error", () => undefined))
+    return opened
   }
+  const open = async (vhost?: string, login?: string) =>
+    (await (await connection(vhost, login)).createConfirmChannel()).on("error", () => undefined)
 
   beforeAll(async () => {
     broker = await startBroker({ "amqp.tcp.port": 0, "kafka.tcp.enabled": false, "log.level": "info" }, (line) => log.push(line))
@@ -31,5 +33,5 @@ export const adminWorld = () => {
     for (const connection of connections) await connection.close().catch(() => undefined)
     await broker?.stop()
   })
-  return { api, open, log, mqttUrl: () => `mqtt://127.0.0.1:${broker.port}` }
+  return { api, connection, open, log, mqttUrl: () => `mqtt://127.0.0.1:${broker.port}` }
 }

@@ -1,15 +1,16 @@
 /**
  * What arguments and policies make queues and streams do, as a client sees it.
  */
-import type { Channel, ConsumeMessage } from "amqplib"
+import type { Channel, ConsumeMessage, Message } from "amqplib"
 import { describe, expect, it } from "vitest"
 import { until } from "../../support/Until.js"
 import { isGuest, isStandIn } from "../broker.js"
 import { adminWorld } from "./AdminWorld.js"
 import { send, texts } from "./Rules.js"
+import { transacted } from "./Transacted.js"
 
 describe.skipIf(isStandIn || isGuest)("arguments and policies", () => {
-  const { api, log, open } = adminWorld()
+  const { api, connection, log, open } = adminWorld()
   const declare = async (name: string, fields: object = {}) => {
     const channel = await open()
     await channel.assertQueue(name, { arguments: fields })
@@ -34,6 +35,35 @@ describe.skipIf(isStandIn || isGuest)("arguments and policies", () => {
       await channel.assertQueue("passing", { autoDelete: true })
       await channel.cancel((await channel.consume("passing", () => {})).consumerTag)
       await until(async () => (await isGone("unused")) && isGone("passing"), "both are gone")
+    })
+
+    it("count basic.nack towards its delivery limit once a setting says so", async () => {
+      const channel = await declare("nacked", { ...quorum, "x-delivery-limit": 1 })
+      await send(channel, "nacked", "poison")
+      const nackAll = async (countMax: number) => {
+        for (let count = 0; count < countMax; count++) {
+          const got = await channel.get("nacked")
+          if (got === false) return count
+          channel.nack(got)
+        }
+        return countMax
+      }
+      expect(await nackAll(5)).toBe(5)
+      const key = "config/amqp.queues.nackCountsAsFailure"
+      expect((await api("PUT", key, { value: true })).status).toBe(200)
+      expect(await nackAll(5)).toBe(2)
+      await api("DELETE", key)
+    })
+
+    it("keep what a transaction acknowledged if they refuse its publish", async () => {
+      const channel = await declare("input")
+      await channel.assertQueue("output", { maxLength: 0, arguments: { "x-overflow": "reject-publish" } })
+      await send(channel, "input", "work")
+      const tx = await transacted(await connection())
+      tx.channel.ack((await tx.channel.get("input")) as Message)
+      tx.channel.sendToQueue("output", Buffer.from("result"))
+      await expect(tx.commit()).rejects.toThrow("partial tx completion")
+      expect((await channel.checkQueue("input")).messageCount).toBe(1)
     })
 
     it("limit its bytes, also when the policy comes later", async () => {

@@ -19,6 +19,8 @@ export interface AmqpOptions {
   readonly anonymous: boolean
   /** False: EXTERNAL is not offered to a client with a certificate, because a certificate names nobody here. */
   readonly external?: boolean | undefined
+  /** basic.nack with `requeue` counts towards the delivery limit, as basic.reject does. */
+  readonly nackCounts?: boolean | undefined
   /** The virtual host `/`. */
   readonly defaultTenant: string
 }

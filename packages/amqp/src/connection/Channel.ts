@@ -6,7 +6,7 @@ import type { FieldsOf, MethodName } from "../codec/Methods.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import type { Queue } from "../queue/Queue.js"
-import type { AmqpConnection } from "./AmqpConnection.js"
+import type { ChannelConnection } from "../internal/ChannelConnection.js"
 import type { ChannelConsumer } from "./ChannelConsumer.js"
 import { Confirms } from "./Confirms.js"
 import type { NameRights, ReplyTaker } from "./ConnectionContext.js"
@@ -51,7 +51,7 @@ export class Channel {
   traces: ChannelTraces | undefined = undefined
 
   constructor(
-    readonly connection: AmqpConnection,
+    readonly connection: ChannelConnection<Channel>,
     readonly id: number,
     readonly host: VirtualHost,
     readonly rights: NameRights
@@ -138,6 +138,13 @@ export class Channel {
     if (this.connection.isFull() || this.unacked.size >= unackedMax) return false
     if (this.prefetchShared === 0 || consumer?.noAck === true) return true
     return this.sharedRoom > 0 && (consumer === undefined || this.rounds?.allows(consumer) !== false)
+  }
+
+  /** For a consumer whose queue is elsewhere. Under the channel's prefetch it is resumed when that has room. */
+  creditLeft(consumer: ChannelConsumer): number {
+    if (this.prefetchShared === 0 || consumer.noAck) return Number.POSITIVE_INFINITY
+    if (this.sharedRoom <= 0) this.stalled.add(consumer)
+    return this.sharedRoom
   }
 
   private get sharedRoom(): number {

@@ -4,8 +4,22 @@
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { DeliverWriter } from "../codec/DeliverWriter.js"
 import type { ConsumeOptions, Consumer, Delivery, Queue, Subscription } from "../queue/Queue.js"
-import type { Channel } from "./Channel.js"
-import type { Holder } from "./Unacked.js"
+import type { ChannelConnection } from "../internal/ChannelConnection.js"
+import type { Holder, Unacked } from "./Unacked.js"
+
+interface ConsumingChannel {
+  readonly id: number
+  readonly connection: Pick<ChannelConnection<never>, "context" | "deliver">
+  readonly unacked: Unacked
+  readonly stalled: Set<ChannelConsumer>
+  readonly rounds: { delivered(consumer: ChannelConsumer): void } | undefined
+  lastDeliveryTag: number
+  servedAt: number
+  hasRoom(consumer: ChannelConsumer): boolean
+  creditLeft(consumer: ChannelConsumer): number
+  traceDelivery(message: AmqpMessage, destination: string, isAwaited: boolean): void
+  consumerCancelled(consumer: ChannelConsumer, reason: "deleted" | "timeout"): void
+}
 
 export class ChannelConsumer implements Consumer, Holder {
   readonly isConsumer = true
@@ -16,7 +30,7 @@ export class ChannelConsumer implements Consumer, Holder {
   private readonly writer: DeliverWriter
 
   constructor(
-    private readonly channel: Channel,
+    private readonly channel: ConsumingChannel,
     readonly tag: string,
     readonly queue: Queue,
     readonly noAck = false
@@ -28,6 +42,10 @@ export class ChannelConsumer implements Consumer, Holder {
     if (this.channel.hasRoom(this)) return true
     this.channel.stalled.add(this)
     return false
+  }
+
+  creditLeft(): number {
+    return this.channel.creditLeft(this)
   }
 
   deliver(message: AmqpMessage, redelivered: boolean, delivery: Delivery | undefined): void {

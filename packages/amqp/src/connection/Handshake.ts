@@ -8,9 +8,11 @@ import { parsePlain } from "@effectmq/security/core/SaslPlain"
 import { readTable, writeTable } from "../codec/FieldTable.js"
 import type { Method, MethodOf } from "../codec/Methods.js"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { AmqpConnection } from "./AmqpConnection.js"
+import type { ConnectionHandler } from "@effectmq/network/Connection"
+import type { PacketTap } from "@effectmq/network/PacketTap"
+import type { ChannelConnection } from "../internal/ChannelConnection.js"
 import { frameMin } from "./AmqpOptions.js"
-import type { HostElsewhere, LoggedIn, RelayedClient } from "./ConnectionContext.js"
+import type { HostElsewhere, LoggedIn, OpenedHost, RelayedClient } from "./ConnectionContext.js"
 import { followPacketTrace } from "../internal/packetTrace.js"
 
 /** What RabbitMQ lists, and what is true here. */
@@ -44,13 +46,32 @@ const amqPlainSecret = (response: Buffer): Secret | undefined => {
   return { username: login.value, password: Buffer.from(password.value) }
 }
 
+interface OpeningConnection
+  extends Pick<
+    ChannelConnection<never>,
+    "budget" | "can" | "context" | "fail" | "hold" | "isClosed" | "output" | "release" | "send"
+  > {
+  readonly channelMax: number
+  readonly frameMax: number
+  username: string | undefined
+  clientId: string
+  clientProperties: FieldTable
+  clientCapabilities: FieldTable
+  opened: OpenedHost | undefined
+  tap: PacketTap | undefined
+  tuned(channelMax: number, frameMax: number, heartbeatSeconds: number): void
+  reviewRights(): void
+  handTo(take: (first: ReadonlyArray<Buffer>) => ConnectionHandler): void
+  end(failed: boolean): void
+}
+
 export class Handshake {
   private stage: Stage = "start"
   private loggedIn: LoggedIn | undefined = undefined
   private mechanism = ""
   private heartbeatSeconds = 0
 
-  constructor(private readonly connection: AmqpConnection) {}
+  constructor(private readonly connection: OpeningConnection) {}
 
   begin(): void {
     const { options } = this.connection.context

@@ -9,8 +9,7 @@ import { ScannedHeader } from "../codec/ContentHeader.js"
 import { frameHeadBytes, FrameType } from "../codec/Frames.js"
 import { type PublishHead, PublishReader } from "../codec/PublishReader.js"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { Channel } from "./Channel.js"
-import { publish } from "./publish.js"
+import { publish, type PublishingChannel } from "./publish.js"
 
 /** Class, weight, body size. */
 const headerBytes = 12
@@ -36,7 +35,7 @@ export class Publishing {
   private readonly reader = new PublishReader()
   private partial: Partial | undefined = undefined
 
-  constructor(private readonly channel: Channel) {}
+  constructor(private readonly channel: PublishingChannel) {}
 
   /** True between basic.publish and the end of its body: no method may come then. */
   get isOpen(): boolean {

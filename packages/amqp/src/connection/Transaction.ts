@@ -3,20 +3,27 @@
  *
  * What it holds draws on the node's memory budget, and a large commit takes several turns.
  * The commit is answered when every queue has the messages as durably as it promises, and would know after a restart what was settled.
+ * Queues of different shard groups fail apart, so nothing is settled before all publishes are stored: a failure may repeat a message, and loses none.
  */
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
-import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
+import type { Delivery, Queue } from "../queue/Queue.js"
 import { divert } from "../internal/passMessage.js"
-import type { Channel } from "./Channel.js"
+import type { RoutingChannel } from "../internal/ChannelConnection.js"
 import { give, returnMessage } from "./publish.js"
-import type { Holder } from "./Unacked.js"
+import type { Holder, Unacked } from "./Unacked.js"
 import { work, workUnits } from "../internal/Work.js"
+import { Gathering } from "@effectmq/queues/Gathering"
 
 /** `retry`: it goes back because something went wrong with it. */
 export type Settling = "ack" | "reject" | "requeue" | "retry"
+
+interface TransactedChannel extends RoutingChannel {
+  readonly unacked: Unacked
+  resumeConsumers(): void
+}
 
 interface Publish {
   readonly exchange: Exchange
@@ -47,7 +54,7 @@ export class Transaction {
   /** Settled deliveries of consumers: they count towards the channel's prefetch until the commit. */
   consumed = 0
 
-  constructor(private readonly channel: Channel) {}
+  constructor(private readonly channel: TransactedChannel) {}
 
   publish(exchange: Exchange, message: AmqpMessage, hasHeaders: boolean, mandatory: boolean, trace?: PublishTrace): void {
     const kept = message.compact()
@@ -70,59 +77,66 @@ export class Transaction {
 
   commit(done: (error?: AmqpError) => void): void {
     const { diverts, publishes, settled, channel, sizeBytes } = this
-    const { budget, intake } = channel.connection
     this.clear()
-    let open = 1
-    let refused = false
-    const finish = (): void => {
-      if (--open > 0) return
-      done(refused ? new AmqpError("preconditionFailed", "partial tx completion", "tx.commit") : undefined)
+    const isLost = () => settled.some(({ delivery }) => delivery.isLost === true)
+    const finish = (isWhole: boolean): void => {
+      channel.connection.budget.memory.give(sizeBytes)
+      done(isWhole && !isLost() ? undefined : new AmqpError("preconditionFailed", "partial tx completion", "tx.commit"))
     }
-    const publisher: Publisher = {
-      settled: (_, accepted) => {
-        if (!accepted) refused = true
-        finish()
-      }
+    const published = (isAccepted: boolean): void => {
+      if (isAccepted && !isLost()) return this.settleAll(settled, finish)
+      for (const { delivery, holder } of settled) holder.queue.release(delivery, false)
+      finish(false)
     }
-    const queues = new Set<Queue>()
-    const steps = function* (): Generator<void> {
-      for (const { exchange, hasHeaders, mandatory, message, trace } of publishes) {
-        open++
-        if (give(channel, exchange, message, hasHeaders, publisher, 0, trace) === 0) {
-          if (mandatory && !channel.isClosing) returnMessage(channel, message)
-          finish()
-        }
-        yield
-      }
-      for (const store of diverts) {
-        open++
-        divert(store, publisher, 0)
-        yield
-      }
-      for (const { delivery, holder, how } of settled) {
-        settle(holder.queue, delivery, how)
-        queues.add(holder.queue)
-        yield
-      }
+    if (isLost()) published(false)
+    else this.publishAll(publishes, diverts, published)
+  }
+
+  private publishAll(
+    publishes: ReadonlyArray<Publish>,
+    diverts: ReadonlyArray<() => Promise<unknown>>,
+    done: (isAccepted: boolean) => void
+  ): void {
+    const { channel } = this
+    const all = new Gathering(publishes.length + diverts.length + 1, { settled: (_, accepted) => done(accepted) }, 0)
+    const one = ({ exchange, hasHeaders, mandatory, message, trace }: Publish): void => {
+      if (give(channel, exchange, message, hasHeaders, all, 0, trace) > 0) return
+      if (mandatory && !channel.isClosing) returnMessage(channel, message)
+      all.settled(0, true)
     }
-    const remaining = steps()
-    // It goes on if the connection ends meanwhile: half a transaction would be worse.
-    const proceed = (): void => {
-      for (let before = work.units; remaining.next().done !== true; before = work.units) {
-        if (budget.charge(work.units - before + workUnits.frame)) return intake.later(proceed)
+    this.inTurns(publishes, one, () =>
+      this.inTurns(
+        diverts,
+        (store) => divert(store, all, 0),
+        () => all.settled(0, true)
+      )
+    )
+  }
+
+  private settleAll(settled: ReadonlyArray<Settled>, done: (isDurable: boolean) => void): void {
+    const queues = new Set(settled.map(({ holder }) => holder.queue))
+    const all = new Gathering(queues.size + 1, { settled: (_, isDurable) => done(isDurable) }, 0)
+    this.inTurns(
+      settled,
+      ({ delivery, holder, how }) => settle(holder.queue, delivery, how),
+      () => {
+        this.channel.resumeConsumers()
+        for (const queue of queues) queue.whenSettled((isDurable) => all.settled(0, isDurable))
+        all.settled(0, true)
       }
-      budget.memory.give(sizeBytes)
-      channel.resumeConsumers()
-      for (const queue of queues) {
-        open++
-        queue.whenSettled((isDurable) => {
-          if (!isDurable) refused = true
-          finish()
-        })
-      }
-      finish()
+    )
+  }
+
+  /** It goes on if the connection ends meanwhile: half a transaction would be worse. */
+  private inTurns<A>(items: ReadonlyArray<A>, act: (item: A) => void, done: () => void, from = 0): void {
+    const { budget, intake } = this.channel.connection
+    for (let index = from; index < items.length; index++) {
+      const before = work.units
+      act(items[index] as A)
+      if (budget.charge(work.units - before + workUnits.frame))
+        return intake.later(() => this.inTurns(items, act, done, index + 1))
     }
-    proceed()
+    done()
   }
 
   /** What was acknowledged is held again, as before. */

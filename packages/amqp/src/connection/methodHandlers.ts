@@ -1,8 +1,8 @@
 /**
  * Which file carries out which method of a channel. basic.publish has a way of its own (`Publishing`).
  */
-import type { MethodName, MethodOf } from "../codec/Methods.js"
-import type { Channel } from "./Channel.js"
+import type { MethodName } from "../codec/Methods.js"
+import type { Handler } from "../internal/Handler.js"
 import { accessRequest } from "./methods/accessRequest.js"
 import { basicAck, basicNack, basicReject } from "./methods/basicAck.js"
 import { basicCancel } from "./methods/basicCancel.js"
@@ -21,7 +21,7 @@ import { queueDelete } from "./methods/queueDelete.js"
 import { queuePurge } from "./methods/queuePurge.js"
 import { txCommit, txRollback, txSelect } from "./methods/tx.js"
 
-export type Handler<Name extends MethodName> = (channel: Channel, method: MethodOf<Name>) => void
+export type { Handler }
 
 export const methodHandlers: { readonly [Name in MethodName]?: Handler<Name> } = {
   "access.request": accessRequest,

@@ -14,24 +14,25 @@ import type { Exchange } from "../exchanges/Exchange.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
 import { divert, passMessage, reachOf, routeTraced } from "../internal/passMessage.js"
 import type { Publisher } from "../queue/Queue.js"
-import type { Channel } from "./Channel.js"
+import { PublishTarget, type RoutingChannel } from "../internal/ChannelConnection.js"
+import type { Confirms } from "./Confirms.js"
 import { checkLimit, limits } from "../internal/limits.js"
 import { replyAddress } from "./replies.js"
 
-export { replyAddress }
+export { PublishTarget, replyAddress }
 
-/** What a channel may publish to, remembered while the publisher says the same and nothing changes. */
-export class PublishTarget {
-  constructor(
-    readonly head: PublishHead,
-    readonly exchange: Exchange,
-    readonly epoch: number,
-    readonly rightsEpoch: number,
-    readonly limitsKeys = false
-  ) {}
+export interface PublishingChannel extends RoutingChannel {
+  readonly replyName: string | undefined
+  readonly confirms: Confirms | undefined
+  readonly transaction:
+    | {
+        publish(exchange: Exchange, message: AmqpMessage, hasHeaders: boolean, mandatory: boolean, trace?: PublishTrace): void
+        divert(store: () => Promise<unknown>, sizeBytes: number): void
+      }
+    | undefined
 }
 
-const targetOf = (channel: Channel, head: PublishHead): PublishTarget => {
+const targetOf = (channel: RoutingChannel, head: PublishHead): PublishTarget => {
   const { connection, host, rights } = channel
   const known = connection.lastTarget
   if (known?.head === head && known.epoch === host.epoch && known.rightsEpoch === connection.rightsEpoch) return known
@@ -51,12 +52,12 @@ const targetOf = (channel: Channel, head: PublishHead): PublishTarget => {
   return target
 }
 
-const checkKey = ({ connection, rights }: Channel, exchange: string, key: string): void => {
+const checkKey = ({ connection, rights }: RoutingChannel, exchange: string, key: string): void => {
   if (rights.writeKey?.(exchange, key) === false) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
 }
 
 /** The keys in CC and BCC. */
-const checkCopies = (channel: Channel, message: AmqpMessage, limitsKeys: boolean): void => {
+const checkCopies = (channel: RoutingChannel, message: AmqpMessage, limitsKeys: boolean): void => {
   const routed = new RoutedMessage(message, message.routingKey)
   for (const name of ["CC", "BCC"]) {
     const type = routed.headers().get(name)?.type ?? "A"
@@ -74,7 +75,7 @@ const checkCopies = (channel: Channel, message: AmqpMessage, limitsKeys: boolean
   }
 }
 
-export const publish = (channel: Channel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {
+export const publish = (channel: PublishingChannel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {
   const { connection } = channel
   const { exchange, limitsKeys } = targetOf(channel, head)
   if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
@@ -105,7 +106,7 @@ export const publish = (channel: Channel, head: PublishHead, given: AmqpMessage,
   confirms?.settled(tag, true)
 }
 
-const pass = (channel: Channel, pipeline: Pipeline, head: PublishHead, exchange: Exchange, message: AmqpMessage) => {
+const pass = (channel: RoutingChannel, pipeline: Pipeline, head: PublishHead, exchange: Exchange, message: AmqpMessage) => {
   const { connection, host } = channel
   const { clientId, context, opened, username: user } = connection
   const mayUseKey = (routingKey: string): boolean => {
@@ -125,7 +126,11 @@ const pass = (channel: Channel, pipeline: Pipeline, head: PublishHead, exchange:
 }
 
 /** basic.nack where the client waits for confirms. Else it hears of it only by the end of its channel, as it does of missing rights. */
-const refuse = ({ confirms, transaction }: Channel, { code, divert: store, reason }: Refusal, sizeBytes: number): void => {
+const refuse = (
+  { confirms, transaction }: PublishingChannel,
+  { code, divert: store, reason }: Refusal,
+  sizeBytes: number
+): void => {
   if (store !== undefined) {
     return transaction === undefined ? divert(store, confirms, confirms?.next() ?? 0) : transaction.divert(store, sizeBytes)
   }
@@ -135,7 +140,7 @@ const refuse = ({ confirms, transaction }: Channel, { code, divert: store, reaso
 
 /** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
 export const give = (
-  channel: Channel,
+  channel: RoutingChannel,
   exchange: Exchange,
   message: AmqpMessage,
   hasHeaders: boolean,
@@ -157,7 +162,7 @@ export const give = (
 
 /** Apart from `give`, which makes no closure. */
 const giveTraced = (
-  channel: Channel,
+  channel: RoutingChannel,
   exchange: Exchange,
   message: AmqpMessage,
   trace: PublishTrace,
@@ -166,13 +171,13 @@ const giveTraced = (
 ): number => routeTraced(trace, publisher, (traced) => give(channel, exchange, message, true, traced, tag))
 
 /** basic.return, before the ack of that message: clients correlate by it. It does not show BCC. */
-export const returnMessage = (channel: Channel, message: AmqpMessage): void => {
+export const returnMessage = (channel: RoutingChannel, message: AmqpMessage): void => {
   const { exchange, routingKey } = message
   channel.send("basic.return", { replyCode: ReplyCode.noRoute, replyText: "NO_ROUTE", exchange, routingKey })
   channel.connection.sendContent(channel.id, new RoutedMessage(message, routingKey).addressed().message)
 }
 
-const checkUser = ({ connection }: Channel, userId: string): void => {
+const checkUser = ({ connection }: RoutingChannel, userId: string): void => {
   const { username } = connection
   if (userId === username) return
   throw new AmqpError(
@@ -183,7 +188,7 @@ const checkUser = ({ connection }: Channel, userId: string): void => {
 }
 
 /** The reply address becomes the one of this channel's consumer. */
-const withReplyName = (channel: Channel, message: AmqpMessage): AmqpMessage => {
+const withReplyName = (channel: PublishingChannel, message: AmqpMessage): AmqpMessage => {
   if (channel.replyName === undefined) {
     throw new AmqpError("preconditionFailed", "fast reply consumer does not exist", "basic.publish")
   }

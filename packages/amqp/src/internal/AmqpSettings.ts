@@ -14,6 +14,7 @@ export const amqpOptions = (settings: Settings): AmqpOptions => ({
   heartbeatSeconds: settings["amqp.heartbeatSeconds"],
   messageSizeMax: settings["amqp.maxMessageBytes"],
   transactionBytesMax: settings["amqp.transactionBytesMax"],
+  nackCounts: settings["amqp.queues.nackCountsAsFailure"],
   anonymous: settings["amqp.anonymous"],
   external: settings["auth.certificateUsers"],
   defaultTenant: settings["amqp.tenant"]

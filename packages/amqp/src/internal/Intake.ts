@@ -30,7 +30,7 @@ export class Intake {
 
   constructor(
     private readonly owner: IntakeOwner,
-    private readonly splitter: FrameSplitter,
+    private readonly splitter: Pick<FrameSplitter, "feed" | "resume" | "stop">,
     private readonly failed: (error: unknown) => void
   ) {}
 

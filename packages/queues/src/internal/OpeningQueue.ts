@@ -129,6 +129,7 @@ export class OpeningQueue implements Queue {
     this.waiting.add(one)
     return {
       resume: () => one.subscription?.resume(),
+      whenDrained: (callback) => (one.subscription?.whenDrained ? one.subscription.whenDrained(callback) : callback()),
       cancel: () => {
         this.waiting.delete(one)
         one.subscription?.cancel()

@@ -1,13 +1,13 @@
 /**
  * basic.ack, basic.nack and basic.reject: a delivery is done, or given up, or goes back to its place. What is rejected to be tried again counts
- * towards the delivery limit of a quorum queue; basic.nack says nothing against the message.
+ * towards the delivery limit of a quorum queue; basic.nack does so only by a setting.
  *
  * Tags are the channel's, from 1; `multiple` takes all up to the tag, and with tag 0 all there are. A tag that is not open is 406.
  */
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Delivery } from "../../queue/Queue.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { type Settling, settle } from "../Transaction.js"
 import type { Holder } from "../Unacked.js"
 
@@ -35,8 +35,10 @@ export const settleTags = (channel: Channel, tag: number, multiple: boolean, how
 export const basicAck: Handler<"basic.ack"> = (channel, { deliveryTag, multiple }) =>
   settleTags(channel, deliveryTag, multiple, "ack")
 
-export const basicNack: Handler<"basic.nack"> = (channel, { deliveryTag, multiple, requeue }) =>
-  settleTags(channel, deliveryTag, multiple, requeue ? "requeue" : "reject")
+export const basicNack: Handler<"basic.nack"> = (channel, { deliveryTag, multiple, requeue }) => {
+  const back = channel.connection.context.options.nackCounts === true ? "retry" : "requeue"
+  settleTags(channel, deliveryTag, multiple, requeue ? back : "reject")
+}
 
 export const basicReject: Handler<"basic.reject"> = (channel, { deliveryTag, requeue }) =>
   settleTags(channel, deliveryTag, false, requeue ? "retry" : "reject")

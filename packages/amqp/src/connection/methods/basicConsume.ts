@@ -10,7 +10,7 @@ import { AmqpError } from "../../codec/ReplyCode.js"
 import type { StreamFilter, StreamStart } from "../../queue/Queue.js"
 import type { Channel } from "../Channel.js"
 import { ChannelConsumer } from "../ChannelConsumer.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { queueNameOf } from "../names.js"
 import { newReplyName, replyAddress } from "../replies.js"
 

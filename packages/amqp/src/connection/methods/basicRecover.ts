@@ -1,7 +1,7 @@
 /** basic.recover: everything that the channel holds goes back to its queues. Without `requeue`: 540. */
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 
 const recover = (channel: Channel, requeue: boolean): void => {
   if (!requeue) throw new AmqpError("notImplemented", "requeue=false")

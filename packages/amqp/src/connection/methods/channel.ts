@@ -1,6 +1,6 @@
 /** channel.open, flow and close. */
 import { AmqpError } from "../../codec/ReplyCode.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 
 /** The first one made the channel. */
 export const channelOpen: Handler<"channel.open"> = () => {

@@ -4,7 +4,7 @@
 import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { checkNotDefault, cleanName } from "../names.js"
 import { checkSource, withBinder } from "./queueBind.js"
 

@@ -3,7 +3,7 @@
  *
  * A second declaration must ask for the same, else 406. A passive one only asks whether it is there, else 404.
  */
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { checkNotDefault, checkReserved, cleanName } from "../names.js"
 
 export const exchangeDeclare: Handler<"exchange.declare"> = (channel, method) => {

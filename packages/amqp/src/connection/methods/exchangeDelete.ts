@@ -1,5 +1,5 @@
 /** exchange.delete: its bindings go with it. What is not there is deleted already. Rights: configure. */
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { checkNotDefault, checkReserved, cleanName } from "../names.js"
 
 export const exchangeDelete: Handler<"exchange.delete"> = (channel, { exchange, ifUnused, nowait }) => {

@@ -8,7 +8,7 @@ import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import { mayWriteTopicOf, sharedExchange } from "../../exchanges/Route.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { checkNotDefault, cleanName, queueNameOf } from "../names.js"
 
 export const checkSource = ({ connection, host, rights }: Channel, source: string, routingKey: string): void => {

@@ -10,7 +10,7 @@ import type { QueueDefinition } from "../../exchanges/Definitions.js"
 import { typeOf } from "../../exchanges/Equivalence.js"
 import type { Queue } from "../../queue/Queue.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { checkReserved, cleanName, queueNameOf } from "../names.js"
 import { replyAddress } from "../publish.js"
 

@@ -2,7 +2,7 @@
  * queue.delete: its consumers are told (basic.cancel), its messages gone. What is not there is deleted already. Rights: configure.
  */
 import { AmqpError } from "../../codec/ReplyCode.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { queueNameOf } from "../names.js"
 
 export const queueDelete: Handler<"queue.delete"> = (channel, { ifEmpty, ifUnused, nowait, queue: given }) => {

@@ -1,6 +1,6 @@
 /** queue.purge: drops what is ready and answers how many there were. Rights: read. */
 import { AmqpError } from "../../codec/ReplyCode.js"
-import type { Handler } from "../methodHandlers.js"
+import type { Handler } from "../../internal/Handler.js"
 import { queueNameOf } from "../names.js"
 import { purgeQueue } from "@effectmq/queues/Queue"
 
