@@ -3,7 +3,6 @@
  */
 import type { QueueMessage } from "./QueueMessage.js"
 import type { Delivery } from "./Queue.js"
-import type { QueueSubscription } from "./QueueSubscription.js"
 
 export const entryState = {
   ready: 0,
@@ -22,7 +21,7 @@ export class Entry implements Delivery {
   /** How often it came back because something went wrong. */
   failures = 0
   /** Undefined for a get. */
-  holder: QueueSubscription | undefined = undefined
+  holder: { unsettled: number } | undefined = undefined
   heldSinceMs = 0
   /** Of the lane's store; -1: it is in memory alone. */
   offset = -1

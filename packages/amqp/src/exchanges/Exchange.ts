@@ -12,7 +12,7 @@ import type { Matcher } from "./Matcher.js"
 import { ModulusMatcher } from "./ModulusMatcher.js"
 import { RandomMatcher } from "./RandomMatcher.js"
 import { RecentHistoryMatcher } from "./RecentHistoryMatcher.js"
-import type { Route } from "./Route.js"
+import type { Queue } from "../queue/Queue.js"
 import { TopicMatcher } from "./TopicMatcher.js"
 
 export interface ExchangeDeclaration {
@@ -23,6 +23,21 @@ export interface ExchangeDeclaration {
   /** Only exchanges publish to it. */
   readonly internal: boolean
   readonly arguments: FieldTable
+}
+
+/** Where one message goes. */
+export interface Route {
+  /** Of the virtual host when it was found: another one since then may lead elsewhere. */
+  readonly epoch: number
+  readonly queues: ReadonlyArray<Queue>
+  /** All that it passes. */
+  readonly exchanges?: ReadonlyArray<Exchange>
+  /** It passes `amq.topic`, whose messages MQTT clients get as well. */
+  readonly isShared: boolean
+  /** One of its queues is a stream, whose topic has rights of its own. */
+  readonly hasForeignTopic?: boolean
+  /** The same for every message with this key. */
+  readonly isKept: boolean
 }
 
 export const delayedType = "x-delayed-message"

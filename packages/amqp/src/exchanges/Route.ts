@@ -5,23 +5,11 @@
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import type { Queue } from "../queue/Queue.js"
 import type { Binding } from "./Binding.js"
-import type { Exchange } from "./Exchange.js"
+import type { Exchange, Route } from "./Exchange.js"
 import type { Routed } from "./Matcher.js"
 import { work, workUnits } from "../internal/Work.js"
 
-export interface Route {
-  /** Of the virtual host when it was found: another one since then may lead elsewhere. */
-  readonly epoch: number
-  readonly queues: ReadonlyArray<Queue>
-  /** All that it passes. */
-  readonly exchanges?: ReadonlyArray<Exchange>
-  /** It passes `amq.topic`, whose messages MQTT clients get as well. */
-  readonly isShared: boolean
-  /** One of its queues is a stream, whose topic has rights of its own. */
-  readonly hasForeignTopic?: boolean
-  /** The same for every message with this key. */
-  readonly isKept: boolean
-}
+export type { Route }
 
 export interface Topology {
   readonly epoch: number
