@@ -33,6 +33,33 @@ const patternLibraries = {
     }))
 }
 
+/** The schema libraries are large, and loaded synchronously on first use: they go into a CommonJS file of their own. */
+const schemaLibraries = "packages/registry/dist/internal/schemaLibraries.js"
+const loadsFromOwnFile = {
+  name: "schema-libraries",
+  setup: (build) =>
+    build.onLoad({ filter: /schemaLibraries\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace(
+        /^const load = .*$/m,
+        'const load = (name) => createRequire(import.meta.url)("./schemaLibraries.cjs")[name]()'
+      )
+    }))
+}
+
+const bundleSchemaLibraries = (build) => {
+  const names = Array.from(readFileSync(join(root, schemaLibraries), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
+  const contents = `module.exports = { ${names.map((name) => `${name}: () => require(${name})`).join(", ")} }`
+  return build({
+    stdin: { contents, resolveDir: join(root, "packages", "registry") },
+    outfile: join(folder, "schemaLibraries.cjs"),
+    bundle: true,
+    platform: "node",
+    target: "node20",
+    legalComments: "none",
+    logLevel: "warning"
+  })
+}
+
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
@@ -87,7 +114,7 @@ export const bundle = async () => {
     legalComments: "none",
     logLevel: "warning",
     external: [...Object.keys(machineCode()), ...optional],
-    plugins: [patternLibraries],
+    plugins: [loadsFromOwnFile, patternLibraries],
     banner: { js: forCommonJs },
     define: { __dirname: "bundleFolder" }
   })
@@ -95,6 +122,7 @@ export const bundle = async () => {
   linkBinaries(metafile)
   const made = new Set(Object.keys(metafile.outputs).map((path) => join(root, path)))
   for (const name of readdirSync(folder)) if (!made.has(join(folder, name))) rmSync(join(folder, name))
+  await bundleSchemaLibraries(build)
   writeFileSync(inputsPath, JSON.stringify(Object.keys(metafile.inputs)))
   // What changed while it was made is not in it.
   utimesSync(inputsPath, startedAt, startedAt)

@@ -44,7 +44,7 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   rmSync(target, { recursive: true, force: true })
   mkdirSync(join(target, "bundle"), { recursive: true })
   for (const name of readdirSync(join(made, "bundle"))) {
-    if (name.endsWith(".js")) cpSync(join(made, "bundle", name), join(target, "bundle", name))
+    if (/\.c?js$/.test(name)) cpSync(join(made, "bundle", name), join(target, "bundle", name))
   }
   await buildDashboard()
   cpSync(join(root, "services", "dashboard", "dist"), join(target, "bundle", "dashboard"), { recursive: true })

@@ -50,6 +50,7 @@ export const install = (suite) => {
     mkdirSync(folder, { recursive: true })
     if (pins.maven) installJars(folder, pins.maven)
     if (pins.pip) run("python3", "-m", "pip", "install", "-q", "--target", join(folder, "python"), ...pins.pip)
+    if (pins.npm) run("npm", "install", "--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", ...pins.npm)
     writeFileSync(stamp, "")
   }
 }

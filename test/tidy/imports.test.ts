@@ -28,8 +28,10 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   mqtt: [...waist, "admin"],
   kafka: [...waist, "queues", "metadata", "admin"],
   amqp: [...waist, "queues", "metadata", "admin"],
+  registry: [...waist, "metadata", "admin"],
+  export: ["schemas", "storage", "metadata", "messaging", "admin", "registry"],
   testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster"],
-  server: [...waist, "raft", "metadata", "admin", "mqtt", "kafka", "amqp"],
+  server: [...waist, "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp"],
   cli: ["bytes", "schemas", "server"],
   dashboard: []
 }

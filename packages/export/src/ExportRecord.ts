@@ -1,0 +1,14 @@
+/**
+ * One record on its way into a file.
+ */
+import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+
+export interface ExportRecord {
+  readonly partition: number
+  readonly offset: number
+  readonly timestampMs: number
+  readonly key?: Uint8Array | undefined
+  /** Absent: a tombstone. */
+  readonly value?: Uint8Array | undefined
+  readonly headers?: ReadonlyArray<RecordHeader> | undefined
+}

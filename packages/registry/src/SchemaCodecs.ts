@@ -1,0 +1,139 @@
+/**
+ * Decodes and encodes payloads by the schemas of the registry. Synchronous: it reads this node's image, and keeps what it has parsed.
+ */
+import type { Image } from "@effectmq/metadata/core/Image"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import type { Framing, StoredSchema } from "@effectmq/schemas/metadata/Registry"
+import { framed, frameOf } from "./Frame.js"
+import { idOfGuid, isLive, schemaOf, sourceOf, versionsOf } from "./internal/catalog.js"
+import { limits } from "./limits.js"
+import type { ParsedSchema, SchemaSource } from "./ParsedSchema.js"
+import { PayloadError } from "./PayloadError.js"
+import { parseSchema } from "./parseSchema.js"
+
+export interface SubjectOptions {
+  readonly subject: string
+  /** For encoding, and for payloads that name no schema; absent: the latest. */
+  readonly version?: number | undefined
+  /** Absent: encoding writes the id; decoding needs it for Avro, and takes either for the others. */
+  readonly framing?: Framing | undefined
+}
+
+/** A subject as it was at one moment. */
+export interface SubjectCodec {
+  /** Of the version for encoding. */
+  readonly id: number
+  /** Takes a payload of any version of the subject, also of a soft-deleted one. Throws `PayloadError`. */
+  decode(payload: Buffer): unknown
+  /** Throws `PayloadError`. */
+  encode(value: unknown): Buffer
+}
+
+/** Parsed schemas that are kept; the oldest go first. */
+const parsedMax = 2000
+
+const checkSize = ({ length }: Buffer): void => {
+  if (length > limits.payloadBytesMax) throw new PayloadError(`a payload has at most ${limits.payloadBytesMax} bytes`)
+}
+
+type Images = Pick<MetadataService, "image">
+
+export class SchemaCodecs {
+  private static readonly shared = new WeakMap<Images, SchemaCodecs>()
+  private readonly parsedByStored = new Map<StoredSchema, ParsedSchema>()
+  private readonly codecsByKey = new Map<string, SubjectCodec>()
+  private codecsOf: Image["definitions"] | undefined
+
+  private constructor(private readonly metadata: Images) {}
+
+  /** One for all that use this metadata. */
+  static of(metadata: Images): SchemaCodecs {
+    const codecs = SchemaCodecs.shared.get(metadata) ?? new SchemaCodecs(metadata)
+    SchemaCodecs.shared.set(metadata, codecs)
+    return codecs
+  }
+
+  has(tenant: string, subject: string): boolean {
+    return versionsOf(this.metadata.image(), tenant, subject).some(isLive)
+  }
+
+  /** Without a subject, the payload must name its schema, which may be any of the tenant. Throws `PayloadError`. */
+  decode(tenant: string, payload: Buffer, { subject, ...options }: Partial<SubjectOptions> = {}): unknown {
+    if (subject !== undefined) return this.subject(tenant, { subject, ...options }).decode(payload)
+    checkSize(payload)
+    const frame = frameOf(payload)
+    if (frame === undefined) throw new PayloadError("the payload does not begin with a schema id")
+    return this.parsed(tenant, frame.schema).decode(payload, frame.start, true)
+  }
+
+  /** Throws `PayloadError`. */
+  encode(tenant: string, value: unknown, options: SubjectOptions): Buffer {
+    return this.subject(tenant, options).encode(value)
+  }
+
+  /** By id or guid; undefined if there is none. */
+  source(tenant: string, schema: number | string): SchemaSource | undefined {
+    const stored = this.stored(tenant, schema)
+    return stored && sourceOf(this.metadata.image(), tenant, stored)
+  }
+
+  /** By id or guid. Throws `PayloadError` if there is none. */
+  parsed(tenant: string, schema: number | string): ParsedSchema {
+    const stored = this.stored(tenant, schema)
+    if (stored === undefined) throw new PayloadError(`there is no schema ${schema}`)
+    const { parsedByStored } = this
+    let parsed = parsedByStored.get(stored)
+    if (parsed === undefined) {
+      parsed = parseSchema(sourceOf(this.metadata.image(), tenant, stored))
+      if (parsedByStored.size >= parsedMax) parsedByStored.delete(parsedByStored.keys().next().value as StoredSchema)
+      parsedByStored.set(stored, parsed)
+    }
+    return parsed
+  }
+
+  /** Throws `PayloadError` if there is no such subject or version. */
+  subject(tenant: string, options: SubjectOptions): SubjectCodec {
+    const { definitions } = this.metadata.image()
+    if (definitions !== this.codecsOf || this.codecsByKey.size >= parsedMax) this.codecsByKey.clear()
+    this.codecsOf = definitions
+    const key = `${tenant}/${options.version}/${options.framing}/${options.subject}`
+    let codec = this.codecsByKey.get(key)
+    if (codec === undefined) {
+      codec = this.codecOf(tenant, options)
+      this.codecsByKey.set(key, codec)
+    }
+    return codec
+  }
+
+  private stored(tenant: string, schema: number | string): StoredSchema | undefined {
+    const image = this.metadata.image()
+    const id = typeof schema === "number" ? schema : idOfGuid(image, tenant, schema)
+    return id === undefined ? undefined : schemaOf(image, tenant, id)
+  }
+
+  private codecOf(tenant: string, { framing, subject, version }: SubjectOptions): SubjectCodec {
+    const versions = versionsOf(this.metadata.image(), tenant, subject)
+    const chosen = versions.findLast((one) => (version === undefined ? isLive(one) : one.version === version))
+    if (chosen === undefined)
+      throw new PayloadError(`there is no subject ${subject}${version === undefined ? "" : `, version ${version}`}`)
+    const own = this.parsed(tenant, chosen.id)
+    const ids = new Set(versions.map(({ id }) => id))
+    const named = (schema: number | string): ParsedSchema => {
+      const id = typeof schema === "number" ? schema : idOfGuid(this.metadata.image(), tenant, schema)
+      if (id === undefined || !ids.has(id)) throw new PayloadError(`schema ${schema} is no version of the subject ${subject}`)
+      return id === chosen.id ? own : this.parsed(tenant, id)
+    }
+    const needsId = framing === "id" || (framing === undefined && own.type === "AVRO")
+    return {
+      id: chosen.id,
+      decode: (payload) => {
+        checkSize(payload)
+        const frame = framing === "bare" ? undefined : frameOf(payload)
+        if (frame !== undefined) return named(frame.schema).decode(payload, frame.start, true)
+        if (needsId) throw new PayloadError("the payload does not begin with a schema id")
+        return own.decode(payload, 0, false)
+      },
+      encode: (value) => (framing === "bare" ? own.encode(value, false) : framed(chosen.id, own.encode(value, true)))
+    }
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Avro's types, parsed from their JSON [Avro 1.12, Schema Declaration]. Defaults are not checked, as by Confluent's registry.
+ */
+import { InvalidSchema } from "../../ParsedSchema.js"
+import { type Fields, isFields } from "../values.js"
+
+const primitives = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"] as const
+type Primitive = (typeof primitives)[number]
+
+interface Named {
+  /** With its namespace. */
+  readonly name: string
+  readonly aliases: ReadonlyArray<string>
+}
+
+export interface AvroField extends Named {
+  readonly type: AvroType
+  /** undefined: it has none. */
+  readonly default: unknown
+}
+
+export type AvroType =
+  | { readonly kind: Primitive; readonly logicalType?: unknown }
+  | (Named & { readonly kind: "record"; readonly fields: Array<AvroField> })
+  | (Named & { readonly kind: "enum"; readonly symbols: ReadonlyArray<string>; readonly default: unknown })
+  | (Named & { readonly kind: "fixed"; readonly size: number })
+  | { readonly kind: "array" | "map"; readonly of: AvroType }
+  | { readonly kind: "union"; readonly branches: ReadonlyArray<AvroType> }
+
+export const nameOf = (type: AvroType): string => ("name" in type ? type.name : type.kind)
+
+const isPrimitive = (name: unknown): name is Primitive => primitives.includes(name as Primitive)
+const isName = (name: unknown): name is string => typeof name === "string" && /^[A-Za-z_]\w*$/.test(name)
+const qualified = (name: string, namespace: string) =>
+  name.includes(".") || namespace === "" ? name.replace(/^\./, "") : `${namespace}.${name}`
+const aliasesOf = ({ aliases }: Fields): ReadonlyArray<string> => (Array.isArray(aliases) ? aliases.map(String) : [])
+
+const checkUnique = (names: ReadonlyArray<string>, what: string): void => {
+  const seen = new Set<string>()
+  for (const name of names) if (seen.size === seen.add(name).size) throw new InvalidSchema(`${what} ${name} occurs twice`)
+}
+
+/** A type, and its JSON with full names and without needless wrappers. */
+type Parsed = readonly [type: AvroType, normal: unknown]
+
+export class AvroParser {
+  private readonly typesByName = new Map<string, AvroType>()
+
+  parse(json: unknown, namespace = ""): Parsed {
+    if (isPrimitive(json)) return [{ kind: json }, json]
+    if (typeof json === "string") {
+      const type = this.typesByName.get(qualified(json, namespace)) ?? this.typesByName.get(json)
+      if (type === undefined) throw new InvalidSchema(`the type ${json} is not defined`)
+      return [type, nameOf(type)]
+    }
+    if (Array.isArray(json)) return this.union(json, namespace)
+    if (!isFields(json) || json["type"] === undefined)
+      throw new InvalidSchema("a type is a name, an array, or an object with `type`")
+    const kind = json["type"]
+    if (isPrimitive(kind)) return [{ kind, logicalType: json["logicalType"] }, Object.keys(json).length === 1 ? kind : json]
+    if (kind === "array" || kind === "map") {
+      const key = kind === "array" ? "items" : "values"
+      if (json[key] === undefined) throw new InvalidSchema(`${kind} without ${key}`)
+      const [of, normal] = this.parse(json[key], namespace)
+      return [
+        { kind, of },
+        { ...json, [key]: normal }
+      ]
+    }
+    if (kind === "record" || kind === "error" || kind === "enum" || kind === "fixed") return this.named(kind, json, namespace)
+    const [type, normal] = this.parse(kind, namespace)
+    return [type, Object.keys(json).length === 1 ? normal : { ...json, type: normal }]
+  }
+
+  private union(json: ReadonlyArray<unknown>, namespace: string): Parsed {
+    const parsed = json.map((one) => this.parse(one, namespace))
+    const branches = parsed.map(([type]) => type)
+    if (branches.some(({ kind }) => kind === "union")) throw new InvalidSchema("a union cannot hold a union")
+    checkUnique(branches.map(nameOf), "in a union, the type")
+    return [{ kind: "union", branches }, parsed.map(([, normal]) => normal)]
+  }
+
+  private named(kind: string, json: Fields, outer: string): Parsed {
+    const { name: given, namespace: own, ...rest } = json
+    if (typeof given !== "string" || !isName(given.split(".").at(-1)) || isPrimitive(given)) {
+      throw new InvalidSchema(`${JSON.stringify(given)} is no name for a ${kind}`)
+    }
+    const name = qualified(given, typeof own === "string" ? own : outer)
+    if (this.typesByName.has(name)) throw new InvalidSchema(`the type ${name} is defined twice`)
+    const namespace = name.slice(0, Math.max(0, name.lastIndexOf(".")))
+    const named = { name, aliases: aliasesOf(json) }
+    const normal = { ...rest, name, ...(namespace === "" && outer !== "" && { namespace }) }
+    const define = <T extends AvroType>(type: T): T => {
+      this.typesByName.set(name, type)
+      return type
+    }
+    if (kind === "fixed") {
+      const { size } = json
+      if (!Number.isSafeInteger(size) || (size as number) < 0) throw new InvalidSchema(`the fixed ${name} needs a size`)
+      return [define({ kind, ...named, size: size as number }), normal]
+    }
+    if (kind === "enum") {
+      const { symbols } = json
+      if (!Array.isArray(symbols) || !symbols.every(isName)) throw new InvalidSchema(`the symbols of ${name} must be names`)
+      checkUnique(symbols, `in ${name}, the symbol`)
+      return [define({ kind, ...named, symbols, default: json["default"] }), normal]
+    }
+    if (!Array.isArray(json["fields"])) throw new InvalidSchema(`the record ${name} needs fields`)
+    const record = define({ kind: "record", ...named, fields: [] as Array<AvroField> })
+    const fields = json["fields"].map((field: unknown) => {
+      if (!isFields(field) || !isName(field["name"])) throw new InvalidSchema(`a field of ${name} has no valid name`)
+      const [type, normalType] = this.parse(field["type"], namespace)
+      record.fields.push({ name: field["name"], aliases: aliasesOf(field), type, default: field["default"] })
+      return { ...field, type: normalType }
+    })
+    checkUnique(
+      record.fields.map((field) => field.name),
+      `in ${name}, the field`
+    )
+    return [record, { ...normal, fields }]
+  }
+}

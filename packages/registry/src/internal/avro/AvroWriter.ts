@@ -1,0 +1,142 @@
+/**
+ * Encodes plain values in Avro's binary encoding. A union takes the first branch that the value fits; an absent field takes its default,
+ * else null; members that the record lacks are left out.
+ */
+import { limits } from "../../limits.js"
+import { PayloadError, within } from "../../PayloadError.js"
+import { bytesOf, expected, type Fields, isFields, isInteger, own, tooDeep } from "../values.js"
+import { type AvroField, type AvroType, nameOf } from "./AvroType.js"
+
+const mayBeAbsent = ({ default: given, type }: AvroField): boolean => given !== undefined || fits(type, null)
+
+/** Looks one level deep. */
+const fits = (type: AvroType, value: unknown): boolean => {
+  switch (type.kind) {
+    case "null":
+      return value === null
+    case "boolean":
+    case "string":
+      return typeof value === type.kind
+    case "int":
+      return isInteger(value, 32)
+    case "long":
+      return isInteger(value, 64)
+    case "float":
+    case "double":
+      return typeof value === "number"
+    case "bytes":
+      return value instanceof Uint8Array
+    case "fixed":
+      return value instanceof Uint8Array && value.length === type.size
+    case "enum":
+      return type.symbols.includes(value as string)
+    case "array":
+      return Array.isArray(value)
+    case "map":
+      return isFields(value)
+    case "record":
+      return isFields(value) && type.fields.every((field) => own(value, field.name) !== undefined || mayBeAbsent(field))
+    case "union":
+      return type.branches.some((branch) => fits(branch, value))
+  }
+}
+
+/** A default writes bytes as the code points 0 to 255. */
+const defaultOf = ({ default: given, type }: AvroField): unknown => {
+  const { kind } = (type.kind === "union" ? type.branches[0] : undefined) ?? type
+  return typeof given === "string" && (kind === "bytes" || kind === "fixed") ? Buffer.from(given, "latin1") : given
+}
+
+export class AvroWriter {
+  private buffer = Buffer.allocUnsafe(256)
+  private at = 0
+  private steps = limits.payloadBytesMax
+
+  whole(type: AvroType, value: unknown): Buffer {
+    this.value(type, value, 0)
+    return this.buffer.subarray(0, this.at)
+  }
+
+  /** Answers where they begin. It may replace `buffer`. */
+  private reserve(size: number): number {
+    if (this.at + size > limits.payloadBytesMax) throw new PayloadError(`a payload has at most ${limits.payloadBytesMax} bytes`)
+    if (this.at + size > this.buffer.length) this.buffer = Buffer.concat([this.buffer], 2 * (this.at + size))
+    this.at += size
+    return this.at - size
+  }
+
+  private byte(value: number): void {
+    const at = this.reserve(1)
+    this.buffer[at] = value
+  }
+
+  private long(value: number | bigint): void {
+    if (typeof value === "number" && Math.abs(value) < 2 ** 52) {
+      let rest = value < 0 ? -2 * value - 1 : 2 * value
+      for (; rest > 0x7f; rest = Math.floor(rest / 128)) this.byte((rest % 128) | 0x80)
+      this.byte(rest)
+      return
+    }
+    let rest = (BigInt(value) << 1n) ^ (BigInt(value) >> 63n)
+    for (; rest > 0x7fn; rest >>= 7n) this.byte(Number(rest & 0x7fn) | 0x80)
+    this.byte(Number(rest))
+  }
+
+  private bytes(value: Uint8Array, hasLength: boolean): void {
+    if (hasLength) this.long(value.length)
+    const at = this.reserve(value.length)
+    this.buffer.set(value, at)
+  }
+
+  private member(key: string | number, type: AvroType, value: unknown, depth: number): void {
+    if (depth >= limits.payloadDepthMax) throw tooDeep()
+    try {
+      this.value(type, value, depth + 1)
+    } catch (error) {
+      throw within(key, error)
+    }
+  }
+
+  private value(type: AvroType, given: unknown, depth: number): void {
+    if (--this.steps < 0) throw new PayloadError("the value has too many parts")
+    const value = given ?? null
+    if (type.kind === "union") {
+      const { branches } = type
+      let index = branches.findIndex((branch) => fits(branch, value))
+      // An optional value: its own type says best what is wrong.
+      if (index < 0 && branches.length === 2 && fits(type, null)) index = branches.findIndex(({ kind }) => kind !== "null")
+      if (index < 0) throw expected(`one of ${branches.map(nameOf).join(", ")}`)
+      this.long(index)
+      this.value(branches[index], value, depth)
+    } else if (type.kind === "record") {
+      if (!isFields(value)) throw expected(`a record ${type.name}`)
+      for (const field of type.fields) {
+        const member = own(value, field.name)
+        if (member === undefined && !mayBeAbsent(field)) throw new PayloadError("is required", `/${field.name}`)
+        this.member(field.name, field.type, member === undefined ? defaultOf(field) : member, depth)
+      }
+    } else if (type.kind === "bytes") this.bytes(bytesOf(value), true)
+    else if (!fits(type, value)) throw expected(type.kind === "enum" ? `one of ${type.symbols.join(", ")}` : nameOf(type))
+    else this.fitting(type, value, depth)
+  }
+
+  private fitting(type: AvroType, value: unknown, depth: number): void {
+    if (type.kind === "boolean") this.byte(Number(value))
+    else if (type.kind === "int" || type.kind === "long") this.long(value as number)
+    else if (type.kind === "enum") this.long(type.symbols.indexOf(value as string))
+    else if (type.kind === "string" || type.kind === "fixed") this.bytes(bytesOf(value), type.kind === "string")
+    else if (type.kind === "float" || type.kind === "double") {
+      const at = this.reserve(type.kind === "float" ? 4 : 8)
+      if (type.kind === "float") this.buffer.writeFloatLE(value as number, at)
+      else this.buffer.writeDoubleLE(value as number, at)
+    } else if (type.kind === "array" || type.kind === "map") {
+      const entries = type.kind === "map" ? Object.entries(value as Fields) : [...(value as Array<unknown>).entries()]
+      if (entries.length > 0) this.long(entries.length)
+      for (const [key, item] of entries) {
+        if (typeof key === "string") this.bytes(Buffer.from(key), true)
+        this.member(key, type.of, item, depth)
+      }
+      this.long(0)
+    }
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * A JSON Schema. It is compiled when it first checks a value.
+ */
+import { isUtf8 } from "node:buffer"
+import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { limits } from "../../limits.js"
+import type { ParsedSchema, ScalarType, SchemaSource, SchemaText, Shape } from "../../ParsedSchema.js"
+import { PayloadError } from "../../PayloadError.js"
+import { compactJson, fromRoot, isDeeper, largeIntegersOf, parseSchemaJson, ShapeBuilder, tooDeep } from "../values.js"
+import { compileJsonSchema, type Validate } from "./compileJsonSchema.js"
+import { joined, link, listOf, nodeOf, propertiesOf, typesOf } from "./JsonNodes.js"
+import { jsonProblems } from "./jsonProblems.js"
+
+const scalars: Readonly<Record<string, ScalarType>> = { boolean: "boolean", integer: "int64", number: "double", string: "string" }
+
+const shapeOf = (schema: unknown, builder: ShapeBuilder, isBranch = false): Shape => {
+  const node = joined(nodeOf(schema))
+  const branches = listOf(node["anyOf"] ?? node["oneOf"]).filter((branch) => typesOf(nodeOf(branch))?.join() !== "null")
+  if (branches.length === 1 && !isBranch && node["type"] === undefined) return shapeOf(branches[0], builder, true)
+  const properties = Object.entries(propertiesOf(node))
+  const types = typesOf(node)?.filter((type) => type !== "null") ?? (properties.length > 0 ? ["object"] : [])
+  const type = types.length === 1 ? types[0] : ""
+  if (type === "object")
+    return builder.struct(node, () => properties.map(([name, one]) => ({ name, shape: shapeOf(one, builder) })))
+  if (type === "array" && node["prefixItems"] === undefined) return builder.list(node, () => shapeOf(node["items"], builder))
+  return { type: Object.hasOwn(scalars, type) ? scalars[type] : "json" }
+}
+
+/** Bytes as base64, and a bigint as its nearest number. */
+function plain(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  const given = this[key]
+  return given instanceof Uint8Array ? Buffer.from(given).toString("base64") : typeof value === "bigint" ? Number(value) : value
+}
+
+export class JsonSchema implements ParsedSchema {
+  readonly type = "JSON"
+  readonly text: SchemaText
+  private readonly root: unknown
+  private readonly dependencies: ReadonlyMap<string, unknown>
+  private validate: Validate | undefined
+
+  constructor({ dependencies, schema }: SchemaSource) {
+    this.root = parseSchemaJson(schema)
+    this.dependencies = new Map(dependencies.map(({ name, schema }) => [name, parseSchemaJson(schema)]))
+    this.text = { schema: compactJson(schema) }
+    link(this.root, this.dependencies)
+  }
+
+  normalText(): SchemaText {
+    return largeIntegersOf(this.text.schema) === "" ? { schema: this.identity() } : this.text
+  }
+
+  identity(): string {
+    return stableJson(this.root as Json) + largeIntegersOf(this.text.schema)
+  }
+
+  verify(): Validate {
+    this.validate ??= compileJsonSchema(this.root, this.dependencies)
+    return this.validate
+  }
+
+  decode(payload: Buffer, start: number): unknown {
+    const size = payload.length - start
+    // Valid JSON needs two bytes for each level.
+    if (size > 2 * limits.payloadDepthMax && isDeeper(payload, start, limits.payloadDepthMax)) throw tooDeep()
+    const text = payload.toString("utf8", start)
+    if (text.includes("\ufffd") && !isUtf8(payload.subarray(start))) throw new PayloadError("the payload is not UTF-8")
+    let value: unknown
+    try {
+      value = JSON.parse(text)
+    } catch {
+      throw new PayloadError("the payload is not JSON")
+    }
+    this.verify()(value, size)
+    return value
+  }
+
+  encode(value: unknown): Buffer {
+    const payload = Buffer.from(JSON.stringify(value ?? null, plain))
+    this.decode(payload, 0)
+    return payload
+  }
+
+  shape(): Shape {
+    return shapeOf(this.root, new ShapeBuilder())
+  }
+
+  problemsReading(writer: JsonSchema, isStrict: boolean): ReadonlyArray<string> {
+    return [...new Set(fromRoot(jsonProblems(this.root, writer.root, isStrict)))]
+  }
+}

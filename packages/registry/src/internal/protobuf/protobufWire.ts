@@ -1,0 +1,233 @@
+/**
+ * Protobuf's binary encoding to and from plain values, with the field names of the `.proto` file.
+ *
+ * Stricter than Protobuf's own parsers, for which nearly any bytes are a message: a field that is neither declared, reserved nor in an
+ * extension range is refused, and so is a wrong wire type.
+ */
+import { isUtf8 } from "node:buffer"
+import type { DescField, DescMessage } from "@bufbuild/protobuf"
+import type { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire"
+import { limits, payloadStepsMax } from "../../limits.js"
+import { PayloadError, within } from "../../PayloadError.js"
+import { wire } from "../schemaLibraries.js"
+import { bytesOf, expected, type Fields, isFields, isInteger, narrowed, own, setOwn, tooDeep } from "../values.js"
+import { isRequired, scalarName } from "./printProto.js"
+
+type Scalar = Exclude<keyof BinaryReader & keyof BinaryWriter, "tag">
+
+const delimited = 2
+
+/** The type of one value of a field. */
+interface Item {
+  readonly scalar: Scalar
+  readonly wireType: number
+  readonly message?: DescMessage | undefined
+  readonly enum?: DescField["enum"]
+}
+
+interface Member extends Item {
+  readonly field: DescField
+  readonly key: Item | undefined
+  readonly isRequired: boolean
+}
+
+const itemOf = (scalar: Scalar): Item => {
+  if (scalar === "string" || scalar === "bytes") return { scalar, wireType: delimited }
+  return { scalar, wireType: /double|fixed64/.test(scalar) ? 1 : /float|fixed32/.test(scalar) ? 5 : 0 }
+}
+
+const membersByMessage = new WeakMap<DescMessage, ReadonlyMap<number, Member>>()
+
+const membersOf = (message: DescMessage): ReadonlyMap<number, Member> => {
+  let members = membersByMessage.get(message)
+  if (members === undefined) {
+    const memberOf = (field: DescField): Member => ({
+      ...itemOf(
+        field.scalar === undefined ? (field.enum === undefined ? "bytes" : "int32") : (scalarName(field.scalar) as Scalar)
+      ),
+      message: field.message,
+      enum: field.enum,
+      field,
+      key: field.fieldKind === "map" ? itemOf(scalarName(field.mapKey) as Scalar) : undefined,
+      isRequired: isRequired(field)
+    })
+    members = new Map(message.fields.map((field) => [field.number, memberOf(field)]))
+    membersByMessage.set(message, members)
+  }
+  return members
+}
+
+const zeroOf = ({ enum: values, message, scalar }: Item): unknown => {
+  if (message !== undefined) return null
+  if (values !== undefined) return values.values[0]?.name
+  return scalar === "string" ? "" : scalar === "bytes" ? Buffer.alloc(0) : scalar === "bool" ? false : 0
+}
+
+/** `FeatureSet.FieldPresence.IMPLICIT`: an absent field has its zero value. */
+const implicit = 2
+
+const absent = (member: Member): unknown => {
+  const { fieldKind, presence } = member.field
+  return fieldKind === "list" ? [] : fieldKind === "map" ? {} : presence === implicit ? zeroOf(member) : null
+}
+
+const checkWireType = (found: number, wanted: number): void => {
+  if (found !== wanted) throw new PayloadError(`has wire type ${found}, not ${wanted}`)
+}
+
+class Decoder {
+  constructor(private steps: number) {}
+
+  message(type: DescMessage, bytes: Uint8Array, depth: number): Fields {
+    if (depth >= limits.payloadDepthMax) throw tooDeep()
+    const members = membersOf(type)
+    this.steps -= members.size
+    if (this.steps < 0) throw new PayloadError("the payload holds too many values for its size")
+    const value: Fields = {}
+    for (const member of members.values()) setOwn(value, member.field.name, absent(member))
+    const reader = new (wire().BinaryReader)(bytes)
+    while (reader.pos < reader.len) {
+      const [number, wireType] = reader.tag()
+      const member = members.get(number)
+      if (member === undefined) {
+        const ranges = [...type.proto.reservedRange, ...type.proto.extensionRange]
+        if (!ranges.some(({ end, start }) => number >= start && number < end)) {
+          throw new PayloadError(`${type.typeName} has no field ${number}`)
+        }
+        reader.skip(wireType, number)
+        continue
+      }
+      try {
+        this.field(member, reader, wireType, value, depth)
+      } catch (error) {
+        throw within(member.field.name, asPayloadError(error))
+      }
+    }
+    for (const { field, isRequired } of members.values()) {
+      if (isRequired && value[field.name] === null) throw new PayloadError("is required", `/${field.name}`)
+    }
+    return value
+  }
+
+  private field(member: Member, reader: BinaryReader, wireType: number, into: Fields, depth: number): void {
+    const { field, key } = member
+    if (key !== undefined) {
+      checkWireType(wireType, delimited)
+      const entry = new (wire().BinaryReader)(reader.bytes())
+      const pair = [zeroOf(key), zeroOf(member)]
+      while (entry.pos < entry.len) {
+        const [number, entryType] = entry.tag()
+        if (number > 2) throw new PayloadError(`an entry has no field ${number}`)
+        pair[number - 1] = this.item(number === 1 ? key : member, entry, entryType, depth)
+      }
+      setOwn(into[field.name] as Fields, String(pair[0]), pair[1])
+    } else if (field.fieldKind === "list") {
+      const items = into[field.name] as Array<unknown>
+      if (wireType !== delimited || member.wireType === delimited) items.push(this.item(member, reader, wireType, depth))
+      else {
+        const packed = new (wire().BinaryReader)(reader.bytes())
+        while (packed.pos < packed.len) items.push(this.item(member, packed, member.wireType, depth))
+      }
+    } else {
+      for (const other of field.oneof?.fields ?? []) setOwn(into, other.name, null)
+      setOwn(into, field.name, this.item(member, reader, wireType, depth))
+    }
+  }
+
+  private item(item: Item, reader: BinaryReader, wireType: number, depth: number): unknown {
+    checkWireType(wireType, item.wireType)
+    if (item.wireType === delimited) {
+      const bytes = reader.bytes()
+      if (item.message !== undefined) return this.message(item.message, bytes, depth + 1)
+      const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+      if (item.scalar === "string" && !isUtf8(buffer)) throw expected("UTF-8")
+      return item.scalar === "string" ? buffer.toString() : buffer
+    }
+    const value = reader[item.scalar]()
+    if (item.enum === undefined) return typeof value === "bigint" ? narrowed(value) : value
+    const name = item.enum.value[value as number]?.name
+    if (name === undefined && !item.enum.open) throw new PayloadError(`${item.enum.typeName} has no value ${value}`)
+    return name ?? String(value)
+  }
+}
+
+/** The library's reader throws plain errors where bytes end or cannot be. */
+const asPayloadError = (error: unknown): PayloadError =>
+  error instanceof PayloadError ? error : new PayloadError(`is not valid Protobuf: ${(error as Error).message}`)
+
+/** `hasIndexes`: Confluent's message indexes come first, and choose among these messages and those nested in them. */
+export const decodeMessage = (messages: ReadonlyArray<DescMessage>, bytes: Uint8Array, hasIndexes: boolean): Fields => {
+  try {
+    const reader = new (wire().BinaryReader)(bytes)
+    let type: DescMessage | undefined = messages[0]
+    const count = hasIndexes ? reader.sint32() : 0
+    for (let at = 0; at < count && type !== undefined; at++) type = (at === 0 ? messages : type.nestedMessages)[reader.sint32()]
+    if (type === undefined || count < 0) throw new PayloadError("the payload names no message of its schema")
+    return new Decoder(4 * payloadStepsMax(bytes.length)).message(type, bytes.subarray(reader.pos), 0)
+  } catch (error) {
+    throw asPayloadError(error)
+  }
+}
+
+const checked = ({ enum: values, scalar }: Item, value: unknown): unknown => {
+  if (values !== undefined) {
+    const number =
+      values.values.find(({ name }) => name === value)?.number ?? (/^-?\d+$/.test(String(value)) ? Number(value) : undefined)
+    if (isInteger(number, 32) && (values.open || values.value[number as number] !== undefined)) return number
+    throw expected(`one of ${values.values.map(({ name }) => name).join(", ")}`)
+  }
+  if (scalar === "bytes") return bytesOf(value)
+  const kind = { string: "string", bool: "boolean", double: "number", float: "number" }[scalar as string]
+  const bits = scalar.endsWith("32") ? 32 : 64
+  if (kind === undefined ? !isInteger(value, bits, !/^(u|fixed)/.test(scalar)) : typeof value !== kind) throw expected(scalar)
+  return kind === undefined && bits === 32 ? Number(value) : value
+}
+
+const writeItem = (writer: BinaryWriter, item: Item, value: unknown, depth: number): BinaryWriter =>
+  item.message === undefined
+    ? writer[item.scalar](checked(item, value) as never)
+    : writeMessage(writer.fork(), item.message, value, depth + 1).join()
+
+const writeField = (writer: BinaryWriter, member: Member, value: unknown, depth: number): void => {
+  const { field, key, wireType } = member
+  if (key !== undefined) {
+    if (!isFields(value)) throw expected("an object")
+    for (const [name, item] of Object.entries(value)) {
+      const isNumber = key.scalar !== "string" && /^-?\d+$/.test(name)
+      const entry = writer.tag(field.number, delimited).fork()
+      writeItem(entry.tag(1, key.wireType), key, key.scalar === "bool" ? name === "true" : isNumber ? BigInt(name) : name, depth)
+      writeItem(entry.tag(2, wireType), member, item, depth).join()
+    }
+  } else if (field.fieldKind === "list") {
+    if (!Array.isArray(value)) throw expected("an array")
+    const isPacked = field.packed && wireType !== delimited && value.length > 0
+    if (isPacked) writer.tag(field.number, delimited).fork()
+    for (const item of value) writeItem(isPacked ? writer : writer.tag(field.number, wireType), member, item, depth)
+    if (isPacked) writer.join()
+  } else if (field.presence !== implicit || !Object.is(value, zeroOf(member))) {
+    writeItem(writer.tag(field.number, wireType), member, value, depth)
+  }
+}
+
+const writeMessage = (writer: BinaryWriter, type: DescMessage, value: unknown, depth: number): BinaryWriter => {
+  if (depth >= limits.payloadDepthMax) throw tooDeep()
+  if (!isFields(value)) throw expected(`a message ${type.typeName}`)
+  for (const member of membersOf(type).values()) {
+    const { jsonName, name } = member.field
+    const given = own(value, name) ?? own(value, jsonName) ?? null
+    try {
+      if (given !== null) writeField(writer, member, given, depth)
+      else if (member.isRequired) throw new PayloadError("is required")
+    } catch (error) {
+      throw within(name, asPayloadError(error))
+    }
+  }
+  return writer
+}
+
+/** As the first message, whose indexes are one zero byte. */
+export const encodeMessage = ([type]: ReadonlyArray<DescMessage>, value: unknown, hasIndexes: boolean): Buffer => {
+  if (type === undefined) throw new PayloadError("the schema has no message")
+  const writer = new (wire().BinaryWriter)()
+  return Buffer.from(writeMessage(hasIndexes ? writer.sint32(0) : writer, type, value, 0).finish())
+}
