@@ -21,6 +21,7 @@ import * as AlarmsResource from "./AlarmsResource.js"
 import * as BackupResource from "./BackupResource.js"
 import * as BacklogResource from "./BacklogResource.js"
 import * as BansResource from "./BansResource.js"
+import * as BrokersResource from "./BrokersResource.js"
 import * as ChangesResource from "./ChangesResource.js"
 import * as ClientErrorsResource from "./ClientErrorsResource.js"
 import { withSpans } from "./AdminSpans.js"
@@ -31,6 +32,7 @@ import * as ConnectionsResource from "./ConnectionsResource.js"
 import * as DelayedResource from "./DelayedResource.js"
 import * as EventsResource from "./EventsResource.js"
 import * as HistoryResource from "./HistoryResource.js"
+import { serveView } from "./internal/serveView.js"
 import * as OpenApi from "./OpenApi.js"
 import * as OtherNodes from "./OtherNodes.js"
 import * as RetainedResource from "./RetainedResource.js"
@@ -51,6 +53,7 @@ const ownRouter = HttpRouter.concatAll(
   EventsResource.router,
   TraceResource.router,
   StatusResource.router,
+  BrokersResource.router,
   ClusterResource.router,
   BackupResource.router,
   TenantsResource.router,
@@ -167,5 +170,6 @@ export const layer = Layer.scopedDiscard(
     const api = yield* OtherNodes.make(own, resources, served.routes)
     // The HTTP server is older than the exporter.
     yield* server.mount(Effect.provideService(withSpans(api, Object.keys(served.routes)), Spans, yield* Spans))
+    for (const { view } of (yield* ServedProtocols).values()) if (view !== undefined) yield* serveView(view)
   })
 ).pipe(Layer.provide(Layer.merge(HistoryResource.layer, ClientTraces.layer)))

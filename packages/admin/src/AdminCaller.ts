@@ -9,6 +9,8 @@ export interface AdminCallerService {
   readonly role: AdminRole | undefined
   /** undefined where the admin token, or this machine, speaks for them. */
   readonly user: string | undefined
+  /** Where the request came from. */
+  readonly address?: string
   /** Looks again and again: what this node knows is good enough. */
   readonly isWatching?: boolean
 }

@@ -26,7 +26,8 @@ import { NodeState } from "./NodeState.js"
 import { follow } from "@effectmq/network/TlsCertificates"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import { AdminCaller } from "./AdminCaller.js"
-import { type Gate, guard, type SignInOptions } from "./AdminGuard.js"
+import type { ViewListener } from "./AdminView.js"
+import { addressOf, type Gate, guard, type SignInOptions } from "./AdminGuard.js"
 import * as Dashboard from "./Dashboard.js"
 import { AdminError, bodyBytesMax, errorResponse, headerBytesMax } from "./AdminRequest.js"
 import * as Health from "./Health.js"
@@ -77,6 +78,14 @@ export interface AdminServerService {
   mount(app: ApiApp): Effect.Effect<void, never, Scope>
   /** For those who sign people in. */
   readonly gate?: Gate
+  /** `/api/v1` behind its guard, for views. */
+  readonly guarded?: ApiApp
+  /** Opens a port for a view until the scope ends. */
+  readonly listen?: (
+    listener: ViewListener,
+    title: string,
+    handler: RequestListener
+  ) => Effect.Effect<void, AdminListenError, Scope>
   /** Where it listens with TLS. */
   readonly tls?: { readonly host: string; readonly port: number } | undefined
 }
@@ -115,10 +124,11 @@ interface Bound {
   readonly port: number
   /** Name of its keys. */
   readonly setting: string
+  readonly title?: string
   readonly timeouts: AdminTimeouts
 }
 
-const bound = ({ host, port, setting, timeouts }: Bound, make: (options: ServerOptions) => Server) => {
+const bound = ({ host, port, setting, timeouts, title = "the admin API" }: Bound, make: (options: ServerOptions) => Server) => {
   const { closeMs, headersMs, requestMs } = timeouts
   return Effect.acquireRelease(
     Effect.async<Server, AdminListenError>((resume) => {
@@ -132,7 +142,7 @@ const bound = ({ host, port, setting, timeouts }: Bound, make: (options: ServerO
       server.once("error", (error: Error & { readonly code?: string }) => {
         const isTaken = error.code === "EADDRINUSE"
         const why = isTaken ? `the port is taken (EADDRINUSE); ${setting}.port chooses another` : error.message
-        const message = `the admin API cannot listen on ${host}:${port}: ${why}`
+        const message = `${title} cannot listen on ${host}:${port}: ${why}`
         resume(Effect.fail(new AdminListenError({ message })))
       })
       server.listen({ port, host, exclusive: true }, () => resume(Effect.succeed(server)))
@@ -150,7 +160,7 @@ const bound = ({ host, port, setting, timeouts }: Bound, make: (options: ServerO
 }
 
 /** The same with TLS, by certificates that may change. */
-const boundWithTls = ({ certificates, host, port }: AdminTls, timeouts: AdminTimeouts, handler: RequestListener) =>
+const boundWithTls = (at: Bound, certificates: TlsOptions, handler: RequestListener) =>
   Effect.gen(function* () {
     let server: TlsServer | undefined
     const { first, reload } = yield* Effect.mapError(
@@ -158,7 +168,7 @@ const boundWithTls = ({ certificates, host, port }: AdminTls, timeouts: AdminTim
       ({ message }) => new AdminListenError({ message: `the admin API cannot use TLS: ${message}` })
     )
     ;(yield* NodeState).certificates?.push(reload)
-    return yield* bound({ host, port, setting: "admin.tls", timeouts }, (options) => {
+    return yield* bound(at, (options) => {
       server = createTlsServer({ ...options, ...first }, handler)
       return server
     })
@@ -179,22 +189,36 @@ const make = (options: AdminServerOptions) =>
     const metrics = liveOf<boolean>(options.metrics)
     const dashboard = yield* Effect.provide(Dashboard.make, NodeFileSystem.layer)
     const healthAndMetrics = HttpRouter.concat(Health.router, Scrape.router)
+    const guarded: ApiApp = Effect.flatMap(Effect.zip(guard(gate), HttpServerRequest.HttpServerRequest), ([caller, request]) =>
+      Effect.provideService(api ?? Effect.fail(notServing), AdminCaller, { ...caller, address: addressOf(request) })
+    )
     const app = Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
-      request.url.startsWith(apiPrefix)
-        ? Effect.flatMap(guard(gate), (caller) => Effect.provideService(api ?? Effect.fail(notServing), AdminCaller, caller))
-        : (dashboard(request) ?? (metrics.current ? healthAndMetrics : Health.router))
+      request.url.startsWith(apiPrefix) ? guarded : (dashboard(request) ?? (metrics.current ? healthAndMetrics : Health.router))
     )
     const limited = HttpIncomingMessage.withMaxBodySize(withErrors(app), Option.some(FileSystem.Size(bodyBytesMax)))
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(limited))
     // Only now: a request that arrives before there is a handler is never answered.
     const server = yield* bound({ host, port, setting: "admin.http", timeouts }, (options) => createServer(options, handler))
-    const tlsServer = tls && (yield* boundWithTls(tls, timeouts, handler))
+    const tlsServer = tls && (yield* boundWithTls({ ...tls, setting: "admin.tls", timeouts }, tls.certificates, handler))
     const address = server.address() as AddressInfo
     const tlsAddress = tlsServer?.address() as AddressInfo | undefined
+    const state = yield* NodeState
+    const listen: AdminServerService["listen"] = ({ isTls, name, ...where }, title, answer) =>
+      Effect.gen(function* () {
+        const at = { ...where, setting: name, title, timeouts }
+        const opened = isTls
+          ? tls && (yield* boundWithTls(at, tls.certificates, answer))
+          : yield* bound(at, (options) => createServer(options, answer))
+        if (opened === undefined) return
+        const { address: host, port } = opened.address() as AddressInfo
+        state.listeners.push({ name, host, port })
+      }).pipe(Effect.provideService(NodeState, state))
     const service: AdminServerService = {
       host: address.address,
       port: address.port,
       gate,
+      guarded,
+      listen,
       tls: tlsAddress && { host: tlsAddress.address, port: tlsAddress.port },
       mount: (mounted) =>
         Effect.acquireRelease(
@@ -207,7 +231,7 @@ const make = (options: AdminServerOptions) =>
             })
         )
     }
-    const { listeners } = yield* NodeState
+    const { listeners } = state
     listeners.push({ name: "admin.http", host: service.host, port: service.port })
     if (service.tls !== undefined) listeners.push({ name: "admin.tls", ...service.tls })
     return service

@@ -29,6 +29,7 @@ export const byClientId = by<SessionSummary>(({ clientId }) => clientId)
 /** By the first part of the path. */
 export const mergedLists: Readonly<Record<string, MergedList>> = {
   backlog: { order: () => by<BacklogEntry>(({ messages }) => -messages), limit: 10 },
+  brokers: {},
   changes: { order: () => by<ChangeSummary>(({ atMs }) => -atMs) },
   "client-errors": { order: () => by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)) },
   connections: {},

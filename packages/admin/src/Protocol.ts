@@ -23,6 +23,7 @@ import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import type { RuleTrial } from "./AclTrial.js"
 import type { AdminError } from "./AdminRequest.js"
+import type { AdminView } from "./AdminView.js"
 import type { MergedList } from "./ListOrder.js"
 import type { OpenBeyondLoopback } from "./ProtocolListeners.js"
 import type { Routes } from "./Routes.js"
@@ -66,6 +67,8 @@ export interface Started<A> {
 /** A protocol's part in the admin API. */
 export interface ProtocolAdmin {
   readonly resources?: Resources
+  /** The HTTP API that its users' tools expect. */
+  readonly view?: AdminView
   /** Those of a tenant on this node, for `/connections` and `/acl/try/rule`. */
   clients?(tenant: string): Iterable<ConnectedClient>
   /** Whom a rule would shut out, of those that `clients` does not list. */

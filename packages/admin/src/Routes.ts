@@ -74,6 +74,7 @@ export const routes: Routes = {
   }),
 
   "GET /status": viewer("The node: phase, listeners, memory, all meters", { answer: Status.Status }),
+  "GET /brokers": viewer("Each broker that answers, with its alarms", { answer: Schema.Array(Status.BrokerSummary) }),
   "GET /history": viewer("Figures of the last half hour", { answer: History.History }),
   "GET /alarms": viewer("Alarms that hold, and those that held", { answer: Alarms.AlarmList }),
   "GET /changes": viewer("What was changed of late, and by whom", { query: Queries.ChangesQuery, answer: ChangeList }),

@@ -60,7 +60,7 @@ const show = (tenantId: string, name: string) =>
 const isKnown = (name: string) => new AdminError({ status: 412, error: "UserExists", message: `user ${name} is known already` })
 
 /** What of a user comes from its password. */
-const secretsOf = (password: string, withScram: boolean): Effect.Effect<Secrets, AdminError, PasswordHash | Metadata> =>
+export const secretsOf = (password: string, withScram: boolean): Effect.Effect<Secrets, AdminError, PasswordHash | Metadata> =>
   Effect.gen(function* () {
     const hashing = yield* PasswordHash
     const bytes = Buffer.from(password, "utf8")

@@ -3,6 +3,7 @@
  */
 import { define } from "@effectmq/admin/Protocol"
 import { protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
@@ -12,6 +13,7 @@ import * as AmqpServer from "./AmqpServer.js"
 import { amqpAdmin } from "./admin/amqpAdmin.js"
 import { amqpOptions } from "./internal/AmqpSettings.js"
 import { offerExchanges } from "./internal/BrokerExchanges.js"
+import { managementView } from "./internal/management/managementView.js"
 import * as MetadataDefinitions from "./MetadataDefinitions.js"
 import * as Queues from "./Queues.js"
 
@@ -39,6 +41,8 @@ export const protocol = define({
       )
       const server = Context.get(context, AmqpServer.AmqpServer)
       yield* offerExchanges(server)
-      return { context, listeners: server.listeners, admin: amqpAdmin(server) }
+      const view =
+        listeners.length > 0 && live.current["amqp.http.enabled"] ? { view: managementView((yield* ServerSettings).atStart) } : {}
+      return { context, listeners: server.listeners, admin: { ...amqpAdmin(server), ...view } }
     })
 })

@@ -153,6 +153,7 @@ export type AmqpTopicPermission = typeof AmqpTopicPermission.Type
 export const AmqpUser = Schema.Struct({
   name: Schema.String,
   role: Schema.NullOr(AdminRole),
+  tags: Schema.Array(Schema.String),
   /** For administrators who ask with `secrets`. */
   passwordHash: Schema.optional(Schema.String),
   tenants: Schema.Array(
@@ -170,6 +171,7 @@ export const PutAmqpUserBody = Schema.Struct({
   ),
   /** As in a definitions file. */
   passwordHash: Schema.optional(Schema.String),
+  tags: Schema.optional(Schema.Array(Schema.String)),
   hashingAlgorithm: Schema.optional(Schema.String),
   role: Schema.NullOr(AdminRole)
 })

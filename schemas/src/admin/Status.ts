@@ -40,3 +40,14 @@ export const Status = Schema.Struct({
   meters: Schema.Record({ key: Schema.String, value: Schema.Number })
 })
 export type Status = typeof Status.Type
+
+/** Of `GET /api/v1/brokers`. */
+export const BrokerSummary = Schema.Struct({
+  nodeId: Schema.Int,
+  name: Schema.String,
+  uptimeMs: Schema.Number,
+  residentMemoryBytes: Schema.Number,
+  /** The names of those that hold. */
+  alarms: Schema.Array(Schema.String)
+})
+export type BrokerSummary = typeof BrokerSummary.Type

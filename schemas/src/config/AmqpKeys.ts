@@ -23,6 +23,16 @@ export const amqpKeys = {
   "amqp.tls.port": port({ fallback: 5671, doc: "Port of AMQP over TLS; 0 lets the system choose." }),
   ...tlsKeys("amqp"),
   ...proxyKeys("amqp"),
+  "amqp.http.enabled": flag({
+    fallback: true,
+    doc: "Whether RabbitMQ's management HTTP API is served beside AMQP. Where its port is not set and is taken, the node starts without it."
+  }),
+  "amqp.http.host": text({
+    fallback: "127.0.0.1",
+    doc: "Address of that API, with and without TLS. Logins are those of the admin API."
+  }),
+  "amqp.http.port": port({ fallback: 15_672, doc: "Port of that API; 0 lets the system choose." }),
+  "amqp.https.port": port({ fallback: 15_671, doc: "Its port with TLS, opened where `admin.tls.certFile` is set." }),
   "amqp.product": text({
     fallback: "RabbitMQ",
     doc: "Product name that clients are told. Some clients refuse other names or disable features."

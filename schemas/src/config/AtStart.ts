@@ -79,7 +79,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
   {
     reason: "the node's ports are opened with it",
     keys: [
-      ...ofProtocols(/^(tcp|tls|ws|wss|proxy)\./),
+      ...ofProtocols(/^(tcp|tls|ws|wss|http|https|proxy)\./),
       "admin.http.host",
       "admin.http.port",
       "admin.tls.host",

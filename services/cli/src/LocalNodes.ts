@@ -86,7 +86,9 @@ export const argumentsOf = (
   forAll: ReadonlyArray<string> = []
 ): ReadonlyArray<string> => {
   const flags = Object.entries(settingsOf(node, nodes)).flatMap(([key, value]) => ["--set", `${key}=${value}`])
-  return ["start", "--data-dir", node.dataDir, ...forAll, ...flags]
+  // The first node serves RabbitMQ's HTTP API for all.
+  const view = node.nodeId === 1 ? [] : ["--set", "amqp.http.enabled=false"]
+  return ["start", "--data-dir", node.dataDir, ...forAll, ...flags, ...view]
 }
 
 /** In the directory of the nodes' data directories. */

@@ -13,6 +13,8 @@ import { allProtocols } from "./AllProtocols.js"
 const names: Readonly<Record<string, string>> = {
   "admin.http": "Admin API and metrics",
   "admin.tls": "Admin API over TLS",
+  "amqp.http": "RabbitMQ's HTTP API",
+  "amqp.https": "RabbitMQ's API over TLS",
   "cluster.rpc": "Other nodes"
 }
 
@@ -20,13 +22,18 @@ const reachable = (host: string): string =>
   host === "0.0.0.0" || host === "::" ? "127.0.0.1" : host.includes(":") ? `[${host}]` : host
 
 const overByKind: Readonly<Record<string, string>> = { ws: " over WebSocket", tls: " over TLS", wss: " over secure WebSocket" }
-const schemeByName: Readonly<Record<string, string>> = { "admin.http": "http://", "admin.tls": "https://" }
+const schemeByName: Readonly<Record<string, string>> = {
+  "admin.http": "http://",
+  "admin.tls": "https://",
+  "amqp.http": "http://",
+  "amqp.https": "https://"
+}
 
 const rowOf = ({ host, name, port }: ListenerAddress, protocols: ReadonlyArray<AnyProtocol>, settings: Settings) => {
   const at = `${host.includes(":") ? `[${host}]` : host}:${port}`
   const [owner, kind = ""] = name.split(".")
   const protocol = protocols.find((one) => one.name === owner)
-  return protocol === undefined
+  return protocol === undefined || name in names
     ? ([names[name] ?? name, `${schemeByName[name] ?? ""}${at}`] as const)
     : ([`${protocol.title}${overByKind[kind] ?? ""}`, protocol.url?.(kind, at, settings) ?? at] as const)
 }

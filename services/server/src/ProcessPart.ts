@@ -6,7 +6,7 @@
  * | --- | --- | --- |
  * | metadata | votes, as the node alone would | follow, without a vote or a log |
  * | MQTT, AMQP | share the ports | share the ports |
- * | Kafka, admin API, metrics | serves | are asked by it |
+ * | Kafka, admin API and its views, metrics | serves | are asked by it |
  * | data | `data.dir` | `data.dir/process-K` |
  */
 import { join, resolve } from "node:path"
@@ -75,6 +75,7 @@ export const settingsOfPart = ({ settings, sources }: Resolved, { index, rpcPort
       "cluster.rpc.advertised": `${host}:${rpcPort}`,
       "kafka.tcp.enabled": false,
       "kafka.tls.enabled": false,
+      "amqp.http.enabled": false,
       "admin.tls.certFile": undefined,
       "admin.tls.keyFile": undefined,
       "admin.http.host": "127.0.0.1",

@@ -7,11 +7,16 @@ import { freePort } from "../../support/BrokerProcess.js"
 import { installed } from "../installs.mjs"
 import { startPeer } from "../PeerProcess.js"
 
-export const startRabbit = async () => {
+/** `statisticsMs`: with the management plugin, whose figures are so old at most. */
+export const startRabbit = async ({ statisticsMs }: { readonly statisticsMs?: number } = {}) => {
+  const httpPort = await freePort()
   const [port, distributionPort, mapperPort] = [await freePort(), await freePort(), await freePort()]
   const root = installed("rabbitmq")
   const { stop } = await startPeer("rabbitmq", (folder) => {
-    writeFileSync(join(folder, "plugins"), "[rabbitmq_consistent_hash_exchange].")
+    const isManaged = statisticsMs !== undefined
+    writeFileSync(join(folder, "plugins"), `[rabbitmq_consistent_hash_exchange${isManaged ? ",rabbitmq_management" : ""}].`)
+    const settings = `management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = ${httpPort}\ncollect_statistics_interval = ${statisticsMs}\n`
+    if (isManaged) writeFileSync(join(folder, "managed.conf"), settings)
     const env = {
       PATH: `${join(root, "bin")}:${process.env.PATH}`,
       ERL_EPMD_PORT: String(mapperPort),
@@ -22,7 +27,7 @@ export const startRabbit = async () => {
       RABBITMQ_DIST_PORT: String(distributionPort),
       RABBITMQ_MNESIA_BASE: join(folder, "data"),
       RABBITMQ_LOG_BASE: join(folder, "log"),
-      RABBITMQ_CONFIG_FILE: join(folder, "none"),
+      RABBITMQ_CONFIG_FILE: join(folder, isManaged ? "managed.conf" : "none"),
       RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, "plugins"),
       RABBITMQ_PID_FILE: join(folder, "pid"),
       RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+S 1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}"
@@ -31,5 +36,5 @@ export const startRabbit = async () => {
     const args = ["-c", 'epmd & exec "$0"', join(root, "lib", "rabbitmq", "sbin", "rabbitmq-server")]
     return { command: "sh", args, env, isReady: (output) => /completed with \d+ plugins/.test(output) }
   })
-  return { port, stop }
+  return { port, httpPort, stop }
 }

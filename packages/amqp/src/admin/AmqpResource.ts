@@ -21,14 +21,19 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as AmqpImport from "./AmqpImport.js"
 import { bind, checkedTable, declareExchange, declareQueue, policyProblem, unbind } from "./AmqpDeclarations.js"
-import { asked, attempt, hostOf, preconditionFailed } from "./AmqpHost.js"
+import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
 import { audited, body, created, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
 import { firstOf, namesOf } from "@effectmq/admin/NamePages"
-import { BindingsQuery, NamesQuery } from "@effectmq/admin/Queries"
+import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
+import * as Schema from "effect/Schema"
+
+const condition = Schema.optional(Schema.BooleanFromString)
+export const DeleteExchangeQuery = Schema.Struct({ ...TenantQuery.fields, ifUnused: condition })
+export const DeleteQueueQuery = Schema.Struct({ ...DeleteExchangeQuery.fields, ifEmpty: condition })
 
 const host = Effect.flatMap(tenant, hostOf)
 
-const queueSummary = ({ definition, owner, queue }: HostedQueue): AmqpQueueSummary => {
+export const queueSummary = ({ definition, owner, queue }: HostedQueue): AmqpQueueSummary => {
   const { consumers, ready, unacknowledged } = queue.counts()
   const { arguments: given, autoDelete, durable, name } = definition
   return {
@@ -46,7 +51,7 @@ const queueSummary = ({ definition, owner, queue }: HostedQueue): AmqpQueueSumma
 
 const byName = <A extends { readonly name: string }>(left: A, right: A): number => (left.name < right.name ? -1 : 1)
 
-const queueNamed = ({ topology }: VirtualHost, name: string) => {
+export const queueNamed = ({ topology }: VirtualHost, name: string) => {
   const hosted = topology.queuesByName.get(name)
   return hosted === undefined ? Effect.fail(notFound(`there is no queue ${name}`)) : Effect.succeed(hosted)
 }
@@ -76,10 +81,17 @@ const putQueue = Effect.gen(function* () {
 })
 
 const deleteQueue = Effect.gen(function* () {
-  const vhost = yield* host
+  const { ifEmpty, ifUnused, tenant } = yield* query(DeleteQueueQuery)
+  const vhost = yield* hostOf(yield* knownTenant(tenant))
   const hosted = yield* queueNamed(vhost, yield* pathPart("name"))
+  const { consumers, ready } = hosted.queue.counts()
+  const what = `queue '${hosted.definition.name}' in vhost '${vhost.name}'`
+  if ((ifEmpty || ifUnused) && (isDetached(vhost) || hosted.queue.fault !== undefined))
+    return yield* preconditionFailed(`${what} is down`)
+  if (ifUnused && consumers > 0) return yield* preconditionFailed(`${what} in use`)
+  if (ifEmpty && ready > 0) return yield* preconditionFailed(`${what} not empty`)
   const messages = yield* asked<number>((done) => vhost.deleteQueue(hosted, done))
-  yield* audited(yield* tenant, "amqp-queue-delete", hosted.definition.name)
+  yield* audited(tenant, "amqp-queue-delete", hosted.definition.name)
   return ok({ messages })
 })
 
@@ -111,11 +123,12 @@ const putExchange = Effect.gen(function* () {
 
 const deleteExchange = Effect.gen(function* () {
   const name = yield* pathPart("name")
-  const vhost = yield* host
+  const { ifUnused = false, tenant } = yield* query(DeleteExchangeQuery)
+  const vhost = yield* hostOf(yield* knownTenant(tenant))
   yield* attempt(() => vhost.exchangeNamed(name))
   if (name.startsWith("amq.")) return yield* Effect.fail(notFound(`${name} always exists`))
-  yield* asked((done) => vhost.deleteExchange(name, false, done))
-  yield* audited(yield* tenant, "amqp-exchange-delete", name)
+  yield* asked((done) => vhost.deleteExchange(name, ifUnused, done))
+  yield* audited(tenant, "amqp-exchange-delete", name)
   return done
 })
 

@@ -7,10 +7,25 @@ import type { Homes, ProtocolAdmin } from "@effectmq/admin/Protocol"
 import * as Queries from "@effectmq/admin/Queries"
 import { administrator, operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import * as Amqp from "@effectmq/schemas/admin/Amqp"
+import * as Details from "@effectmq/schemas/admin/AmqpDetails"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
+import { AmqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import { AmqpServer, type AmqpServerService } from "../AmqpServer.js"
-import { router } from "./AmqpResource.js"
+import * as AmqpDetailsResource from "./AmqpDetailsResource.js"
+import * as AmqpLabelsResource from "./AmqpLabelsResource.js"
+import * as AmqpMessagesResource from "./AmqpMessagesResource.js"
+import * as AmqpResource from "./AmqpResource.js"
+import * as AmqpUsersResource from "./AmqpUsersResource.js"
+
+const router = HttpRouter.concatAll(
+  AmqpResource.router,
+  AmqpDetailsResource.router,
+  AmqpMessagesResource.router,
+  AmqpUsersResource.router,
+  AmqpLabelsResource.router
+)
 
 const query = Queries.TenantQuery
 
@@ -22,15 +37,55 @@ const routes: Routes = {
     body: Amqp.PutAmqpQueueBody,
     answer: Amqp.AmqpQueueSummary
   }),
-  "DELETE /amqp/queues/:name": operator("Deletes a queue; answers how many messages", { query, answer: Amqp.AmqpCount }),
+  "DELETE /amqp/queues/:name": operator("Deletes a queue; answers how many messages", {
+    query: AmqpResource.DeleteQueueQuery,
+    answer: Amqp.AmqpCount
+  }),
   "POST /amqp/queues/:name/purge": operator("Drops what waits in it", { query, answer: Amqp.AmqpCount }),
+  "POST /amqp/queues/:name/get": operator("Reads messages; needs the right to read the queue", {
+    query,
+    body: Details.AmqpGetBody,
+    answer: Schema.Array(Details.AmqpMessageView)
+  }),
+  "POST /amqp/publish": operator("Publishes a message; needs the right to write to the exchange", {
+    query,
+    body: Details.AmqpPublishBody,
+    answer: Details.AmqpPublished
+  }),
+  "GET /amqp/details/queues": viewer("A page of queues with rates and policies", {
+    query: Queries.NamesQuery,
+    answer: Schema.Array(Details.AmqpQueueDetails)
+  }),
+  "GET /amqp/details/queues/:name": viewer("One such queue", { query, answer: Details.AmqpQueueDetails }),
+  "GET /amqp/details/exchanges": viewer("A page of exchanges with policies", {
+    query: Queries.NamesQuery,
+    answer: Schema.Array(Details.AmqpExchangeDetails)
+  }),
+  "GET /amqp/details/exchanges/:name": viewer("One such exchange", { query, answer: Details.AmqpExchangeDetails }),
+  "GET /amqp-connections": viewer("AMQP connections with channels and consumers", {
+    query,
+    answer: Schema.Array(Details.AmqpConnectionSummary)
+  }),
+  "GET /amqp-labels": viewer("Description and tags of a virtual host", { query, answer: AmqpLabels }),
+  "PUT /amqp-labels": administrator("Sets them", { query, body: AmqpLabels }),
+  "GET /amqp-users": viewer("Users across tenants, with RabbitMQ's permissions", {
+    query: AmqpUsersResource.UsersQuery,
+    answer: Schema.Array(Details.AmqpUser)
+  }),
+  "GET /amqp-users/:name": viewer("One such user", { answer: Details.AmqpUser }),
+  "PUT /amqp-users/:name": administrator("Creates or changes it in all its tenants", { body: Details.PutAmqpUserBody }),
+  "DELETE /amqp-users/:name": administrator("Deletes it in all its tenants"),
+  "PATCH /amqp-users/:name/permissions": administrator("Sets its permissions in a tenant", {
+    query,
+    body: Details.PutAmqpPermissionBody
+  }),
   "GET /amqp/exchanges": viewer("Exchanges", { query: Queries.NamesQuery, answer: Amqp.AmqpExchangeList }),
   "PUT /amqp/exchanges/:name": operator("Makes an exchange", {
     query,
     body: Amqp.PutAmqpExchangeBody,
     answer: Amqp.AmqpExchangeSummary
   }),
-  "DELETE /amqp/exchanges/:name": operator("Deletes an exchange", { query }),
+  "DELETE /amqp/exchanges/:name": operator("Deletes an exchange", { query: AmqpResource.DeleteExchangeQuery }),
   "GET /amqp/bindings": viewer("Bindings", { query: Queries.BindingsQuery, answer: Amqp.AmqpBindingList }),
   "POST /amqp/bindings": operator("Binds", { query, body: Amqp.AmqpBindingBody, answer: Amqp.AmqpBindingBody }),
   "POST /amqp/bindings/delete": operator("Unbinds", { query, body: Amqp.AmqpBindingBody }),
@@ -68,7 +123,12 @@ const homesOf = (server: AmqpServerService): Homes => ({
 })
 
 export const amqpAdmin = (server: AmqpServerService): ProtocolAdmin => ({
-  resources: { routes, router: HttpRouter.provideService(router, AmqpServer, server), homes: { amqp: homesOf(server) } },
+  resources: {
+    routes,
+    router: HttpRouter.provideService(router, AmqpServer, server),
+    lists: { "amqp-connections": {} },
+    homes: { amqp: homesOf(server) }
+  },
   clients: (tenant) => server.clients?.(tenant) ?? [],
   backlog: (tenant, add) =>
     Effect.suspend(() =>

@@ -24,6 +24,17 @@ export const rabbitHash = (base64: string, algorithm: string): string | undefine
 
 const pattern = /^\$rabbitmq-(sha256|sha512|md5)\$([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+)$/
 
+/** Names, in a definitions file, a hash that is given as it is stored here. */
+export const ownHashing = "effectmq"
+
+/** A stored hash as a definitions file has it. */
+export const exportedHash = (stored: string): { readonly hash: string; readonly algorithm: string } => {
+  const [, digestName, ...parts] = pattern.exec(stored) ?? []
+  if (digestName === undefined) return { hash: stored, algorithm: ownHashing }
+  const hash = Buffer.concat(parts.map((part) => Buffer.from(part, "base64"))).toString("base64")
+  return { hash, algorithm: `rabbit_password_hashing_${digestName}` }
+}
+
 /** undefined: it is no hash of RabbitMQ. */
 export const rabbitSaltOf = (stored: string): Buffer | undefined => {
   const salt = pattern.exec(stored)?.[2]

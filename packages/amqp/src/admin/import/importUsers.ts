@@ -8,7 +8,7 @@ import { aclRulesOf, nameKey, userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions, RabbitUser } from "@effectmq/schemas/admin/RabbitDefinitions"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { rabbitHash, verifyRabbitHash } from "@effectmq/security/core/RabbitHash"
+import { ownHashing, rabbitHash, verifyRabbitHash } from "@effectmq/security/core/RabbitHash"
 import { PasswordHash } from "@effectmq/security/PasswordHash"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
@@ -36,7 +36,7 @@ const withoutGuest = (given: RabbitDefinitions, report: Report): RabbitDefinitio
 }
 
 /** Replaces those of an earlier import. Answers whether all that deny are stored. */
-const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit<AclRule, "tenant">>, report: Report) =>
+export const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit<AclRule, "tenant">>, report: Report) =>
   Effect.gen(function* () {
     const earlier = aclRulesOf((yield* Metadata).image(), tenant).filter((rule) => isImportedRule(rule, user))
     const stale = new Set(earlier.map(({ id }) => id))
@@ -81,8 +81,13 @@ const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: T
     return unlimited
   })
 
-const passwordHashOf = ({ hashing_algorithm: algorithm, password, password_hash: hash }: User) =>
+export const passwordHashOf = ({
+  hashing_algorithm: algorithm,
+  password,
+  password_hash: hash
+}: Pick<User, "hashing_algorithm" | "password" | "password_hash">) =>
   Effect.gen(function* () {
+    if (algorithm === ownHashing && hash.startsWith("$")) return hash
     if (hash !== "") return rabbitHash(hash, algorithm) ?? (yield* badRequest(`its password hash (${algorithm}) cannot be read`))
     if (password === "") return undefined
     return yield* Effect.mapError((yield* PasswordHash).hash(Buffer.from(password)), ({ message }) => badRequest(message))
@@ -91,13 +96,17 @@ const passwordHashOf = ({ hashing_algorithm: algorithm, password, password_hash:
 const putUser = (tenant: string, user: User) =>
   Effect.gen(function* () {
     const passwordHash = yield* passwordHashOf(user)
-    const role = userOf((yield* Metadata).image(), tenant, user.name)?.role
+    const known = userOf((yield* Metadata).image(), tenant, user.name)
+    const { role, scram, scram512 } = known ?? {}
+    const isSame = passwordHash !== undefined && passwordHash === known?.passwordHash
     yield* submit({
       _tag: "PutUser",
       tenant,
       name: user.name,
       superuser: isAdministrator(user),
       ...(passwordHash === undefined ? {} : { passwordHash }),
+      ...(isSame && scram !== undefined ? { scram } : {}),
+      ...(isSame && scram512 !== undefined ? { scram512 } : {}),
       ...(role === undefined ? {} : { role })
     })
   })

@@ -60,11 +60,18 @@ const filtersOf = (
   return filters
 }
 
-/** `topics`: the user's on that virtual host. `streams`: the names of its streams. */
+/** Stands for the empty pattern in a rule, where that would find all. */
+export const findsNothing = "[^\\s\\S]"
+
+/**
+ * `topics`: the user's on that virtual host. `streams`: the names of its streams. `verbatim`: of which patterns each gets a rule, also
+ * if that changes nothing, so that `permissionsOfRules` reads them back as they were given.
+ */
 export const permissionRules = (
   permission: Permission,
   topics: ReadonlyArray<TopicPermission>,
-  streams: ReadonlyArray<string>
+  streams: ReadonlyArray<string>,
+  verbatim?: "all" | "topics"
 ) => {
   const { user } = permission
   const rules: Array<Rule> = []
@@ -76,8 +83,8 @@ export const permissionRules = (
   for (const right of ["configure", "write", "read"] as const) {
     const [action, names] = [actionByRight[right], permission[right]]
     if (expressionOf(names) === undefined) notes.push(`narrower here: ${right} '${names}' cannot be read, and allows nothing`)
-    else if (names !== "" && names !== "^$")
-      add(action, { effect: "allow", action, filter: "#", names: withDefaultExchange(names) })
+    else if (verbatim === "all" || (names !== "" && names !== "^$"))
+      add(action, { effect: "allow", action, filter: "#", names: names === "" ? findsNothing : withDefaultExchange(names) })
   }
   for (const right of ["write", "read"] as const) {
     const [action, names] = [actionByRight[right], permission[right]]
@@ -86,11 +93,16 @@ export const permissionRules = (
       add(`${action}-topics${at === 0 ? "" : `-${at + 1}`}`, { effect: "allow", action, filter })
     if (!filters.includes(allTopics)) add(`no-${right}`, { effect: "deny", action, filter: allTopics })
     for (const [at, { exchange, [right]: pattern }] of topics.entries()) {
-      if (exchange === sharedExchange || findsAll(pattern) || !finds(names, exchange)) continue
+      if (verbatim === undefined && (exchange === sharedExchange || findsAll(pattern) || !finds(names, exchange))) continue
       const ofExchange = { action, filter: "#", names: `^${literally(exchange)}$` }
       if (expressionOf(pattern) === undefined)
         notes.push(`narrower here: ${right} '${pattern}' cannot be read, and allows no key of ${exchange}`)
-      else add(`${action}-keys-${at + 1}`, { effect: "allow", ...ofExchange, keys: keysOf(pattern) })
+      else
+        add(`${action}-keys-${at + 1}`, {
+          effect: "allow",
+          ...ofExchange,
+          keys: verbatim && pattern === "" ? findsNothing : keysOf(pattern)
+        })
       add(`${action}-other-keys-${at + 1}`, { effect: "deny", ...ofExchange, keys: "" })
     }
     const open = streams.filter((name) => !finds(names, name) && filters.some((filter) => matches(filter, streamTopicOf(name))))

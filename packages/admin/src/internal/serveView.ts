@@ -1,0 +1,103 @@
+/**
+ * Serves an `AdminView`. HTTP Basic credentials become a sign-in, whose token is remembered, so a password is hashed once per sign-in.
+ */
+import { createHmac, randomBytes } from "node:crypto"
+import { TLSSocket } from "node:tls"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
+import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import { userOf } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { SignedIn } from "@effectmq/schemas/admin/SignIn"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import * as Effect from "effect/Effect"
+import { addressOf, sameText } from "../AdminGuard.js"
+import { AdminError } from "../AdminRequest.js"
+import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
+import type { AdminCall, AdminView } from "../AdminView.js"
+
+type Client = HttpServerRequest.HttpServerRequest
+
+const rememberedMax = 1000
+
+const socketOf = (client: Client) => NodeHttpServerRequest.toIncomingMessage(client).socket
+
+const callAs =
+  (api: ApiApp, client: Client, authorization: string | undefined): AdminCall =>
+  <A>(method: string, path: string, body?: unknown) =>
+    Effect.gen(function* () {
+      const text = body === undefined ? null : JSON.stringify(body)
+      const { host, origin, traceparent } = client.headers
+      const given = { host, origin, traceparent, authorization, "content-length": String(Buffer.byteLength(text ?? "")) }
+      const headers = Object.entries(given).filter((header): header is [string, string] => header[1] !== undefined)
+      // The guard looks at the socket for TLS.
+      const source = Object.assign(new Request("http://localhost", { method, headers, body: text }), { socket: socketOf(client) })
+      // The URL is set apart: `Request` would resolve a name such as `..` in it.
+      const request = HttpServerRequest.fromWeb(source).modify({ url: `/api/v1${path}`, remoteAddress: addressOf(client) })
+      const response = yield* Effect.scoped(Effect.provideService(withErrors(api), HttpServerRequest.HttpServerRequest, request))
+      const answer = response.body._tag === "Uint8Array" ? JSON.parse(new TextDecoder().decode(response.body.body)) : undefined
+      if (response.status < 400) return answer as A
+      return yield* new AdminError({ status: response.status, error: answer.error, message: answer.message })
+    })
+
+const foreignPage = new AdminError({ status: 403, error: "Forbidden", message: "this API does not answer web pages" })
+const internal = new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
+
+export const serveView = (view: AdminView) =>
+  Effect.gen(function* () {
+    const { gate, guarded: api, listen } = yield* AdminServer
+    if (gate === undefined || api === undefined || listen === undefined) return
+    const metadata = yield* Metadata
+    const secret = randomBytes(32)
+    const tokensByLogin = new Map<string, string>()
+
+    const tokenOf = (client: Client, user: string, password: string) =>
+      Effect.gen(function* () {
+        // Whether a password may be sent depends on the way it comes.
+        const login = JSON.stringify([user, password, addressOf(client), socketOf(client) instanceof TLSSocket])
+        const key = createHmac("sha256", secret).update(login).digest("base64")
+        const known = tokensByLogin.get(key)
+        if (known !== undefined && gate.signIns.find(known, Date.now()) !== undefined) return known
+        tokensByLogin.delete(key)
+        const { token } = yield* callAs(api, client, undefined)<SignedIn>("POST", "/sign-in", { user, password })
+        tokensByLogin.set(key, token)
+        if (tokensByLogin.size > rememberedMax) tokensByLogin.delete(tokensByLogin.keys().next().value as string)
+        return token
+      })
+
+    const authorizationOf = (client: Client) =>
+      Effect.gen(function* () {
+        const { authorization } = client.headers
+        const basic = /^Basic +(.*)$/i.exec(authorization ?? "")?.[1]
+        if (basic === undefined) return authorization
+        const login = Buffer.from(basic, "base64").toString()
+        const [user = ""] = login.split(":", 1)
+        const password = login.slice(user.length + 1)
+        if (gate.token !== undefined && sameText(password, gate.token)) return `Bearer ${password}`
+        if (login === view.defaultLogin && userOf(metadata.image(), defaultTenant, user) === undefined) return undefined
+        return `Bearer ${yield* tokenOf(client, user, password)}`
+      })
+
+    const app = Effect.flatMap(Effect.promise(view.load), ({ answer, refusal }) =>
+      Effect.gen(function* () {
+        const client = yield* HttpServerRequest.HttpServerRequest
+        // A browser adds the Basic credentials that it remembers to the requests of any page, and a view has no page of its own.
+        if (client.headers["origin"] !== undefined) return yield* foreignPage
+        return yield* answer(callAs(api, client, yield* authorizationOf(client)))
+      }).pipe(
+        Effect.catchAllDefect((defect) =>
+          Effect.zipRight(Effect.logError(`a request to ${view.title} failed`, defect), internal)
+        ),
+        Effect.catchAll((error) => Effect.succeed(refusal(error)))
+      )
+    )
+    const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(app))
+    for (const listener of view.listeners) {
+      yield* Effect.catchIf(
+        listen(listener, view.title, handler),
+        () => !listener.isRequired,
+        ({ message }) => Effect.logWarning(`${message}; the node starts without it`)
+      )
+    }
+  })

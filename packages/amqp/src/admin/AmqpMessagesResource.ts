@@ -1,0 +1,203 @@
+/**
+ * `/amqp/publish` and `/amqp/queues/:name/get`. Beside the role, a caller who is a user needs the rights that its AMQP client would need.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
+import { AdminError, audited, badRequest, body, ok, pathPart, tenant } from "@effectmq/admin/AdminRequest"
+import { userOf } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { AmqpGetBody, type AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import * as Effect from "effect/Effect"
+import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
+import { AmqpServer } from "../AmqpServer.js"
+import { readProperties, writeProperties } from "../codec/ContentHeader.js"
+import { tableToJson } from "../codec/JsonTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
+import type { NameRights } from "../connection/ConnectionContext.js"
+import { expirationOf } from "../connection/Publishing.js"
+import type { Exchange } from "../exchanges/Exchange.js"
+import { RoutedMessage } from "../exchanges/RoutedMessage.js"
+import { as091 } from "../internal/Formats.js"
+import { checkLimit, limits } from "../internal/limits.js"
+import { passMessage, routeTraced } from "../internal/passMessage.js"
+import { nameRights } from "../NameRights.js"
+import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
+import { checkedTable } from "./AmqpDeclarations.js"
+import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
+
+const clientId = "admin API"
+/** A body must fit into a frame between nodes. */
+const publishBytesMax = 12 * 1024 * 1024
+/** With so many bytes of messages, a get ends early. */
+const gottenBytesMax = 4 * 1024 * 1024
+/** Of one payload, so that the answer fits into a frame between nodes. */
+const shownBytesMax = 6 * 1024 * 1024
+
+const unavailable = (message: string) => new AdminError({ status: 503, error: "Unavailable", message })
+const refused = (message: string) => new AdminError({ status: 403, error: "ACCESS_REFUSED", message })
+
+/** The live virtual host, and the caller's rights there. The admin token and this machine have all. */
+const access = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const { operatorAccess } = yield* AmqpServer
+  const host = yield* hostOf(tenantId)
+  if (operatorAccess === undefined || isDetached(host)) return yield* unavailable(`vhost '${host.name}' is down: try again later`)
+  const caller = yield* AdminCaller
+  const { address = "", user } = caller
+  const common = { tenantId, host, user, context: operatorAccess.context }
+  if (user === undefined) return { ...common, rights: undefined }
+  const image = (yield* Metadata).image()
+  const [own, there] = [userOf(image, defaultTenant, user), userOf(image, tenantId, user)]
+  // Another tenant's user of that name may be somebody else.
+  const hasSamePassword = own?.passwordHash !== undefined && own.passwordHash === there?.passwordHash
+  const isThere = tenantId === defaultTenant || hasSamePassword || (there !== undefined && mayAs(caller, "administrator"))
+  if (!isThere) return yield* refused(`access to vhost '${host.name}' refused for user '${user}'`)
+  const principal = { tenant: tenantId, user, superuser: there?.superuser === true }
+  const permissions = operatorAccess.authorizer.permissions({ principal, clientId, address, virtualHost: host.name })
+  return { ...common, rights: nameRights(permissions, (topic) => host.rewritten(topic)) }
+})
+
+const mayUseKey = (rights: NameRights | undefined, { declaration, name }: Exchange, key: string): boolean =>
+  rights === undefined || declaration.type !== "topic" || (rights.writeTopic(name, key) && rights.writeKey?.(name, key) !== false)
+
+const messageOf = ({ exchange, payload, properties, routingKey }: typeof AmqpPublishBody.Type, nowMs: number) =>
+  Effect.gen(function* () {
+    const headers = yield* checkedTable(properties.headers ?? {}, routingKey)
+    const bytes = Buffer.from(payload, "base64")
+    if (bytes.toString("base64").replace(/=+$/, "") !== payload.replace(/\s|=/g, ""))
+      return yield* badRequest("the payload is no base64")
+    const written = writeProperties({ ...properties, headers: properties.headers && headers })
+    return yield* attempt(() =>
+      framedMessage(exchange, routingKey, written, bytes, {
+        persistent: properties.deliveryMode === 2,
+        priority: properties.priority ?? -1,
+        expirationMs: expirationOf(properties.expiration),
+        publishedAtMs: nowMs
+      })
+    )
+  })
+
+const publish = Effect.gen(function* () {
+  const given = yield* body(AmqpPublishBody, { bytesMax: publishBytesMax })
+  const { context, host, rights, tenantId, user } = yield* access
+  const blocked = context.blockedBy()
+  if (blocked !== undefined) return yield* unavailable(`publishers are blocked: ${blocked}`)
+  const original = yield* messageOf(given, context.nowMs())
+  const exchange = yield* attempt(() => host.exchangeNamed(given.exchange))
+  const where = `exchange '${exchange.name}' in vhost '${host.name}'`
+  if (rights?.write(exchange.name) === false) return yield* refused(`write access to ${where} refused for user '${user}'`)
+  if (exchange.declaration.internal) return yield* refused(`cannot publish to internal ${where}`)
+  const routed = new RoutedMessage(original, original.routingKey)
+  const copyKeys = routed.copyKeys()
+  const bodyBytesMax = context.options.messageSizeMax
+  yield* attempt(() => {
+    checkLimit(copyKeys.length, limits.copyKeysMax, "keys in CC and BCC")
+    checkLimit(original.bodySize, bodyBytesMax, "bytes in a message")
+  })
+  const denied = [original.routingKey, ...copyKeys].find((key) => !mayUseKey(rights, exchange, key))
+  if (denied !== undefined) return yield* refused(`write access to topic '${denied}' in ${where} refused for user '${user}'`)
+  const { userId = user } = given.properties
+  if (user !== undefined && userId !== user) {
+    return yield* preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`)
+  }
+  const from = {
+    tenant: tenantId,
+    cause: exchange.isDelayed && routed.delayMs() > 0 ? "delayed" : "publish",
+    clientId,
+    user
+  } as const
+  const guard = {
+    rewritten: (topic: string) => host.rewritten(topic),
+    mayUseKey: (key: string) => mayUseKey(rights, exchange, key),
+    bodyBytesMax
+  }
+  const passed = context.pipeline?.isActive === true ? passMessage(context.pipeline, original, from, guard) : undefined
+  if (passed?.refusal !== undefined) {
+    return yield* (passed.refusal.code === "denied" ? refused : preconditionFailed)(passed.refusal.reason)
+  }
+  context.counters.published++
+  context.counters.publishedBytes += original.bodySize
+  const isRouted = yield* asked<boolean>((done) => {
+    const route = (publisher: Publisher) => host.router.publish(exchange, passed?.message ?? original, true, publisher, 0, rights)
+    const nack = () => new AmqpError("preconditionFailed", "Unable to publish message. Check queue limits.")
+    const publisher: Publisher = { settled: (_, accepted) => done(accepted ? undefined : nack(), true) }
+    const count = passed?.trace === undefined ? route(publisher) : routeTraced(passed.trace, publisher, route)
+    if (count === 0) done(undefined, false)
+  })
+  if (!isRouted) context.counters.unroutable++
+  yield* audited(tenantId, "amqp-publish", exchange.name, `routing key ${original.routingKey}`)
+  return ok({ routed: isRouted })
+})
+
+interface Gotten {
+  readonly message: AmqpMessage
+  readonly redelivered: boolean
+  readonly delivery: Delivery
+  readonly left: number
+}
+
+const getOne = (queue: Queue) =>
+  asked<Gotten | undefined>((done) =>
+    queue.get(false, (message, redelivered, delivery, left) =>
+      done(undefined, message && delivery && { message, redelivered, delivery, left })
+    )
+  )
+
+const viewOf = ({ left, message: stored, redelivered }: Gotten, payloadBytesMax: number): AmqpMessageView => {
+  const message = as091(stored)
+  const { bytesByName: _, headers, ...properties } = readProperties(message.properties)
+  return {
+    exchange: message.exchange,
+    routingKey: message.routingKey,
+    redelivered,
+    left,
+    properties: headers === undefined ? properties : { ...properties, headers: tableToJson(headers) },
+    payloadBytes: message.body.length,
+    payload: message.body.subarray(0, payloadBytesMax).toString("base64")
+  }
+}
+
+/** All are held until the last is read, so that none comes twice, and each returns to its old place. */
+const get = Effect.gen(function* () {
+  const { count, payloadBytesMax = Number.POSITIVE_INFINITY, settle } = yield* body(AmqpGetBody)
+  const { host, rights, tenantId, user } = yield* access
+  const name = yield* pathPart("name")
+  const { queue } = yield* attempt(() => host.queueNamed(name, undefined))
+  const where = `queue '${name}' in vhost '${host.name}'`
+  if (rights?.read(name) === false) return yield* refused(`read access to ${where} refused for user '${user}'`)
+  if (queue.kind === "stream") return yield* preconditionFailed(`basic.get not supported by stream ${where}`)
+  if (queue.kind === "quorum" && queue.settings.singleActiveConsumer) {
+    return yield* preconditionFailed(`cannot obtain access to single active consumer ${where}`)
+  }
+  if (queue.whenCurrent !== undefined) yield* asked((done) => queue.whenCurrent?.(() => done(undefined)))
+  if (queue.fault !== undefined) return yield* unavailable(`the store of ${where} is down or inaccessible`)
+  const held: Array<Delivery> = []
+  const views: Array<AmqpMessageView> = []
+  const read = Effect.gen(function* () {
+    for (let bytes = 0; views.length < count && bytes < gottenBytesMax; ) {
+      const gotten = yield* getOne(queue)
+      if (gotten === undefined) return
+      held.push(gotten.delivery)
+      if (Math.min(gotten.message.bodySize, payloadBytesMax) > shownBytesMax) {
+        return yield* badRequest(`a payload has more than ${shownBytesMax} bytes: ask for a part of it`)
+      }
+      const view = viewOf(gotten, payloadBytesMax)
+      views.push(view)
+      bytes += JSON.stringify(view).length
+    }
+  })
+  const release = Effect.sync(() => {
+    for (const delivery of held) queue.release(delivery, false)
+  })
+  yield* Effect.onError(read, () => release)
+  if (settle === "release") yield* release
+  else for (const delivery of held) queue[settle](delivery)
+  yield* audited(tenantId, "amqp-queue-get", name, `${views.length} messages, ${settle}`)
+  return ok(views)
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.post("/amqp/publish", publish),
+  HttpRouter.post("/amqp/queues/:name/get", get)
+)

@@ -1,0 +1,201 @@
+/**
+ * `/amqp-users`: users as RabbitMQ has them, one name and password for all virtual hosts, with permissions as regular expressions.
+ * Such a user is one of the tenant `default` and of each tenant that it has permissions on, and its
+ * permissions are the ACL rules that an import would make.
+ *
+ * Invariant: a user is created after the rules that limit it, and deleted before them.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
+import { AdminError, audited, badRequest, body, done, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import { lookThrough } from "@effectmq/admin/NamePages"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { aclRulesOf, type Image, userOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { secretsOf } from "@effectmq/admin/UsersResource"
+import { amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as Details from "@effectmq/schemas/admin/AmqpDetails"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import type { User } from "@effectmq/schemas/metadata/User"
+import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { putLabels } from "./AmqpLabelsResource.js"
+import { passwordHashOf, putRules } from "./import/importUsers.js"
+import { expressionOf, isImportedRule, permissionRules } from "./import/permissionRules.js"
+import { permissionsOfRules } from "./import/permissionsOfRules.js"
+import { Report, submit } from "./import/Report.js"
+
+export const UsersQuery = Schema.Struct({ secrets: Schema.optional(Schema.Literal("true")) })
+
+type Rights = Omit<Details.AmqpUser["tenants"][number], "tenant">
+
+const image = Effect.map(Metadata, (metadata) => metadata.image())
+const everything: Details.AmqpPermission = { configure: ".*", write: ".*", read: ".*" }
+const noRights: Rights = { permission: null, topics: [] }
+
+const namesakes = (of: Image, name: string): ReadonlyArray<User> =>
+  [...of.tenantsById.keys()].flatMap((tenantId) => userOf(of, tenantId, name) ?? [])
+
+/** The rights of users. Rules that were not made of permissions cannot be told as such. */
+const rightsReader = Effect.gen(function* () {
+  const now = yield* image
+  const usualDefault = (yield* ServerSettings).live.current["auth.defaultAcl"]
+  const byTenant = new Map<string, Map<string | undefined, Array<AclRule>>>()
+  const rulesOf = (tenantId: string) => {
+    const byUser = byTenant.get(tenantId) ?? new Map<string | undefined, Array<AclRule>>()
+    if (byTenant.has(tenantId)) return byUser
+    byTenant.set(tenantId, byUser)
+    for (const rule of aclRulesOf(now, tenantId)) {
+      if (byUser.get(rule.who.user)?.push(rule) === undefined) byUser.set(rule.who.user, [rule])
+    }
+    return byUser
+  }
+  return ({ name, superuser, tenant: tenantId }: User): Rights => {
+    const [own = [], common = []] = [rulesOf(tenantId).get(name), rulesOf(tenantId).get(undefined)]
+    const imported = own.filter((rule) => isImportedRule(rule, name))
+    if (imported.length > 0) return permissionsOfRules(name, imported)
+    const isOpen = (now.tenantsById.get(tenantId)?.aclDefault ?? usualDefault) === "allow"
+    const isUnlimited = superuser || (isOpen && [...own, ...common].every(({ effect }) => effect === "allow"))
+    return isUnlimited ? { permission: everything, topics: [] } : noRights
+  }
+})
+
+const summaryOf = (
+  of: Image,
+  users: ReadonlyArray<User>,
+  rightsOf: (user: User) => Rights,
+  withHash = false
+): Details.AmqpUser => {
+  const { name, passwordHash, role = null } = users.find((user) => user.tenant === defaultTenant) ?? (users[0] as User)
+  const tenants = users.map((user) => ({ tenant: user.tenant, ...rightsOf(user) }))
+  const { tags } = Definitions.get(of, amqpLabels, defaultTenant, `user/${name}`)?.value ?? noLabels
+  return { name, role, tags, tenants, ...(withHash && passwordHash !== undefined ? { passwordHash } : {}) }
+}
+
+const usersPerTurn = 500
+
+const listUsers = Effect.gen(function* () {
+  const withHashes = (yield* query(UsersQuery)).secrets !== undefined
+  if (withHashes && !mayAs(yield* AdminCaller, "administrator")) {
+    return yield* new AdminError({
+      status: 403,
+      error: "Forbidden",
+      message: "that takes the role administrator in the admin API"
+    })
+  }
+  const now = yield* image
+  const byName = new Map<string, Array<User>>()
+  for (const user of now.usersByName.values()) {
+    if (byName.get(user.name)?.push(user) === undefined) byName.set(user.name, [user])
+  }
+  const rightsOf = yield* rightsReader
+  const all: Array<Details.AmqpUser> = []
+  yield* lookThrough(byName.values(), usersPerTurn, (users) => all.push(summaryOf(now, users, rightsOf, withHashes)) > 0)
+  if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(all.length))
+  return ok(all.sort((left, right) => (left.name < right.name ? -1 : 1)))
+})
+
+const named = Effect.gen(function* () {
+  const name = yield* pathPart("name")
+  const users = namesakes(yield* image, name)
+  return users.length > 0 ? { name, users } : yield* notFound(`there is no user ${name}`)
+})
+
+const showUser = Effect.gen(function* () {
+  return ok(summaryOf(yield* image, (yield* named).users, yield* rightsReader))
+})
+
+const storeRights = (tenantId: string, user: string, { permission, topics }: Rights) =>
+  Effect.gen(function* () {
+    const vhost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
+    const patterns = { user, vhost, configure: "", write: "", read: "", ...permission }
+    const ofUser = topics.map((topic) => ({ user, vhost, ...topic }))
+    const { rules } = permissionRules(patterns, ofUser, [], permission === null ? "topics" : "all")
+    const report = new Report()
+    yield* putRules(tenantId, user, rules, report)
+    if (report.skipped.size > 0) return yield* badRequest([...report.skipped].join("; "))
+  })
+
+const store = ({ updatedAtMs: _, ...user }: Omit<User, "updatedAtMs"> & { readonly updatedAtMs?: number }) =>
+  submit({
+    _tag: "PutUser",
+    ...(Object.fromEntries(Object.entries(user).filter(([, value]) => value !== undefined)) as typeof user)
+  })
+
+const putUser = Effect.gen(function* () {
+  const name = yield* pathPart("name")
+  const { hashingAlgorithm = "", password, passwordHash: hash, role, tags } = yield* body(Details.PutAmqpUserBody)
+  const users = namesakes(yield* image, name)
+  const isGiven = password !== undefined || hash !== undefined
+  if (users.length === 0 && !isGiven) return yield* badRequest("a new user needs a password or its hash")
+  const made =
+    password && !hash
+      ? yield* secretsOf(
+          password,
+          users.every((user) => user.passwordHash === undefined || user.scram !== undefined)
+        )
+      : { passwordHash: yield* passwordHashOf({ password: "", password_hash: hash ?? "", hashing_algorithm: hashingAlgorithm }) }
+  const secrets = isGiven ? { scram: undefined, scram512: undefined, ...made } : {}
+  const isAtHome = users.some((user) => user.tenant === defaultTenant)
+  if (!isAtHome) yield* storeRights(defaultTenant, name, noRights)
+  for (const user of isAtHome ? users : [...users, { ...users[0], tenant: defaultTenant, name, superuser: false }]) {
+    const superuser = user.superuser && role === "administrator"
+    yield* store({ ...user, ...secrets, superuser, role: user.tenant === defaultTenant ? (role ?? undefined) : undefined })
+    yield* audited(user.tenant, isGiven ? "user-put-password" : "user-put", name)
+  }
+  if (tags !== undefined) yield* putLabels(defaultTenant, `user/${name}`, { ...noLabels, tags })
+  return done
+})
+
+const remove = (tenantId: string, name: string) =>
+  Effect.gen(function* () {
+    yield* submit({ _tag: "DeleteUser", tenant: tenantId, name })
+    yield* putRules(tenantId, name, [], new Report())
+    yield* audited(tenantId, "user-delete", name)
+  })
+
+const deleteUser = Effect.gen(function* () {
+  const { name, users } = yield* named
+  for (const user of users) yield* remove(user.tenant, name)
+  yield* putLabels(defaultTenant, `user/${name}`, noLabels)
+  return done
+})
+
+const putPermission = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const given = yield* body(Details.PutAmqpPermissionBody)
+  const { name, users } = yield* named
+  for (const pattern of [...Object.values(given.permission ?? {}), given.topic?.write ?? "", given.topic?.read ?? ""]) {
+    if (expressionOf(pattern) === undefined) return yield* badRequest(`the pattern '${pattern}' cannot be read`)
+  }
+  const [there, home] = [tenantId, defaultTenant].map((one) => users.find((user) => user.tenant === one))
+  const known = there === undefined ? noRights : (yield* rightsReader)(there)
+  const kept = known.topics.filter(({ exchange }) => exchange !== given.withoutTopic && exchange !== given.topic?.exchange)
+  const topics = [...(given.withoutTopics ? [] : kept), ...(given.topic === undefined ? [] : [given.topic])]
+  const permission = given.permission === undefined ? known.permission : given.permission
+  if (permission === null && topics.length === 0 && home !== undefined && there !== home) {
+    if (there !== undefined) yield* remove(tenantId, name)
+    return done
+  }
+  yield* storeRights(tenantId, name, { permission, topics })
+  // No rule would limit a superuser.
+  if (there?.superuser !== false) {
+    yield* store({ ...(there ?? { ...(home ?? (users[0] as User)), role: undefined }), tenant: tenantId, superuser: false })
+  }
+  yield* audited(tenantId, "amqp-permission-put", name, JSON.stringify({ permission, topics }))
+  return done
+})
+
+/** Changes read rules and write them anew, so those of this process take turns. */
+const inTurn = Effect.unsafeMakeSemaphore(1).withPermits(1)
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/amqp-users", listUsers),
+  HttpRouter.get("/amqp-users/:name", showUser),
+  HttpRouter.put("/amqp-users/:name", inTurn(putUser)),
+  HttpRouter.del("/amqp-users/:name", inTurn(deleteUser)),
+  HttpRouter.patch("/amqp-users/:name/permissions", inTurn(putPermission))
+)

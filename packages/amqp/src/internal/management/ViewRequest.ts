@@ -1,0 +1,140 @@
+/**
+ * What a route of the management API is given, and how it answers.
+ */
+import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { type AdminError, body, done } from "@effectmq/admin/AdminRequest"
+import type { AdminCall } from "@effectmq/admin/AdminView"
+import type { Caller } from "@effectmq/schemas/admin/SignIn"
+import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+
+export type Answer<A> = Effect.Effect<A, AdminError, HttpServerRequest>
+
+/** By method and path below `/api`. What is not a response is sent as JSON, a list by the rules of `listResponse`. */
+export type ViewRoutes = Readonly<Record<string, (request: ViewRequest) => Answer<object>>>
+
+const pageSize = 1000
+const hostsAtOnce = 8
+
+/** Lets clients have their turn between the pages of a long list. */
+export const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+
+export const escaped = encodeURIComponent
+
+/** The admin API, about one virtual host. */
+export class Host {
+  constructor(
+    readonly vhost: string,
+    readonly tenant: string,
+    private readonly admin: AdminCall
+  ) {}
+
+  call<A = unknown>(method: string, path: string, content?: unknown): Answer<A> {
+    return this.admin<A>(method, `${path}${path.includes("?") ? "&" : "?"}tenant=${escaped(this.tenant)}`, content)
+  }
+
+  get<A>(path: string): Answer<A> {
+    return this.call<A>("GET", path)
+  }
+
+  /** All pages of a list of names. */
+  all<A extends { readonly name: string }, B>(path: string, convert: (item: A) => B): Answer<Array<B>> {
+    return Effect.gen(this, function* () {
+      const all: Array<B> = []
+      for (let after = ""; ; ) {
+        const page = yield* this.get<ReadonlyArray<A>>(`${path}?limit=${pageSize}${after}`)
+        for (const item of page) all.push(convert(item))
+        if (page.length < pageSize) return all
+        after = `&after=${escaped(page.at(-1)?.name ?? "")}`
+        yield* nextTurn
+      }
+    })
+  }
+}
+
+export class ViewRequest {
+  constructor(
+    readonly call: AdminCall,
+    readonly caller: Caller,
+    readonly settings: Settings,
+    readonly params: Readonly<Record<string, string>>,
+    readonly query: URLSearchParams
+  ) {}
+
+  /** A part of the path, by its name in the route. */
+  part(name: string): string {
+    return this.params[name] ?? ""
+  }
+
+  isSet(parameter: string): boolean {
+    return this.query.get(parameter) === "true"
+  }
+
+  vhostOf(tenant: string): string {
+    return hostOfTenant(tenant, this.settings["amqp.tenant"])
+  }
+
+  /** That of the path. */
+  get host(): Host {
+    return new Host(this.part("vhost"), tenantOfHost(this.part("vhost"), this.settings["amqp.tenant"]), this.call)
+  }
+
+  /** The tenant of the path or, where that names none, all. */
+  get tenants(): Answer<ReadonlyArray<TenantSummary>> {
+    return "vhost" in this.params
+      ? Effect.map(this.call<TenantSummary>("GET", `/tenants/${escaped(this.host.tenant)}`), (one) => [one])
+      : this.call("GET", "/tenants")
+  }
+
+  /** One list of the virtual host of the path or, where that names none, of all. */
+  ofHosts<A>(list: (host: Host) => Answer<ReadonlyArray<A>>): Answer<ReadonlyArray<A>> {
+    if ("vhost" in this.params) return list(this.host)
+    return Effect.gen(this, function* () {
+      const hosts = (yield* this.tenants).map(({ name }) => new Host(this.vhostOf(name), name, this.call))
+      hosts.sort((left, right) => (left.vhost < right.vhost ? -1 : 1))
+      const ofHost = (host: Host) => Effect.map(unlessMissing(list(host)), (items) => items ?? [])
+      return (yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce })).flat()
+    })
+  }
+}
+
+export const unlessMissing = <A>(answer: Answer<A>): Answer<A | undefined> =>
+  Effect.catchIf(
+    answer,
+    ({ status }) => status === 404,
+    () => Effect.succeed(undefined)
+  )
+
+/** 201 if `before` finds nothing, else 204. */
+export const put = (before: Answer<unknown>, change: Answer<unknown>): Answer<object> =>
+  Effect.zipWith(unlessMissing(before), change, (known) =>
+    known === undefined ? HttpServerResponse.empty({ status: 201 }) : done
+  )
+
+export const deleted = (change: Answer<unknown>): Answer<object> => Effect.as(change, done)
+
+/** RabbitMQ passes over fields that it does not know. */
+export const bodyOf = <A, I>(schema: Schema.Schema<A, I>, bytesMax = 1024 * 1024) =>
+  body(schema, { ignoresOthers: true, bytesMax })
+
+/** `rabbitmqadmin` sends flags and numbers as text. */
+export const flag = (fallback: boolean) =>
+  Schema.optionalWith(Schema.Union(Schema.Boolean, Schema.BooleanFromString), { default: () => fallback, nullable: true })
+export const integer = Schema.Union(Schema.Number, Schema.NumberFromString).pipe(Schema.int())
+
+const record = Schema.Record({ key: Schema.String, value: Schema.Unknown })
+/** Some clients write an empty table as `[]` or null. */
+export const table = Schema.optionalWith(
+  Schema.Union(Schema.transform(Schema.Tuple(), record, { decode: () => ({}), encode: () => [] as const }), record),
+  { default: () => ({}), nullable: true }
+)
+
+/** As a list, or as text with commas. */
+export const Tags = Schema.transform(Schema.Union(Schema.String, Schema.Array(Schema.String)), Schema.Array(Schema.String), {
+  decode: (tags) => (typeof tags === "string" ? tags.split(",") : tags).map((tag) => tag.trim()).filter((tag) => tag !== ""),
+  encode: (tags) => tags
+})

@@ -1,0 +1,110 @@
+/** `/api/connections`, `/api/channels` and `/api/consumers`, of all nodes. */
+import { notFound } from "@effectmq/admin/AdminRequest"
+import type { AmqpChannelSummary, AmqpConnectionSummary } from "@effectmq/schemas/admin/AmqpDetails"
+import * as Effect from "effect/Effect"
+import { type Answer, deleted, escaped, type Host, unlessMissing, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
+
+interface Connected extends AmqpConnectionSummary {
+  readonly host: Host
+  /** Unique in the cluster. */
+  readonly name: string
+}
+
+export const connectedTo = (host: Host): Answer<ReadonlyArray<Connected>> =>
+  Effect.map(host.get<ReadonlyArray<AmqpConnectionSummary>>("/amqp-connections"), (all) =>
+    all.map((one) => ({ ...one, host, name: `${one.address}:${one.port} -> ${one.id}` }))
+  )
+
+const connectionOf = (one: Connected) => ({
+  channel_max: one.channelMax,
+  channels: one.channels.length,
+  client_properties: one.properties,
+  connected_at: one.sinceMs,
+  frame_max: one.frameMax,
+  name: one.name,
+  node: one.node,
+  peer_host: one.address,
+  peer_port: one.port,
+  port: one.localPort,
+  protocol: one.protocol,
+  ssl: one.transport === "tls" || one.transport === "wss",
+  state: "running",
+  type: "network",
+  user: one.user ?? "",
+  user_provided_name: one.properties["connection_name"],
+  vhost: one.host.vhost
+})
+
+const channelHead = ({ name, node, user }: Connected, { number }: AmqpChannelSummary) => ({
+  name: `${name} (${number})`,
+  node,
+  number,
+  user: user ?? ""
+})
+
+const channelsOf = (one: Connected) =>
+  one.channels.map((channel) => ({
+    ...channelHead(one, channel),
+    confirm: channel.confirms,
+    connection_details: { name: one.name, peer_host: one.address, peer_port: one.port },
+    consumer_count: channel.consumers.length,
+    global_prefetch_count: channel.prefetchShared,
+    messages_unacknowledged: channel.unacknowledged,
+    prefetch_count: channel.prefetch,
+    state: "running",
+    transactional: channel.transactional,
+    vhost: one.host.vhost
+  }))
+
+const consumersIn = (one: Connected) =>
+  one.channels.flatMap((channel) =>
+    channel.consumers.map((consumer) => ({
+      ack_required: consumer.acknowledges,
+      arguments: consumer.priority === 0 ? {} : { "x-priority": consumer.priority },
+      channel_details: { ...channelHead(one, channel), connection_name: one.name, peer_host: one.address, peer_port: one.port },
+      consumer_tag: consumer.tag,
+      exclusive: consumer.exclusive,
+      prefetch_count: consumer.prefetch,
+      queue: { name: consumer.queue, vhost: one.host.vhost }
+    }))
+  )
+
+export const consumersOf = (host: Host) => Effect.map(connectedTo(host), (all) => all.flatMap(consumersIn))
+
+const each =
+  <A>(itemsOf: (one: Connected) => A | ReadonlyArray<A>) =>
+  (request: ViewRequest) =>
+    Effect.map(request.ofHosts(connectedTo), (all) => all.flatMap(itemsOf))
+
+const withName = <A extends { readonly name: string }>(request: ViewRequest, items: ReadonlyArray<A>): Answer<A> => {
+  const item = items.find(({ name }) => name === request.part("name"))
+  return item === undefined ? Effect.fail(notFound(request.part("name"))) : Effect.succeed(item)
+}
+
+const named = (request: ViewRequest) => Effect.flatMap(request.ofHosts(connectedTo), (all) => withName(request, all))
+
+const ofUser = (request: ViewRequest) =>
+  Effect.map(request.ofHosts(connectedTo), (all) => all.filter(({ user }) => user === request.part("user")))
+
+const close = ({ host, id }: Connected) => host.call("DELETE", `/connections/${escaped(id)}`)
+
+export const connectionRoutes: ViewRoutes = {
+  "GET /connections": each(connectionOf),
+  "GET /vhosts/:vhost/connections": each(connectionOf),
+  "GET /connections/username/:user": (request) => Effect.map(ofUser(request), (all) => all.map(connectionOf)),
+  "DELETE /connections/username/:user": (request) =>
+    deleted(Effect.flatMap(ofUser(request), (all) => Effect.forEach(all, (one) => unlessMissing(close(one))))),
+  "GET /connections/:name": (request) => Effect.map(named(request), connectionOf),
+  "DELETE /connections/:name": (request) => deleted(Effect.flatMap(named(request), close)),
+  "GET /connections/:name/channels": (request) => Effect.map(named(request), channelsOf),
+  "GET /channels": each(channelsOf),
+  "GET /vhosts/:vhost/channels": each(channelsOf),
+  "GET /channels/:name": (request) =>
+    Effect.gen(function* () {
+      const all = yield* request.ofHosts(connectedTo)
+      const channel = yield* withName(request, all.flatMap(channelsOf))
+      return { ...channel, consumer_details: all.flatMap(consumersIn).filter((one) => one.channel_details.name === channel.name) }
+    }),
+  "GET /consumers": each(consumersIn),
+  "GET /consumers/:vhost": each(consumersIn)
+}

@@ -1,0 +1,126 @@
+/** `/api/definitions`, both ways, of the cluster or of one virtual host. */
+import { AdminError, done, ok } from "@effectmq/admin/AdminRequest"
+import type { AmqpBindingBody, AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
+import type { AmqpQueueDetails, AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
+import { version } from "@effectmq/schemas/Version"
+import { exportedHash } from "@effectmq/security/core/RabbitHash"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { bindingFields } from "./bindingRoutes.js"
+import { exchangesOf } from "./exchangeRoutes.js"
+import { hostFields, limitsOf } from "./hostRoutes.js"
+import { policiesOf } from "./policyRoutes.js"
+import { argumentsOf, queuesPath } from "./queueRoutes.js"
+import { permissionsAt, rightsIn, roleOfTags, tagsOf, topicsAt } from "./userRoutes.js"
+import { bodyOf, escaped, type Host, Tags, unlessMissing, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
+
+const fileBytesMax = 64 * 1024 * 1024
+
+/** Without what exists anyway, and what belongs to a connection. */
+const topologyOf = (host: Host) =>
+  Effect.gen(function* () {
+    const { vhost } = host
+    const queues = (yield* host.all(queuesPath, (queue: AmqpQueueDetails) => queue)).filter(({ exclusive }) => !exclusive)
+    const names = new Set(queues.map(({ name }) => name))
+    const bindings = yield* host.get<ReadonlyArray<AmqpBindingBody>>("/amqp/bindings")
+    const exchanges = (yield* exchangesOf(host)).filter(({ name }) => name !== "" && !name.startsWith("amq."))
+    const operatorPolicies = yield* policiesOf("operator-policies")(host)
+    return {
+      parameters: operatorPolicies.map(({ name, vhost, ...value }) => ({ component: "operator_policy", name, vhost, value })),
+      policies: yield* policiesOf("policies")(host),
+      queues: queues.map((one) => ({
+        name: one.name,
+        vhost,
+        durable: one.durable,
+        auto_delete: one.autoDelete,
+        arguments: argumentsOf(one)
+      })),
+      exchanges: exchanges.map(({ policy: _, ...exchange }) => exchange),
+      bindings: bindings
+        .filter((one) => one.destinationKind === "exchange" || names.has(one.destination))
+        .map((one) => bindingFields(host, one))
+    }
+  })
+
+const exported = (request: ViewRequest) =>
+  Effect.gen(function* () {
+    const isWhole = !("vhost" in request.params)
+    const users = isWhole ? yield* request.call<ReadonlyArray<AmqpUser>>("GET", "/amqp-users?secrets=true") : []
+    const hosts = yield* request.ofHosts((host) =>
+      Effect.map(Effect.all([hostFields(request, host), topologyOf(host)]), (one) => [one])
+    )
+    const limits = (yield* limitsOf(request)).map((limit) => ({ ...limit, component: "vhost-limits", name: "limits" }))
+    const all = (kind: keyof (typeof hosts)[number][1], more: ReadonlyArray<object> = []) =>
+      [...hosts.flatMap(([, topology]): ReadonlyArray<object> => topology[kind]), ...more].map((one) =>
+        isWhole ? one : { ...one, vhost: undefined }
+      )
+    const ofCluster = {
+      users: users.map((user) => {
+        const { algorithm, hash } = exportedHash(user.passwordHash ?? "")
+        return { name: user.name, password_hash: hash, hashing_algorithm: algorithm, tags: tagsOf(user), limits: {} }
+      }),
+      vhosts: hosts.map(([{ name, description, metadata }]) => ({ name, description, metadata })),
+      permissions: rightsIn(request, users, permissionsAt),
+      topic_permissions: rightsIn(request, users, topicsAt),
+      global_parameters: []
+    }
+    return ok({
+      rabbit_version: request.settings["amqp.version"],
+      rabbitmq_version: request.settings["amqp.version"],
+      product_name: "EffectMQ",
+      product_version: version,
+      ...(isWhole ? ofCluster : { metadata: hosts[0]?.[0].metadata }),
+      parameters: all("parameters", limits),
+      policies: all("policies"),
+      queues: all("queues"),
+      exchanges: all("exchanges"),
+      bindings: all("bindings")
+    })
+  })
+
+const File = Schema.Record({ key: Schema.String, value: Schema.Unknown })
+const Tagged = Schema.Array(Schema.Struct({ name: Schema.String, tags: Schema.optionalWith(Tags, { default: () => [] }) }))
+
+/** The path decides the virtual host, whatever the file says. */
+const forOneHost = (file: typeof File.Type) =>
+  Object.fromEntries(
+    ["parameters", "policies", "queues", "exchanges", "bindings"].map((kind) => {
+      const items = file[kind]
+      return [kind, Array.isArray(items) ? items.map((item) => ({ ...item, vhost: undefined })) : items]
+    })
+  )
+
+/** RabbitMQ stops at the first thing that it cannot import. Here the rest is imported, and the refusal lists what was not. */
+const imported = (request: ViewRequest) =>
+  Effect.gen(function* () {
+    if (request.caller.role !== "administrator") {
+      return yield* new AdminError({
+        status: 403,
+        error: "Forbidden",
+        message: "that takes the role administrator in the admin API"
+      })
+    }
+    const file = yield* bodyOf(File, fileBytesMax)
+    const isWhole = !("vhost" in request.params)
+    const path = "/amqp/definitions"
+    const report = yield* isWhole
+      ? request.call<AmqpImportReport>("POST", path, file)
+      : request.host.call<AmqpImportReport>("POST", path, forOneHost(file))
+    const users = isWhole && Array.isArray(file["users"]) ? Schema.decodeUnknownSync(Tagged)(file["users"]) : []
+    for (const { name, tags } of users) {
+      const user = `/amqp-users/${escaped(name)}`
+      const isLeftOut = report.skipped.some((line) => line.startsWith(`users ${name}: everybody knows`))
+      if (tags.length === 0 || isLeftOut || (yield* unlessMissing(request.call("GET", user))) === undefined) continue
+      yield* request.call("PUT", user, { tags, role: roleOfTags(tags) })
+    }
+    for (const line of report.skipped) yield* Effect.logWarning(`import of definitions: ${line}`)
+    const failed = report.skipped.filter((line) => /^(vhosts|exchanges|queues|bindings) /.test(line))
+    return failed.length === 0 ? done : yield* new AdminError({ status: 400, error: "BadRequest", message: failed.join("; ") })
+  })
+
+export const definitionRoutes: ViewRoutes = {
+  "GET /definitions": exported,
+  "GET /definitions/:vhost": exported,
+  "POST /definitions": imported,
+  "POST /definitions/:vhost": imported
+}

@@ -1,0 +1,93 @@
+/**
+ * The parameters that all lists take: `sort`, `sort_reverse`, `columns`, and with `page` also `page_size`, `name` and `use_regex`.
+ */
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { badRequest } from "@effectmq/admin/AdminRequest"
+import { firstOf } from "@effectmq/admin/NamePages"
+import { Pattern } from "@effectmq/security/Pattern"
+import * as Effect from "effect/Effect"
+import { isRecord } from "effect/Predicate"
+import { nextTurn } from "./ViewRequest.js"
+
+const pageSizeMax = 500
+const writtenPerTurn = 1000
+
+const valueAt = (item: unknown, path: ReadonlyArray<string>): unknown =>
+  path.reduce((value, key) => (isRecord(value) && Object.hasOwn(value, key) ? value[key] : undefined), item)
+
+const picked = (item: unknown, paths: ReadonlyArray<ReadonlyArray<string>>): unknown => {
+  if (Array.isArray(item)) return item.map((one) => picked(one, paths))
+  if (!isRecord(item) || paths.some((path) => path.length === 0)) return item
+  return Object.fromEntries(
+    Object.entries(item).flatMap(([key, value]) => {
+      const rests = paths.filter(([first]) => first === key).map((path) => path.slice(1))
+      return rests.length === 0 ? [] : [[key, picked(value, rests)]]
+    })
+  )
+}
+
+export const withColumns = (item: unknown, query: URLSearchParams): unknown => {
+  const columns = query.get("columns")
+  return columns
+    ? picked(
+        item,
+        columns.split(",").map((column) => column.split("."))
+      )
+    : item
+}
+
+const sorted = (items: ReadonlyArray<unknown>, query: URLSearchParams): ReadonlyArray<unknown> => {
+  const path = query.get("sort")?.split(".")
+  const keyed = (by: ReadonlyArray<string>) => items.map((item) => ({ item, key: (valueAt(item, by) ?? 0) as string | number }))
+  const inOrder =
+    path === undefined
+      ? items
+      : keyed(path)
+          .sort((left, right) => (left.key < right.key ? -1 : left.key > right.key ? 1 : 0))
+          .map(({ item }) => item)
+  return query.get("sort_reverse") === "true" ? [...inOrder].reverse() : inOrder
+}
+
+/** Small and capital letters are the same, as in RabbitMQ. */
+const nameFilter = (query: URLSearchParams): ((name: string) => boolean) | undefined => {
+  const sought = query.get("name") ?? ""
+  if (query.get("use_regex") !== "true") return (name) => name.toLowerCase().includes(sought.toLowerCase())
+  const pattern = Pattern.of(sought.replace(/\\.|\p{Lu}/gu, (one) => (one.startsWith("\\") ? one : one.toLowerCase())))
+  return pattern && ((name) => pattern.test(name.toLowerCase()) === true)
+}
+
+const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
+  Effect.gen(function* () {
+    const [page, size] = [Number(query.get("page")), Number(query.get("page_size") ?? 100)]
+    if (!Number.isInteger(page) || !Number.isInteger(size) || page < 1 || size < 1 || size > pageSizeMax) {
+      return yield* badRequest(`Invalid pagination parameters: page number ${page}, page size ${size}`)
+    }
+    const matches = nameFilter(query)
+    if (matches === undefined) return yield* badRequest("name is no regular expression")
+    const { items: found } = yield* firstOf(items, (item) => matches(String(valueAt(item, ["name"]) ?? "")), items.length)
+    const pageCount = Math.ceil(found.length / size)
+    if (page > Math.max(1, pageCount)) return yield* badRequest("page_out_of_range")
+    const shown = found.slice((page - 1) * size, page * size)
+    return HttpServerResponse.unsafeJson({
+      filtered_count: found.length,
+      item_count: shown.length,
+      items: withColumns(shown, query),
+      page,
+      page_count: pageCount,
+      page_size: size,
+      total_count: items.length
+    })
+  })
+
+export const listResponse = (given: ReadonlyArray<unknown>, query: URLSearchParams) =>
+  Effect.gen(function* () {
+    const items = sorted(given, query)
+    if (query.has("page")) return yield* pageOf(items, query)
+    const parts = [Buffer.from("[")]
+    for (let at = 0; at < items.length; at += writtenPerTurn) {
+      if (at > 0) yield* nextTurn
+      const text = JSON.stringify(withColumns(items.slice(at, at + writtenPerTurn), query))
+      parts.push(Buffer.from(`${at > 0 ? "," : ""}${text.slice(1, -1)}`))
+    }
+    return HttpServerResponse.uint8Array(Buffer.concat([...parts, Buffer.from("]")]), { contentType: "application/json" })
+  })

@@ -1,0 +1,125 @@
+/**
+ * `npm run bench -- amqp-http [--runs N] [--write]`: lists 10,000 queues by the management HTTP API, beside the RabbitMQ of `test:peers`.
+ * Meanwhile an AMQP client asks for one queue again and again.
+ */
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
+import { connect } from "amqplib"
+import { installed } from "../../peers/installs.mjs"
+import { peers, remove, startEffectmq, temporaryFolder } from "../peers.mjs"
+import { cpuSeconds, freePort, sleep, start, stop, untilAccepts } from "../processes.mjs"
+import { median, number, table, writePage } from "../report.mjs"
+
+const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
+const queueCount = 10_000
+const channelCount = 16
+
+const startRabbit = async (port, httpPort) => {
+  const [root, folder, mapperPort] = [installed("rabbitmq"), temporaryFolder(), await freePort()]
+  writeFileSync(join(folder, "plugins"), "[rabbitmq_management].")
+  const settings = [`listeners.tcp.1 = 127.0.0.1:${port}`, "management.tcp.ip = 127.0.0.1", `management.tcp.port = ${httpPort}`]
+  writeFileSync(join(folder, "rabbitmq.conf"), `${[...settings, "log.file.level = error"].join("\n")}\n`)
+  const env = {
+    PATH: `${join(root, "bin")}:${process.env.PATH}`,
+    HOME: folder,
+    ERL_EPMD_PORT: String(mapperPort),
+    ERL_EPMD_ADDRESS: "127.0.0.1",
+    RABBITMQ_NODENAME: `bench${port}@localhost`,
+    RABBITMQ_DIST_PORT: String(await freePort()),
+    RABBITMQ_MNESIA_BASE: join(folder, "data"),
+    RABBITMQ_LOG_BASE: join(folder, "log"),
+    RABBITMQ_CONFIG_FILE: join(folder, "rabbitmq.conf"),
+    RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, "plugins"),
+    RABBITMQ_PID_FILE: join(folder, "pid"),
+    // Its script then is the broker's own process.
+    RUNNING_UNDER_SYSTEMD: "true",
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+S 1:1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}"
+  }
+  const mapper = start(undefined, join(root, "bin", "epmd"), [], { env })
+  const child = start(0, join(root, "lib", "rabbitmq", "sbin", "rabbitmq-server"), [], { env })
+  for (const one of [port, httpPort]) await untilAccepts(child, one)
+  const end = async () => {
+    await stop(child, "SIGKILL")
+    await stop(mapper)
+    remove(folder)
+  }
+  return { pid: child.pid, stop: end }
+}
+
+const starts = {
+  effectmq: (port, httpPort) => startEffectmq({ settings: { "amqp.tcp.port": port, "amqp.http.port": httpPort, "kafka.tcp.enabled": false } }),
+  rabbitmq: startRabbit
+}
+
+const listOnce = async (broker, httpPort, channel) => {
+  let isDone = false
+  let waitMs = 0
+  const bystander = (async () => {
+    while (!isDone) {
+      const from = performance.now()
+      await channel.checkQueue("queue-0")
+      waitMs = Math.max(waitMs, performance.now() - from)
+      await sleep(3)
+    }
+  })()
+  const [fromMs, fromCpu] = [performance.now(), cpuSeconds(broker.pid)]
+  const answer = await fetch(`http://127.0.0.1:${httpPort}/api/queues/%2F`, { headers: { authorization: `Basic ${btoa("guest:guest")}` } })
+  const bytes = await answer.arrayBuffer()
+  const [ms, cpuMs] = [performance.now() - fromMs, 1000 * (cpuSeconds(broker.pid) - fromCpu)]
+  isDone = true
+  await bystander
+  const { length } = JSON.parse(Buffer.from(bytes).toString())
+  if (length !== queueCount) throw new Error(`${length} queues were listed`)
+  return { ms, cpuMs, waitMs }
+}
+
+const measure = async (peer, runs) => {
+  const [port, httpPort] = [await freePort(), await freePort()]
+  const broker = await starts[peer](port, httpPort)
+  try {
+    const connection = await connect(`amqp://127.0.0.1:${port}`)
+    connection.on("error", () => {})
+    const channels = await Promise.all(Array.from({ length: channelCount }, () => connection.createChannel()))
+    const declare = async (channel, first) => {
+      for (let at = first; at < queueCount; at += channelCount) await channel.assertQueue(`queue-${at}`)
+    }
+    await Promise.all(channels.map(declare))
+    const results = []
+    for (let run = 0; run <= runs; run++) results.push(await listOnce(broker, httpPort, channels[0]))
+    // The first warms up.
+    const of = (key) => results.slice(1).map((one) => one[key])
+    return { ms: median(of("ms")), cpuMs: median(of("cpuMs")), waitMs: Math.max(...of("waitMs")) }
+  } finally {
+    await broker.stop()
+  }
+}
+
+export const benchManagement = async ({ asked = Object.keys(starts), runs, write, say, machine }) => {
+  const results = {}
+  for (const peer of asked) {
+    results[peer] = await measure(peer, runs)
+    say(`${peer}: ${JSON.stringify(results[peer])}`)
+  }
+  const { effectmq: ours, rabbitmq: theirs } = results
+  if (ours === undefined || theirs === undefined) return 0
+  const row = (name, what, key, goal, isMet) => ({
+    case: name,
+    what,
+    unit: "ms",
+    EffectMQ: number(ours[key]),
+    RabbitMQ: number(theirs[key]),
+    ratio: `${(ours[key] / theirs[key]).toFixed(2)}x`,
+    goal,
+    met: isMet ? "yes" : "no"
+  })
+  const rows = [
+    row("list", "listing 10,000 queues by HTTP", "ms", "less than RabbitMQ", ours.ms < theirs.ms),
+    row("list-cpu", "the broker's processor time for that", "cpuMs", "less than RabbitMQ", ours.cpuMs < theirs.cpuMs),
+    row("list-wait", "the longest wait of an AMQP client meanwhile", "waitMs", "under 100 ms", ours.waitMs < 100)
+  ]
+  say(`\n${table(rows)}`)
+  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs; EffectMQ ${peers.effectmq.version()}, RabbitMQ 4.2.5; ${machine}`
+  if (write) writePage(page, rows, about, "amqp-http results")
+  return 0
+}

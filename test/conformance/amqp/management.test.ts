@@ -1,0 +1,203 @@
+/**
+ * RabbitMQ's management HTTP API: its codes, logins and rights, and the listener.
+ */
+import { createServer } from "node:net"
+import { connect } from "amqplib"
+import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
+import { ClusterProcesses } from "../../support/ClusterProcesses.js"
+import { isFull } from "../../support/Full.js"
+import { type ManagementClient, managementClient, managementPort } from "../../support/ManagementClient.js"
+import { until } from "../../support/Until.js"
+import { managementRequests } from "./ManagementRequests.js"
+
+const token = "a token of the management tests"
+const all = { configure: ".*", write: ".*", read: ".*" }
+const message = (key: string, more = {}) => ({ routing_key: key, payload: "m", payload_encoding: "string", ...more })
+const peek = { count: 9, ackmode: "ack_requeue_true", encoding: "auto" }
+
+const obeyAll = async (clients: ReadonlyArray<ManagementClient>) => {
+  const wrong: Array<string> = []
+  for (const [at, [status, method, path, body]] of managementRequests.entries()) {
+    const answer = await (clients[at % clients.length] as ManagementClient)(method, path, body)
+    if (answer.status !== status) wrong.push(`${method} ${path}: ${answer.status} ${JSON.stringify(answer.body)}`)
+  }
+  expect(wrong).toEqual([])
+}
+
+describe("the management API", () => {
+  let broker: BrokerProcess
+  let port: number
+  let admin: ManagementClient
+  beforeAll(async () => {
+    broker = await BrokerProcess.start({ hasAllProtocols: true, settings: { "admin.token": token } })
+    port = await managementPort(broker, token)
+    admin = managementClient(port, `anybody:${token}`)
+  })
+  afterAll(() => broker?.remove())
+
+  const userWith = async (name: string, tags: string, permission?: object) => {
+    expect((await admin("PUT", `users/${name}`, { password: "secret", tags })).status).toBe(201)
+    if (permission !== undefined) expect((await admin("PUT", `permissions/%2F/${name}`, permission)).status).toBe(201)
+    return managementClient(port, `${name}:secret`)
+  }
+
+  it("answers with RabbitMQ's codes", () => obeyAll([admin]))
+
+  it("holds logins and roles, and audits who changed something", async () => {
+    const [viewer, roleless, boss] = [
+      await userWith("v", "monitoring"),
+      await userWith("m", "management"),
+      await userWith("b", "administrator")
+    ]
+    expect((await managementClient(port)("GET", "overview")).status).toBe(401)
+    expect((await managementClient(port, "v:wrong")("GET", "overview")).status).toBe(401)
+    expect((await roleless("GET", "overview")).status).toBe(401)
+    expect((await viewer("GET", "whoami")).body).toEqual({ name: "v", tags: ["monitoring"] })
+    for (const [method, path, body] of [
+      ["PUT", "queues/%2F/q", {}],
+      ["PUT", "users/v", { tags: "administrator" }],
+      ["GET", "definitions", undefined],
+      ["DELETE", "vhosts/a%2Fb", undefined],
+      ["POST", "exchanges/%2F/amq.default/publish", message("q")]
+    ] as const) {
+      expect((await viewer(method, path, body)).status, path).toBe(401)
+    }
+    expect((await managementClient(port, "b:secret", { origin: "http://example.test" })("PUT", "queues/%2F/q", {})).status).toBe(
+      401
+    )
+    expect((await boss("PUT", "queues/%2F/audited", {})).status).toBe(201)
+    const changes = await fetch(`${broker.adminUrl}/api/v1/changes`, { headers: { authorization: `Bearer ${token}` } })
+    expect(await changes.text()).toMatch(/admin API, user b"[^}]*audited|audited[^}]*admin API, user b"/)
+    await admin("PUT", "users/v", { password: "another", tags: "monitoring" })
+    expect((await viewer("GET", "whoami")).status).toBe(401)
+  })
+
+  it("publishes and gets only with the rights to the exchange, the topic and the queue", async () => {
+    const user = await userWith("o", "administrator", { configure: "", write: "^amq\\.topic$", read: "^open" })
+    await admin("PUT", "topic-permissions/%2F/o", { exchange: "amq.topic", write: "^a\\.", read: ".*" })
+    for (const name of ["open", "shut"]) await admin("PUT", `queues/%2F/${name}`, {})
+    await admin("POST", "bindings/%2F/e/amq.topic/q/open", { routing_key: "#" })
+    const publish = async (exchange: string, body: object) => (await user("POST", `exchanges/${exchange}/publish`, body)).status
+    expect(await publish("%2F/amq.topic", message("a.b"))).toBe(200)
+    expect(await publish("%2F/amq.topic", message("b.b"))).toBe(400)
+    expect(await publish("%2F/amq.topic", message("a.b", { properties: { headers: { CC: ["b.b"] } } }))).toBe(400)
+    expect(await publish("%2F/amq.topic", message("a.b", { properties: { user_id: "b" } }))).toBe(400)
+    expect(await publish("%2F/amq.default", message("shut"))).toBe(400)
+    await admin("PUT", "vhosts/other")
+    expect(await publish("other/amq.topic", message("a.b"))).toBe(400)
+    expect((await user("POST", "queues/%2F/open/get", peek)).body).toMatchObject([{ routing_key: "a.b" }])
+    expect((await user("POST", "queues/%2F/shut/get", peek)).body.reason).toMatch(/read access .* refused/)
+  })
+
+  it("keeps the order when it gets, and shows rates, channels and consumers", async () => {
+    await userWith("c", "", all)
+    const connection = await connect(`amqp://c:secret@127.0.0.1:${broker.amqpPort}`)
+    const closed = new Promise((resolve) => connection.on("close", resolve).on("error", () => {}))
+    const channel = await connection.createConfirmChannel()
+    await channel.assertQueue("order")
+    await admin("GET", "queues/%2F/order")
+    for (const payload of "abc") channel.sendToQueue("order", Buffer.from(payload))
+    await channel.waitForConfirms()
+    expect((await admin("POST", "queues/%2F/order/get", { ...peek, count: 2 })).body).toHaveLength(2)
+    let got = ""
+    await channel.prefetch(5)
+    await channel.consume(
+      "order",
+      (one) => {
+        got += one?.content
+      },
+      { consumerTag: "t" }
+    )
+    await until(() => got.length === 3, "all are delivered")
+    expect(got).toBe("abc")
+    const queue = (await admin("GET", "queues/%2F/order")).body
+    expect(queue).toMatchObject({
+      messages_unacknowledged: 3,
+      message_stats: { publish: 3, deliver_get: 5 },
+      consumer_details: [{ consumer_tag: "t", prefetch_count: 5 }]
+    })
+    expect(queue.message_stats.publish_details.rate).toBeGreaterThan(0)
+    expect((await admin("GET", "channels")).body).toMatchObject([{ confirm: true, messages_unacknowledged: 3, user: "c" }])
+    const [{ name }] = (await admin("GET", "connections")).body
+    expect((await admin("DELETE", `connections/${encodeURIComponent(name)}`)).status).toBe(204)
+    await closed
+  })
+
+  it("imports its own export, with passwords and tags", async () => {
+    const user = await userWith("e", "monitoring", { ...all, read: "^e" })
+    await admin("PUT", "queues/%2F/exported", {})
+    const before = (await admin("GET", "definitions")).body
+    for (const path of ["users/e", "queues/%2F/exported"]) expect((await admin("DELETE", path)).status).toBe(204)
+    expect(await admin("POST", "definitions", before)).toMatchObject({ status: 204 })
+    expect((await user("GET", "permissions/%2F/e")).body).toMatchObject({ read: "^e" })
+    expect((await admin("GET", "definitions")).body.queues).toEqual(before.queues)
+  })
+
+  it("pages through more queues than one call of the admin API lists", async () => {
+    await admin("PUT", "vhosts/many")
+    const queues = Array.from({ length: 1001 }, (_, at) => ({ name: `q&${at}`, durable: false }))
+    expect((await admin("POST", "definitions/many", { queues })).status).toBe(204)
+    expect((await admin("GET", "queues/many")).body.map(({ name }: { name: string }) => name)).toEqual(
+      queues.map(({ name }) => name).sort()
+    )
+  })
+})
+
+it("gives way on its usual port, and not on one that is set", async () => {
+  const port = await freePort()
+  // Where another program has the usual port, that does as well.
+  const holders = [15_672, port].map((one) =>
+    createServer()
+      .on("error", () => {})
+      .listen(one, "127.0.0.1")
+  )
+  const broker = await BrokerProcess.prepare({ settings: { "amqp.tcp.port": 0, "kafka.tcp.enabled": false } })
+  try {
+    await broker.start()
+    await until(() => /RabbitMQ's HTTP API cannot listen.*starts without it/.test(broker.output), "the warning")
+    await broker.stop()
+    await expect(broker.start({ "amqp.http.port": port })).rejects.toThrow(/amqp\.http\.port/)
+  } finally {
+    for (const holder of holders) holder.close()
+    await broker.remove()
+  }
+})
+
+describe.runIf(isFull)("the management API of several processes", () => {
+  it("answers the same on each node of a cluster, and finds the connections of all", async () => {
+    const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+    try {
+      const clients = await Promise.all(
+        cluster.nodeIds.map(async (id) => managementClient(await managementPort(cluster.node(id))))
+      )
+      await obeyAll(clients)
+      const connections = await Promise.all(cluster.nodeIds.map((id) => connect(`amqp://127.0.0.1:${cluster.node(id).amqpPort}`)))
+      for (const connection of connections) connection.on("error", () => {})
+      for (const [at, client] of clients.entries()) {
+        expect((await client("GET", "nodes")).body).toMatchObject(clients.map(() => ({ running: true, mem_alarm: false })))
+        await until(async () => (await client("GET", "connections")).body.length === 3 - at, "the connections that are left")
+        const [{ name }] = (await client("GET", "connections")).body
+        expect((await client("DELETE", `connections/${encodeURIComponent(name)}`)).status).toBe(204)
+      }
+    } finally {
+      await cluster.remove()
+    }
+  })
+
+  it("is served by the first process of a node", async () => {
+    const port = await freePort()
+    const broker = await BrokerProcess.start({
+      hasAllProtocols: true,
+      settings: { "amqp.http.port": port },
+      startArguments: ["--processes", "2"]
+    })
+    try {
+      expect((await managementClient(port)("PUT", "queues/%2F/q", {})).status).toBe(201)
+      expect((await managementClient(port)("GET", "queues")).body).toMatchObject([{ name: "q" }])
+    } finally {
+      await broker.stop()
+      await broker.remove()
+    }
+  })
+})
