@@ -10,6 +10,7 @@
  *   --profiles DIR   write a profile of each run of EffectMQ there, which Chromium's developer tools open; the figures are lower then
  *
  * `npm run bench -- amqp` with the same options, the peers being effectmq, rabbitmq and bare: queues, see amqp/main.mjs.
+ * `npm run bench -- amqp-http`: listing queues by RabbitMQ's HTTP API, see amqp/management.mjs.
  * `npm run bench -- cluster` with the same options: from one node to another, beside two Mosquittos with a bridge, see cluster/main.mjs.
  * `npm run bench -- replication`: the part of `cluster` with three replicas beside Kafka, RabbitMQ or one node, and the pauses of moves and failovers, see cluster/replication.mjs.
  * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
@@ -50,6 +51,7 @@ const others = {
   replication: async () => (await import("./cluster/replication.mjs")).benchReplication,
   cluster: async () => (await import("./cluster/main.mjs")).benchCluster,
   amqp: async () => (await import("./amqp/main.mjs")).benchAmqp,
+  "amqp-http": async () => (await import("./amqp/management.mjs")).benchManagement,
   kafka: async () => (await import("./kafka/main.mjs")).benchKafka,
   guards: async () => (await import("./guards/main.mjs")).benchGuards,
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,

@@ -48,7 +48,8 @@ const startRabbit = async (port, httpPort) => {
 }
 
 const starts = {
-  effectmq: (port, httpPort) => startEffectmq({ settings: { "amqp.tcp.port": port, "amqp.http.port": httpPort, "kafka.tcp.enabled": false } }),
+  effectmq: (port, httpPort) =>
+    startEffectmq({ settings: { "amqp.tcp.port": port, "amqp.http.port": httpPort, "kafka.tcp.enabled": false } }),
   rabbitmq: startRabbit
 }
 
@@ -64,7 +65,9 @@ const listOnce = async (broker, httpPort, channel) => {
     }
   })()
   const [fromMs, fromCpu] = [performance.now(), cpuSeconds(broker.pid)]
-  const answer = await fetch(`http://127.0.0.1:${httpPort}/api/queues/%2F`, { headers: { authorization: `Basic ${btoa("guest:guest")}` } })
+  const answer = await fetch(`http://127.0.0.1:${httpPort}/api/queues/%2F`, {
+    headers: { authorization: `Basic ${btoa("guest:guest")}` }
+  })
   const bytes = await answer.arrayBuffer()
   const [ms, cpuMs] = [performance.now() - fromMs, 1000 * (cpuSeconds(broker.pid) - fromCpu)]
   isDone = true

@@ -20,7 +20,7 @@ import type { Exchange } from "../exchanges/Exchange.js"
 import { RoutedMessage } from "../exchanges/RoutedMessage.js"
 import { as091 } from "../internal/Formats.js"
 import { checkLimit, limits } from "../internal/limits.js"
-import { passMessage, routeTraced } from "../internal/passMessage.js"
+import { divert, passMessage, reachOf, routeTraced } from "../internal/passMessage.js"
 import { nameRights } from "../NameRights.js"
 import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
 import { checkedTable } from "./AmqpDeclarations.js"
@@ -109,11 +109,13 @@ const publish = Effect.gen(function* () {
   } as const
   const guard = {
     rewritten: (topic: string) => host.rewritten(topic),
+    reach: (message: AmqpMessage, key: string) => reachOf(host, message, key),
     mayUseKey: (key: string) => mayUseKey(rights, exchange, key),
     bodyBytesMax
   }
   const passed = context.pipeline?.isActive === true ? passMessage(context.pipeline, original, from, guard) : undefined
-  if (passed?.refusal !== undefined) {
+  const store = passed?.refusal?.divert
+  if (passed?.refusal !== undefined && store === undefined) {
     return yield* (passed.refusal.code === "denied" ? refused : preconditionFailed)(passed.refusal.reason)
   }
   context.counters.published++
@@ -122,6 +124,7 @@ const publish = Effect.gen(function* () {
     const route = (publisher: Publisher) => host.router.publish(exchange, passed?.message ?? original, true, publisher, 0, rights)
     const nack = () => new AmqpError("preconditionFailed", "Unable to publish message. Check queue limits.")
     const publisher: Publisher = { settled: (_, accepted) => done(accepted ? undefined : nack(), true) }
+    if (store !== undefined) return divert(store, publisher, 0)
     const count = passed?.trace === undefined ? route(publisher) : routeTraced(passed.trace, publisher, route)
     if (count === 0) done(undefined, false)
   })
