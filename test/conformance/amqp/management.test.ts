@@ -52,6 +52,8 @@ describe("the management API", () => {
     ]
     expect((await managementClient(port)("GET", "overview")).status).toBe(401)
     expect((await managementClient(port, "v:wrong")("GET", "overview")).status).toBe(401)
+    await admin("PUT", "users/open", { tags: "administrator" })
+    expect((await managementClient(port, "open:")("GET", "overview")).status).toBeGreaterThanOrEqual(400)
     expect((await roleless("GET", "overview")).status).toBe(401)
     expect((await viewer("GET", "whoami")).body).toEqual({ name: "v", tags: ["monitoring"] })
     for (const [method, path, body] of [

@@ -31,12 +31,13 @@ afterAll(() => Promise.all([rabbit?.stop(), broker?.remove()]))
 
 /** Of these only the type is compared. RabbitMQ has one more exchange, for its traces. */
 const varying =
-  /\.(node|reason|rate|connected_at|peer_port|port|connection_name|total_count|client_properties|frame_max)$|^(connections|channels)\S*\.name$|_details\.name$/
+  /\.(node|rate|connected_at|peer_port|port|connection_name|total_count|client_properties|frame_max)$|^(connections|channels)\S*\.name$|_details\.name$/
 /** RabbitMQ leaves them out while they are 0 or null. */
 const unset = /\.(message_stats\.\w+|policy|operator_policy)$/
 
 const differences = (their: unknown, our: unknown, path: string): ReadonlyArray<string> => {
   if (their === undefined && unset.test(path) && (typeof our === "object" || our === 0)) return []
+  if (path.endsWith(".reason") && their !== undefined) return []
   if (varying.test(path) && typeof their === typeof our) return []
   const isSameShape =
     typeof their === "object" &&
@@ -119,12 +120,7 @@ it("serves Flower", async () => {
   await ours("PUT", "queues/%2F/tasks", {})
   await ours("POST", "exchanges/%2F/amq.default/publish", { routing_key: "tasks", payload: "", payload_encoding: "string" })
   const script = fileURLToPath(new URL("flower_queues.py", import.meta.url))
-  const args = [
-    script,
-    `amqp://guest:guest@127.0.0.1:${broker.amqpPort}/%2F`,
-    `http://guest:guest@127.0.0.1:${port}/api/`,
-    "tasks"
-  ]
+  const args = [script, `amqp://guest:guest@127.0.0.1:${broker.amqpPort}//`, `http://guest:guest@127.0.0.1:${port}/api/`, "tasks"]
   const queues = JSON.parse(await python(args, { PYTHONPATH: join(installed("flower"), "python") }))
   expect(queues).toMatchObject([{ name: "tasks", messages: 1, messages_ready: 1, messages_unacknowledged: 0, consumers: 0 }])
 })

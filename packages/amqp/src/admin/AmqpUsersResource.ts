@@ -130,7 +130,6 @@ const putUser = Effect.gen(function* () {
   const { hashingAlgorithm = "", password, passwordHash: hash, role, tags } = yield* body(Details.PutAmqpUserBody)
   const users = namesakes(yield* image, name)
   const isGiven = password !== undefined || hash !== undefined
-  if (users.length === 0 && !isGiven) return yield* badRequest("a new user needs a password or its hash")
   const made =
     password && !hash
       ? yield* secretsOf(

@@ -63,6 +63,13 @@ const filtersOf = (
 /** Stands for the empty pattern in a rule, where that would find all. */
 export const findsNothing = "[^\\s\\S]"
 
+/** A pattern that only looks as if `withDefaultExchange` had changed it gets a mark that changes no match. */
+const readable = (names: string): string => {
+  if (names === "") return findsNothing
+  const stored = withDefaultExchange(names)
+  return stored === names && names.includes("^$") ? `${names}|${findsNothing}` : stored
+}
+
 /**
  * `topics`: the user's on that virtual host. `streams`: the names of its streams. `verbatim`: of which patterns each gets a rule, also
  * if that changes nothing, so that `permissionsOfRules` reads them back as they were given.
@@ -84,7 +91,12 @@ export const permissionRules = (
     const [action, names] = [actionByRight[right], permission[right]]
     if (expressionOf(names) === undefined) notes.push(`narrower here: ${right} '${names}' cannot be read, and allows nothing`)
     else if (verbatim === "all" || (names !== "" && names !== "^$"))
-      add(action, { effect: "allow", action, filter: "#", names: names === "" ? findsNothing : withDefaultExchange(names) })
+      add(action, {
+        effect: "allow",
+        action,
+        filter: "#",
+        names: verbatim === "all" ? readable(names) : withDefaultExchange(names)
+      })
   }
   for (const right of ["write", "read"] as const) {
     const [action, names] = [actionByRight[right], permission[right]]

@@ -9,6 +9,7 @@ import { expressionOf, findsNothing } from "./permissionRules.js"
 
 const withoutDefaultExchange = (names: string): string => {
   if (names === findsNothing) return ""
+  if (names.endsWith(`|${findsNothing}`)) return names.slice(0, -findsNothing.length - 1)
   const refusing = /^\(\?!\^\$\)\(\?:(.*)\)$/s.exec(names)?.[1]
   if (refusing !== undefined) return refusing
   const allowing = names.replace(/\|\^\$$/, "")

@@ -12,7 +12,9 @@ import { bodyOf, deleted, escaped, type Host, table, type ViewRequest, type View
 type Ends = Partial<Pick<AmqpBindingBody, "source" | "destination" | "destinationKind">>
 
 const quoted = (text: string): string =>
-  escaped(Buffer.from(text).toString()).replace(/[~!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
+  escaped(Buffer.from(text).toString())
+    .replace(/[~!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
+    .replaceAll("%20", "+")
 
 /** `~`, `KEY` or `KEY~HASH`. Clients do not read the hash. */
 const propertiesKey = ({ arguments: given, routingKey }: AmqpBindingBody): string => {

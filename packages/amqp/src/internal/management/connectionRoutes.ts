@@ -48,7 +48,6 @@ const channelsOf = (one: Connected) =>
     confirm: channel.confirms,
     connection_details: { name: one.name, peer_host: one.address, peer_port: one.port },
     consumer_count: channel.consumers.length,
-    global_prefetch_count: channel.prefetchShared,
     messages_unacknowledged: channel.unacknowledged,
     prefetch_count: channel.prefetch,
     state: "running",

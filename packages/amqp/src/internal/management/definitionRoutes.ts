@@ -1,5 +1,5 @@
 /** `/api/definitions`, both ways, of the cluster or of one virtual host. */
-import { AdminError, done, ok } from "@effectmq/admin/AdminRequest"
+import { AdminError, done } from "@effectmq/admin/AdminRequest"
 import type { AmqpBindingBody, AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpQueueDetails, AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
 import { version } from "@effectmq/schemas/Version"
@@ -64,7 +64,7 @@ const exported = (request: ViewRequest) =>
       topic_permissions: rightsIn(request, users, topicsAt),
       global_parameters: []
     }
-    return ok({
+    return {
       rabbit_version: request.settings["amqp.version"],
       rabbitmq_version: request.settings["amqp.version"],
       product_name: "EffectMQ",
@@ -75,7 +75,7 @@ const exported = (request: ViewRequest) =>
       queues: all("queues"),
       exchanges: all("exchanges"),
       bindings: all("bindings")
-    })
+    }
   })
 
 const File = Schema.Record({ key: Schema.String, value: Schema.Unknown })

@@ -56,17 +56,24 @@ const nameFilter = (query: URLSearchParams): ((name: string) => boolean) | undef
   return pattern && ((name) => pattern.test(name.toLowerCase()) === true)
 }
 
+const refused = (error: string, reason: string) =>
+  Effect.succeed(HttpServerResponse.unsafeJson({ error, reason }, { status: 400 }))
+
 const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
   Effect.gen(function* () {
     const [page, size] = [Number(query.get("page")), Number(query.get("page_size") ?? 100)]
     if (!Number.isInteger(page) || !Number.isInteger(size) || page < 1 || size < 1 || size > pageSizeMax) {
-      return yield* badRequest(`Invalid pagination parameters: page number ${page}, page size ${size}`)
+      return yield* refused(
+        "invalid_pagination_parameters",
+        `Invalid pagination parameters: page number ${page}, page size ${size}`
+      )
     }
     const matches = nameFilter(query)
     if (matches === undefined) return yield* badRequest("name is no regular expression")
     const { items: found } = yield* firstOf(items, (item) => matches(String(valueAt(item, ["name"]) ?? "")), items.length)
     const pageCount = Math.ceil(found.length / size)
-    if (page > Math.max(1, pageCount)) return yield* badRequest("page_out_of_range")
+    if (page > Math.max(1, pageCount))
+      return yield* refused("page_out_of_range", `Page out of range, page: ${page} page size: ${size}, len: ${found.length}`)
     const shown = found.slice((page - 1) * size, page * size)
     return HttpServerResponse.unsafeJson({
       filtered_count: found.length,

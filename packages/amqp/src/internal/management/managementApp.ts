@@ -43,9 +43,13 @@ const routes = [
 const fits = (parts: ReadonlyArray<string>, given: ReadonlyArray<string>): boolean =>
   parts.length === given.length && parts.every((part, at) => part.startsWith(":") || part === given[at])
 
-const refusal = ({ message, status }: AdminError) => {
+/** RabbitMQ words it otherwise if what a PUT or POST needs is missing. */
+const notFoundForChange = "not_found"
+
+const refusal = ({ error: name, message, status }: AdminError) => {
   const answer = (code: number, error: string, reason = message, headers = {}) =>
     HttpServerResponse.unsafeJson({ error, reason }, { status: code, headers })
+  if (name === notFoundForChange) return answer(404, name)
   if (status === 404) return answer(404, "Object Not Found", "Not Found")
   if (status === 401 || status === 403) {
     return answer(401, "not_authorised", message, { "www-authenticate": 'Basic realm="RabbitMQ Management"' })
@@ -67,7 +71,12 @@ export const managementApp = (settings: Settings): ViewApp => ({
       const [path = ""] = url.split("?", 1)
       if (!path.startsWith("/api/")) return yield* notFound(path)
       const given = yield* Effect.try({
-        try: () => path.slice("/api".length).replace(/\/$/, "").split("/").map(decodeURIComponent),
+        try: () =>
+          path
+            .slice("/api".length)
+            .replace(/\/{1,2}$/, "")
+            .split("/")
+            .map(decodeURIComponent),
         catch: () => badRequest("the path is not escaped properly")
       })
       const fitting = routes.filter(({ parts }) => fits(parts, given))
@@ -77,7 +86,13 @@ export const managementApp = (settings: Settings): ViewApp => ({
         return yield* new AdminError({ status: 405, error: "NotAllowed", message: `${method} is not allowed here` })
       const params = route.parts.flatMap((part, at) => (part.startsWith(":") ? [[part.slice(1), given[at]]] : []))
       const query = new URLSearchParams(url.slice(path.length))
-      const result = yield* route.handle(new ViewRequest(call, caller, settings, Object.fromEntries(params), query))
+      const result = yield* Effect.mapError(
+        route.handle(new ViewRequest(call, caller, settings, Object.fromEntries(params), query)),
+        (error) =>
+          error.status === 404 && (method === "PUT" || method === "POST")
+            ? new AdminError({ status: 404, error: notFoundForChange, message: error.message })
+            : error
+      )
       if (HttpServerResponse.isServerResponse(result)) return result
       return Array.isArray(result) ? yield* listResponse(result, query) : ok(withColumns(result, query))
     })

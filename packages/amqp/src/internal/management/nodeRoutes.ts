@@ -195,7 +195,7 @@ export const nodeRoutes: ViewRoutes = {
         .toLowerCase()
         .replace(/^amqp(091|10)$/, "amqp")
         .replace(/^(amqp|mqtt)s$/, "$1/ssl"),
-    (request) => ({ protocols: [request.part("protocol")] })
+    (request) => ({ protocol: request.part("protocol") })
   ),
 
   "GET /feature-flags": none,

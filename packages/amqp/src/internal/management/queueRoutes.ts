@@ -54,7 +54,7 @@ export const queueNamed = (host: Host, name: string) => host.get<AmqpQueueDetail
 
 const pathOf = (request: ViewRequest) => `/amqp/queues/${escaped(request.part("name"))}`
 
-const PutBody = Schema.Struct({ durable: flag(true), auto_delete: flag(false), arguments: table })
+const PutBody = Schema.Struct({ durable: flag(false), auto_delete: flag(false), arguments: table })
 
 export const queueRoutes: ViewRoutes = {
   "GET /queues": list,
