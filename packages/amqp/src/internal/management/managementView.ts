@@ -9,12 +9,12 @@ export const managementView = ({ settings, sources }: Resolved): AdminView => {
   return {
     title: "RabbitMQ's HTTP API",
     defaultLogin: "guest:guest",
-    listeners: (["amqp.http", "amqp.https"] as const).map((name) => ({
-      name,
+    listeners: (["amqp.http.port", "amqp.https.port"] as const).map((key) => ({
+      name: key.slice(0, -".port".length),
       host: settings["amqp.http.host"],
-      port: settings[`${name}.port`],
-      isTls: name === "amqp.https",
-      isRequired: sources[`${name}.port`].kind !== "default"
+      port: settings[key],
+      isTls: key === "amqp.https.port",
+      isRequired: sources[key].kind !== "default"
     })),
     load: () => (app ??= import("./managementApp.js").then(({ managementApp }) => managementApp(settings)))
   }
