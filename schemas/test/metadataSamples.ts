@@ -201,7 +201,17 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
   { _tag: "AclPut", ...kafkaRule },
   { _tag: "ConfigsPut", ...configs },
   { _tag: "DefinitionPut", tenant, kind: "role", name: "ops", revision: 41, value: '{"members":["ann"]}' },
-  { _tag: "DefinitionDeleted", tenant, kind: "role", name: "ops" }
+  { _tag: "DefinitionDeleted", tenant, kind: "role", name: "ops" },
+  {
+    _tag: "PartitionPlaced",
+    tenant,
+    name: "t",
+    partition: 1,
+    owner: 4,
+    epochOffset: 3,
+    copies: [{ partition: 1, groupId: 9, from: 4, sealedAt: 40 }],
+    replicas: 2
+  }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }
@@ -264,6 +274,20 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
     ],
     conditions: [{ kind: "role", name: "ops", revision: 0 }],
     quotas: [{ kind: "role", countMax: 10, lengthMax: 1000 }]
+  },
+  { _tag: "MovePartition", ...stamp, tenant, name: "t", topicId: 7, partition: 1, replicas: [2, 3] },
+  {
+    _tag: "AdvanceMove",
+    ...stamp,
+    tenant,
+    name: "t",
+    topicId: 7,
+    partition: 1,
+    groupId: 9,
+    epoch: 2,
+    step: "finish",
+    sealedAt: 40,
+    engine: "file"
   }
 ]
 

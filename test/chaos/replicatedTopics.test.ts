@@ -72,10 +72,26 @@ it("a topic has the replicas that it asks for, and moves to those that Kafka's t
   expect(await partitionsOf("placed")).toMatchObject([{ leader: 2 }])
   expect(await admin.listPartitionReassignments({})).toEqual({ topics: [] })
   await untilKeys("placed", ["a", "b"])
-  const fewer = admin.alterPartitionReassignments({
-    topics: [{ topic: "records", partitionAssignment: [{ partition: 0, replicas: [1] }] }]
-  })
-  await expect(fewer).rejects.toMatchObject({ errors: [{ type: "INVALID_REPLICA_ASSIGNMENT" }] })
+
+  // The topic under load: each partition gets a list of its own.
+  const lists = [
+    [3, 2, 1],
+    [2, 1, 3],
+    [1, 3, 2]
+  ]
+  const partitionAssignment = (await partitionsOf("records")).map((_, partition) => ({
+    partition,
+    replicas: lists[partition % 3] ?? []
+  }))
+  await admin.alterPartitionReassignments({ topics: [{ topic: "records", partitionAssignment }] })
+  await until(
+    async () =>
+      (await partitionsOf("records")).every(
+        ({ leader, replicas }, at) => String([leader, replicas]) === String([lists[at % 3]?.[0], lists[at % 3]])
+      ),
+    "each partition has its replicas",
+    60_000
+  )
 
   await admin.alterPartitionReassignments({
     topics: [{ topic: "placed", partitionAssignment: [{ partition: 0, replicas: [2, 1, 3] }] }]

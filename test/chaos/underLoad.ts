@@ -54,7 +54,7 @@ export const underLoad = async ({ guests, settings, ...options }: LoadedClusterO
     const hasClients = well.delete(nodeId)
     await begin()
     await untilAll(
-      ({ copies, owner, primary, state }) => copies === 1 || (owner !== nodeId && primary !== nodeId && state !== "recovering")
+      ({ copies, owner, primary, state }) => copies < 3 || (owner !== nodeId && primary !== nodeId && state !== "recovering")
     )
     await load.progress()
     await end()

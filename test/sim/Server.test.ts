@@ -16,7 +16,9 @@ it("nothing that was acknowledged is lost, clients get on after the faults, and 
   const sum = (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name] ?? 0), 0)
   const counted = ["mqtt acknowledgements", "kafka acknowledgements", "kafka commits", "amqp confirms", "amqp settlements"]
   for (const name of [...counted, "shards compared"]) expect(sum(name), name).toBeGreaterThan(10 * seeds)
-  if (isFull) for (const name of ["at promised", "at copied", "replace", "drain"]) expect(sum(name), name).toBeGreaterThan(0)
+  if (isFull)
+    for (const name of ["at promised", "at copied", "replace", "drain", "reassignments"])
+      expect(sum(name), name).toBeGreaterThan(0)
 })
 
 it.runIf(isFull)("a seed runs the same way again", async () => {

@@ -3,20 +3,11 @@
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { groupsReducedWithout } from "@effectmq/metadata/core/decideGroups"
-import {
-  changed,
-  groupOf,
-  groupsOf,
-  isAlive,
-  isImplicit,
-  isOffline,
-  preferredOwnerOf,
-  usualCopiesOf
-} from "@effectmq/metadata/core/Groups"
+import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
 import { holdingsOfGroups } from "@effectmq/metadata/core/Holdings"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
-import { checkNodes, chosenReplicas } from "@effectmq/metadata/core/TopicReplicas"
+import { chosenReplicas } from "@effectmq/metadata/core/TopicReplicas"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { GroupMoves, GroupProgress, GroupStatus, RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
 import {
@@ -146,29 +137,3 @@ export const replicate = (copies: number) =>
     const groups = generalGroups.map((group) => changed(group, { copies: Math.max(copies, chosen.get(group.groupId) ?? 1) }))
     return { groups, locations: [] }
   })
-
-/** Why the group cannot be stored on these nodes. `topicId`: the topic whose choice of replicas this replaces. */
-export const reassignmentProblem = (
-  image: Image,
-  group: ShardGroup,
-  nodeIds: ReadonlyArray<number>,
-  topicId: number
-): string | undefined => {
-  if (isImplicit(group)) return "the shard group cannot move: its node is alone, or some node runs an earlier release"
-  const problem = checkNodes(image, nodeIds)?.message
-  if (problem !== undefined || nodeIds.length >= group.copies) return problem
-  const others = chosenReplicas([...image.topicsByName.values()].filter((topic) => topic.topicId !== topicId))
-  const least = Math.max(others.get(group.groupId) ?? 1, group.isDedicated ? 1 : (usualCopiesOf(image) ?? 1))
-  return nodeIds.length < least ? `other data in shard group ${group.groupId} need ${least} replicas` : undefined
-}
-
-/** By group: its replicas, the preferred primary first. */
-export const reassign = (targets: ReadonlyMap<number, ReadonlyArray<number>>) =>
-  change((layout) => ({
-    groups: layout.groups.flatMap((group) => {
-      const target = targets.get(group.groupId)
-      if (target === undefined) return []
-      return [changed(group, { target, copies: target.length, broker: layout.isBroker(target[0] as number) ? 0 : group.broker })]
-    }),
-    locations: []
-  }))

@@ -5,7 +5,7 @@
  * Adapter: `MovingGroups.layer`. Where none is provided, the node has one group that never moves, over its engines as they are.
  */
 import type { Image } from "@effectmq/metadata/core/Image"
-import { ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -14,6 +14,14 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Scope } from "effect/Scope"
+
+/** What a controller keeps of a partition outside its records, and must go with it to another group. */
+export interface PartitionState {
+  /** Nothing is appended to the partition any more. undefined: there is nothing. */
+  save(topic: Topic, partition: number): Effect.Effect<Uint8Array | undefined, { readonly message: string }>
+  /** Replaces, durably, what the group has. The partition is not served here meanwhile. */
+  load(topic: Topic, partition: number, state: Uint8Array | undefined): Effect.Effect<void, { readonly message: string }>
+}
 
 /** One activation of a group on this node. */
 export interface ActiveGroup {
@@ -32,6 +40,8 @@ export interface ActiveGroup {
   afterActivation(effect: Effect.Effect<void, never, Scope>): Effect.Effect<void, never, Scope>
   /** Gives later controllers this group's instance of a service. */
   provide<I, S>(tag: Context.Tag<I, S>, service: S): void
+  /** Has the state go with partitions that move between groups. Absent where none can. */
+  carry?(name: string, state: PartitionState): void
 }
 
 /** Within it `ShardEngines` is the group's namespace, and `NodeTransport` connects groups. */
@@ -98,9 +108,9 @@ export const perGroup = <I, S, E, R>(
 export const ofPartition = <A>(
   activations: Activations<A>,
   image: Image,
-  topic: Pick<Topic, "owners">,
+  topic: Pick<Topic, "copies" | "owners">,
   partition: number
-): A | undefined => (sharesPartitions(image) ? activations.get(ownerOf(image, topic, partition)) : activations.all()[0])
+): A | undefined => (sharesPartitions(image) ? activations.get(servingGroupOf(image, topic, partition)) : activations.all()[0])
 
 export const firstOf = <A>(activations: Activations<A>): Effect.Effect<A, StorageError> =>
   Effect.suspend(() => {

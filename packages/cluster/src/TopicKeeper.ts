@@ -65,7 +65,10 @@ const follow = ({ definitions, engine }: Keeping, known: Known, image: Image): E
     // What the broker keeps for itself is of no use elsewhere.
     const wanted = [...image.topicsByName.values()]
       .filter((topic) => topic.engine === engine && !isReservedTopic(topic.name))
-      .map(({ owners: _, leaderEpochs: __, ...topic }) => [nameKey(topic.tenant, storedName(topic)), topic] as const)
+      .map(
+        ({ owners: _, leaderEpochs: __, copies, epochOffsets, ...topic }) =>
+          [nameKey(topic.tenant, storedName(topic)), topic] as const
+      )
     yield* Effect.forEach(
       wanted,
       ([name, topic]) => {

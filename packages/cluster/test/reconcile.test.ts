@@ -2,6 +2,8 @@ import { apply } from "@effectmq/metadata/core/apply"
 import { decide } from "@effectmq/metadata/core/decide"
 import { changed, groupOf, groupsOf, implicitGroup, preferredOwnerOf, reducedTo } from "@effectmq/metadata/core/Groups"
 import { emptyImage, type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { firstEpochOf, has, leaderEpochOf, moveOf } from "@effectmq/metadata/core/Placement"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeLocation } from "@effectmq/schemas/metadata/ShardGroup"
@@ -216,4 +218,60 @@ it("refuses a node that stores replicas and returns without the role journal", (
   expect(decide(clusterOf(3, {}, {}, {}), { _tag: "RegisterNode", ...stamp, ...node(1), isStoreless: true })).toMatchObject({
     left: { _tag: "InvalidMembership" }
   })
+})
+
+it("moves a partition only for the owner that read its last records, and keeps note of every copy", () => {
+  let image = clusterOf(3, {}, {}, {}, {})
+  const submit = (command: object) => {
+    const decided = decide(image, {
+      atMs: 1,
+      commandId: `c${image.version}`,
+      tenant: "default",
+      name: "t",
+      ...command
+    } as MetadataCommand)
+    if (Either.isRight(decided)) image = after(image, ...decided.right.events)
+    return Either.isRight(decided) ? "done" : decided.left.message
+  }
+  submit({ _tag: "CreateTenant", quota: {} })
+  submit({ _tag: "CreateTopic", partitions: 2 })
+  const topic = () => topicOf(image, "default", "t") as Topic
+  const place = { topicId: topic().topicId, partition: 1 }
+  const [other, from = 0] = topic().owners ?? []
+  const step = (groupId: number, name: string, more = {}) =>
+    submit({ _tag: "AdvanceMove", ...place, groupId, epoch: groupOf(image, groupId)?.epoch, engine: "file", step: name, ...more })
+  const begin = (replicas: ReadonlyArray<number>) => {
+    expect(submit({ _tag: "MovePartition", ...place, replicas })).toBe("done")
+    return moveOf(topic(), 1)?.groupId ?? 0
+  }
+  const seal = (groupId: number) => {
+    step(groupId, "seal")
+    return { sealedAt: moveOf(topic(), 1)?.sealedAt }
+  }
+  expect(submit({ _tag: "MovePartition", ...place, replicas: [9] })).toContain("different nodes")
+
+  const abandoned = begin([4])
+  const to = begin([4, 1])
+  expect(step(abandoned, "seal")).toContain("does not move so")
+  const first = seal(to)
+  expect([has(image, from, topic(), 1), has(image, to, topic(), 1), has(image, other ?? 0, topic(), 0)]).toEqual([
+    false,
+    false,
+    true
+  ])
+  step(from, "resume", first)
+  expect(has(image, from, topic(), 1)).toBe(true)
+  const second = seal(to)
+  step(from, "resume", first)
+  expect(step(to, "finish", first)).toContain("served again")
+  expect(step(to, "finish", { ...second, epoch: -1 })).toContain("another owner")
+  expect(step(to, "forget")).toContain("wanted")
+  submit({ _tag: "ConfigureTopic", retentionMs: 5 })
+  const epoch = leaderEpochOf(image, topic(), 1)
+  expect(step(to, "finish", second)).toBe("done")
+
+  expect(topic()).toMatchObject({ owners: [other, to], replicas: 2, copies: [{ groupId: abandoned }, { groupId: from }] })
+  expect([leaderEpochOf(image, topic(), 1) > epoch, firstEpochOf(topic(), 1)]).toEqual([true, 0])
+  for (const groupId of [abandoned, from]) step(groupId, "forget")
+  expect(topic().copies).toBeUndefined()
 })

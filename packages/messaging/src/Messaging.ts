@@ -37,6 +37,7 @@ import { MessageLog } from "./MessageLog.js"
 import { makePipeline } from "./Pipeline.js"
 import { Retained, type RetainedLimits } from "./Retained.js"
 import type { SharedStrategy } from "./SharedGroup.js"
+import { carriedPosition } from "./internal/carriedPosition.js"
 import { StreamPositions } from "./StreamPositions.js"
 import { isWorthRetry, Streams } from "./Streams.js"
 import { TenantSpace } from "./TenantSpace.js"
@@ -341,6 +342,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
       spaces: () => [...spacesByTenant.values()],
       ...(peers === undefined ? {} : { join: joined(peers) })
     }
+    group.carry?.("position", carriedPosition(service.space))
     return service
   })
 

@@ -83,10 +83,12 @@ export class StreamPartition implements Acknowledger {
     public place: StreamPlace,
     /** Another node has it. */
     readonly isRemote = false,
-    private readonly takers?: Takers
+    private readonly takers?: Takers,
+    /** What appends go through. */
+    readonly target: Shard = shard
   ) {
     this.writer = new ShardWriter<Append>(
-      shard,
+      target,
       time,
       encodeAppend,
       (appends, baseOffset, error) => this.appended(appends, baseOffset, error),

@@ -38,6 +38,7 @@ interface Write {
   readonly key: string
   /** undefined removes. */
   readonly position: number | undefined
+  readonly done?: (error: StorageError | undefined) => void
 }
 
 export class StreamPositions {
@@ -53,6 +54,7 @@ export class StreamPositions {
       (builder, write) => encodeWrite(builder, write, time.nowMs()),
       (writes, _baseOffset, error) => {
         if (error !== undefined) for (const { key } of writes) this.unsaved.add(key)
+        for (const { done } of writes) done?.(error)
       }
     )
   }
@@ -85,6 +87,15 @@ export class StreamPositions {
     else this.positionsByKey.set(key, position)
     this.unsaved.delete(key)
     this.writer.append({ key, position })
+  }
+
+  /** Like `set`, and waits until it is stored. */
+  store(topicId: number, partition: number, position: number | undefined): Effect.Effect<void, StorageError> {
+    return Effect.async((resume) => {
+      this.set(topicId, partition, position)
+      const done = (error: StorageError | undefined) => resume(error === undefined ? Effect.void : Effect.fail(error))
+      this.writer.append({ key: `${topicId}/${partition}`, position, done })
+    })
   }
 
   /** Forgets the positions of all topics that are not among these. */

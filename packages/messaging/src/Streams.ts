@@ -71,7 +71,7 @@ export class Streams {
     private readonly engines: typeof ShardEngines.Service,
     private readonly routes: RouteTable,
     private readonly time: Time,
-    private readonly following?: StreamFollowing,
+    readonly following?: StreamFollowing,
     /** Partitions that other nodes have. */
     private readonly elsewhere?: Pick<TopicPartitionsService, "has" | "appender">
   ) {
@@ -97,7 +97,7 @@ export class Streams {
 
   /** Whether a bound topic is behind. To slow down only those who publish to it, use `takeCongested`. */
   get isCongested(): boolean {
-    return this.sum(({ shard }) => Number(shard.isCongested?.() === true)) > 0
+    return this.sum(({ target }) => Number(target.isCongested?.() === true)) > 0
   }
 
   /** To be called after a publisher's messages: a shard that got one of them and is behind. The publisher should wait for it. */
@@ -127,7 +127,7 @@ export class Streams {
       return
     }
     const partition = partitions[topicHash(message.topic) % partitions.length] as StreamPartition
-    if (partition.shard.isCongested?.() === true) this.noteCongested(message.publisher, partition.shard)
+    if (partition.target.isCongested?.() === true) this.noteCongested(message.publisher, partition.target)
     partition.append(message, publish)
   }
 
@@ -312,7 +312,16 @@ export class Streams {
       if (known?.isRemote === isRemote) continue
       known?.flush()
       known?.stop()
-      const partition = new StreamPartition(shard, this.time, binding, isRemote, this.takers)
+      if (known?.settled !== undefined) positions?.set(topicId, index, known.settled)
+      // What is still on its way to the partition must not be overtaken, so the way stays the same.
+      const partition = new StreamPartition(
+        shard,
+        this.time,
+        binding,
+        isRemote,
+        this.takers,
+        known?.isRemote === true ? known.target : shard
+      )
       partitions[index] = partition
       // The node that has it gives subscribers what others append.
       if (isRemote) continue

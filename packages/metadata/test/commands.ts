@@ -104,6 +104,23 @@ const fieldsByTag: { readonly [Tag in MetadataCommandTag]: fc.Arbitrary<object> 
     nodeId: optional(anyNodeId),
     partitions: optional(fc.array(fc.nat(4), { maxLength: 3 }))
   }),
+  MovePartition: fc.record({
+    tenant: anyTenant,
+    name: anyName,
+    topicId: fc.nat(30),
+    partition: fc.nat(2),
+    replicas: optional(fc.array(anyNodeId, { maxLength: 3 }))
+  }),
+  AdvanceMove: fc.record({
+    tenant: anyTenant,
+    name: anyName,
+    topicId: fc.nat(30),
+    partition: fc.nat(2),
+    groupId: anyNodeId,
+    epoch: fc.nat(2),
+    step: fc.constantFrom("seal", "resume", "finish", "forget"),
+    engine: fc.constant("file")
+  }),
   DeleteTopic: fc.record({ tenant: anyTenant, name: anyName }),
   PutUser: fc.record({
     tenant: anyTenant,

@@ -19,11 +19,22 @@ export const faultKinds = [
   "loseShards",
   "replace",
   "drain",
-  "balance"
+  "balance",
+  "reassign"
 ] as const
 
 /** Each is the arrival of a message between nodes. */
-export const moments = ["promised", "copying", "copied", "following", "synced", "handingOver", "forwarded", "claimed"] as const
+export const moments = [
+  "promised",
+  "copying",
+  "copied",
+  "following",
+  "synced",
+  "handingOver",
+  "forwarded",
+  "claimed",
+  "sealed"
+] as const
 
 export type FaultKind = (typeof faultKinds)[number]
 export type Moment = (typeof moments)[number]

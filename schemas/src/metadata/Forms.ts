@@ -28,6 +28,8 @@ interface TopicLike {
   readonly leaderEpochs?: unknown
   readonly replicas?: unknown
   readonly assignment?: unknown
+  readonly copies?: unknown
+  readonly epochOffsets?: unknown
 }
 /** Every release after 0.4.0 counts the leader epochs of partitions. */
 export const leaderEpochsSince = "0.4.1"
@@ -36,7 +38,7 @@ export const shardGroupsSince = "0.6.0"
 const topicReleases = [firstRelease, "0.3.0", "0.4.0", leaderEpochsSince, shardGroupsSince]
 const firstForms = ({ cleanup, settings }: TopicLike): number => (settings === undefined && cleanup !== "compact,delete" ? 1 : 2)
 const newTopic = kind<TopicLike>(topicReleases, (topic) => {
-  if ((topic.replicas ?? topic.assignment) !== undefined) return 5
+  if ((topic.replicas ?? topic.assignment ?? topic.copies ?? topic.epochOffsets) !== undefined) return 5
   if (topic.leaderEpochs !== undefined) return 4
   const { engine = "file", formerEngines, owners } = topic
   return formerEngines === undefined && owners === undefined && (engine === "memory" || engine === "file") ? firstForms(topic) : 3
@@ -92,6 +94,9 @@ const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   RegisterNode: node,
   NodeLocated: groups,
   GroupPut: groups,
+  PartitionPlaced: groups,
+  MovePartition: groups,
+  AdvanceMove: groups,
   ChangeGroups: groups,
   TenantCreated: tenant,
   TenantConfigured: tenant,

@@ -96,6 +96,19 @@ export const PlaceTopic = command("PlaceTopic", {
   /** `partitions` lie whole in this engine, which all nodes reach. While it is the topic's, they are taken from fenced nodes too. */
   sharedEngine: Schema.optional(EngineName)
 })
+const ofPartition = { tenant, name, topicId: Schema.Int, partition: Schema.Int }
+/** Moves a partition into a shard group with these replicas, the preferred leader first. Without them: ends its move. */
+export const MovePartition = command("MovePartition", { ...ofPartition, replicas: Schema.optional(Schema.Array(Schema.Int)) })
+/** A step of a move, by one of its two groups in its current epoch. `resume` and `finish` name the seal that they end. */
+export const AdvanceMove = command("AdvanceMove", {
+  ...ofPartition,
+  groupId: Schema.Int,
+  epoch: Schema.Int,
+  step: Schema.Literal("seal", "resume", "finish", "forget"),
+  sealedAt: Schema.optional(Schema.Int),
+  /** The engine that has the copy. */
+  engine: EngineName
+})
 export const DeleteTopic = command("DeleteTopic", { tenant, name })
 
 /** Makes the user or replaces it whole. */
@@ -157,6 +170,8 @@ export const MetadataCommand = Schema.Union(
   CreateTopic,
   ConfigureTopic,
   PlaceTopic,
+  MovePartition,
+  AdvanceMove,
   DeleteTopic,
   PutUser,
   DeleteUser,

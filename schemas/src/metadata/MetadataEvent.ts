@@ -14,7 +14,7 @@ import { ConfigValue } from "./MetadataCommand.js"
 import { MetadataReply } from "./MetadataReply.js"
 import { Node } from "./Node.js"
 import { AclEffect, defaultQueueType, TenantQuota } from "./Tenant.js"
-import { Topic, topicConfigFields } from "./Topic.js"
+import { PartitionCopy, Topic, topicConfigFields } from "./Topic.js"
 import { User } from "./User.js"
 
 const event = <Tag extends string, Fields extends Schema.Struct.Fields>(tag: Tag, fields: Fields) =>
@@ -47,6 +47,16 @@ export const TopicConfigured = event("TopicConfigured", {
   /** Absent where it stays; then the former ones stay as well. */
   engine: Schema.optional(EngineName),
   formerEngines: Schema.optional(Schema.Array(EngineName))
+})
+/** Where one partition is now, with all its copies in other groups. `replicas` is the topic's. */
+export const PartitionPlaced = event("PartitionPlaced", {
+  tenant,
+  name,
+  partition: Schema.Int,
+  owner: Schema.Int,
+  epochOffset: Schema.Int,
+  copies: Schema.Array(PartitionCopy),
+  replicas: Schema.optional(Schema.Int)
 })
 export const TopicDeleted = event("TopicDeleted", { tenant, name })
 
@@ -95,6 +105,7 @@ export const MetadataEvent = Schema.Union(
   TenantDeleted,
   TopicCreated,
   TopicConfigured,
+  PartitionPlaced,
   TopicDeleted,
   UserPut,
   UserDeleted,

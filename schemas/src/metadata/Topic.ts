@@ -64,6 +64,17 @@ export const topicConfigFields = {
 export const TopicConfig = Schema.Struct(topicConfigFields)
 export type TopicConfig = typeof TopicConfig.Type
 
+/** A copy of a partition in another shard group than its own. */
+export const PartitionCopy = Schema.Struct({
+  partition: Schema.Int,
+  groupId: Schema.Int,
+  /** The partition moves there from this group. Absent: the copy is left over, and is to be removed. */
+  from: Schema.optional(Schema.Int),
+  /** Nobody serves the partition while its last records are copied. The number tells one such time from the next. */
+  sealedAt: Schema.optional(Schema.Int)
+})
+export type PartitionCopy = typeof PartitionCopy.Type
+
 export const Topic = Schema.Struct({
   tenant: Schema.String,
   name: Schema.String,
@@ -73,6 +84,9 @@ export const Topic = Schema.Struct({
   /** Engines that it was in before, newest first: what they still have of it is moved from there. */
   formerEngines: Schema.optional(Schema.Array(EngineName)),
   ...topicConfigFields,
+  copies: Schema.optional(Schema.Array(PartitionCopy)),
+  /** By partition, what its moves between groups have added to its leader epoch. */
+  epochOffsets: Schema.optional(Schema.Array(Schema.Int)),
   createdAtMs: Schema.Int
 })
 export type Topic = typeof Topic.Type

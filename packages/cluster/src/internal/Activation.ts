@@ -14,9 +14,10 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Scope from "effect/Scope"
-import type { ActiveGroup, GroupController } from "../ShardGroups.js"
+import type { ActiveGroup, GroupController, PartitionState } from "../ShardGroups.js"
 import type { SharedStores } from "../SharedStores.js"
 import type { GroupLinks, LinkOwner } from "./GroupLinks.js"
+import { followMoves } from "./followMoves.js"
 import { followOwners } from "./sharedPartitions.js"
 import { WriteGate } from "./WriteGate.js"
 
@@ -49,6 +50,7 @@ const deletes = (command: MetadataCommand): boolean =>
 export class Activation implements ActiveGroup, LinkOwner {
   readonly values = new Map<Registration, unknown>()
   readonly gate = new WriteGate()
+  readonly carried = new Map<string, PartitionState>()
   isServing = false
   isLeaving = false
   /** Lost, or closed. */
@@ -86,6 +88,10 @@ export class Activation implements ActiveGroup, LinkOwner {
     this.services = Context.add(this.services, tag, service)
   }
 
+  carry(name: string, state: PartitionState): void {
+    this.carried.set(name, state)
+  }
+
   /** Serves until it is interrupted. */
   run(local: ReadonlyArray<ShardEngineService>): Effect.Effect<never, unknown> {
     const { gate, groupId, host } = this
@@ -99,7 +105,7 @@ export class Activation implements ActiveGroup, LinkOwner {
       this.provide(Meters, yield* host.meters)
       this.provide(Scope.Scope, yield* Effect.scope)
       this.provideMetadata()
-      const own = this.services as Context.Context<Metadata | ShardEngines.ShardEngines>
+      const own = this.services as Context.Context<Metadata | Controller | NodeTransport | ShardEngines.ShardEngines>
       for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId), own)
       for (const one of host.registrations) {
         this.values.set(one, yield* Effect.provide(one.controller(this), Context.merge(one.context, this.services)))
@@ -108,6 +114,7 @@ export class Activation implements ActiveGroup, LinkOwner {
       const rankOf = (one: Activation) => (one.groupId === host.nodeId ? 0 : one.isDedicated ? 2 : 1)
       host.active.sort((left, right) => rankOf(left) - rankOf(right))
       for (const effect of this.deferred.splice(0)) yield* effect
+      yield* Effect.provide(followMoves(this), own)
       this.isServing = true
       return yield* Effect.never
     }).pipe(Effect.ensuring(Effect.sync(() => this.leave())), Effect.scoped, host.turnOf(groupId).withPermits(1))

@@ -60,7 +60,7 @@ const removeDeleted = (groupId: number, notedByName: ReadonlyMap<string, Noted>)
         const name = nameKey(id.tenant, id.topic)
         if (!wasDeleted(image, groupId, name, notedByName.get(name))) continue
         const successor = image.topicsByName.get(name)
-        if (successor !== undefined && has(image, groupId, successor, id.partition)) continue
+        if (successor !== undefined && has(image, groupId, { owners: successor.owners }, id.partition)) continue
         yield* engine.remove(id)
         yield* Effect.annotateLogs(Effect.logInfo("removed a partition of a deleted topic"), { ...id })
       }

@@ -3,10 +3,9 @@
  */
 import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controller"
 import { groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
-import { type Image, nameKey } from "@effectmq/metadata/core/Image"
-import { isOnLostNode, isUndecided } from "@effectmq/metadata/core/Placement"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { isOnLostNode, isStream, isUndecided } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { reconcile } from "../core/reconcile.js"
 import type { SharedEngine } from "../SharedEngine.js"
@@ -15,10 +14,6 @@ import { onPlacementChange, Wakeup } from "./Wakeup.js"
 const lookMs = 250
 /** How long nodes have to claim what they stored before they shared partitions. Those that register a group say when they are done. */
 export const claimMsMax = 30_000
-
-/** A stream stays with its virtual host. A topic with the name of a queue may be one. */
-const isStream = (image: Image, { name, settings, tenant }: Topic): boolean =>
-  settings?.some(({ key }) => key === "effectmq.amqp.stream") === true || image.amqpByKey.has(nameKey(tenant, `queue/${name}`))
 
 /** Runs the step whenever this node leads. */
 const asLeader = (step: (leader: Leadership, image: Image) => Effect.Effect<void, { readonly message: string }>) =>

@@ -1,14 +1,14 @@
 /**
  * Stands between one activation of a group and its engines. Once it is closed, nothing that is left of the activation can change a shard.
  */
-import type { ShardId } from "@effectmq/schemas/ShardId"
+import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 
-const closed = new StorageError({ reason: "not-owner", message: "the shard group is no longer active on this node" })
+const closed = new StorageError({ reason: "not-owner", message: "the shard is no longer served by this node" })
 
 class GatedShard extends ForwardingShard {
   constructor(
@@ -21,11 +21,11 @@ class GatedShard extends ForwardingShard {
   }
 
   override append(batch: Uint8Array, done: AppendCallback): number {
-    return this.gate.isClosed ? refused(done) : super.append(batch, this.counted(done))
+    return this.isRefusing ? refused(done) : super.append(batch, this.counted(done))
   }
 
   override appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.gate.isClosed ? refused(done) : super.appendStored(batch, this.counted(done))
+    return this.isRefusing ? refused(done) : super.appendStored(batch, this.counted(done))
   }
 
   override trim(offset: number): Effect.Effect<void, StorageError> {
@@ -45,6 +45,11 @@ class GatedShard extends ForwardingShard {
     }
   }
 
+  private get isRefusing(): boolean {
+    const { departed, isClosed } = this.gate
+    return isClosed || (departed.size > 0 && departed.has(shardIdToString(this.id)))
+  }
+
   private counted(done: AppendCallback): AppendCallback {
     this.writes.open++
     return (error, baseOffset) => {
@@ -61,6 +66,8 @@ const refused = (done: AppendCallback): number => {
 
 export class WriteGate {
   isClosed = false
+  /** Shards that have been handed to another group. */
+  readonly departed = new Set<string>()
   readonly listening = new Set<() => void>()
   private readonly localWrites = { open: 0 }
   private readonly gated = new WeakMap<Shard, Shard>()

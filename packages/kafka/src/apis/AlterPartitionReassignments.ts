@@ -1,5 +1,5 @@
 /**
- * AlterPartitionReassignments: moves partitions to other replicas, each with its shard group.
+ * AlterPartitionReassignments: moves partitions to other replicas.
  */
 import type { Controller } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -10,8 +10,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { ReassignmentPlan } from "../internal/reassignments.js"
-import { errorCodeOf } from "../topics/TopicMaker.js"
+import { reassign } from "../internal/reassignments.js"
 
 const table = new ApiTable({
   key: 45,
@@ -52,7 +51,7 @@ export const alterPartitionReassignments = api(
   Effect.gen(function* () {
     const { nodeId } = yield* Broker
     const metadata = yield* Metadata
-    const services = yield* Effect.context<Metadata | Controller>()
+    const services = yield* Effect.context<Controller>()
     const handler: Handler<typeof table> = ({ allowReplicationFactorChange, topics }, call) => {
       const { client } = call
       const refused = (errorCode: number, errorMessage: string) => ({
@@ -62,21 +61,23 @@ export const alterPartitionReassignments = api(
         responses: []
       })
       if (!client.isManager() || client.principal.tenant !== defaultTenant)
-        return refused(ErrorCode.clusterAuthorizationFailed, "shard groups are moved by administrators of the default tenant")
+        return refused(ErrorCode.clusterAuthorizationFailed, "partitions are moved by administrators of the default tenant")
       if (topics.reduce((sum, { partitions }) => sum + partitions.length, topics.length) > entriesMax)
         return refused(ErrorCode.invalidRequest, `a request names at most ${entriesMax} topics and partitions`)
-      const plan = new ReassignmentPlan(metadata.image(), nodeId, allowReplicationFactorChange)
-      const responses = topics.map(({ name, partitions }) => ({
-        name,
-        partitions: partitions.map(({ partitionIndex, replicas }) => ({
-          partitionIndex,
-          ...plan.add(client.topics.get(name), partitionIndex, replicas)
-        }))
-      }))
-      return Effect.match(Effect.provide(plan.carryOut, services), {
-        onSuccess: () => ({ allowReplicationFactorChange, errorCode: ErrorCode.none, responses }),
-        onFailure: (error) => refused(errorCodeOf(error), error.message)
+      const responses = Effect.forEach(topics, ({ name, partitions }) => {
+        const asked = { topic: client.topics.get(name), mayResize: allowReplicationFactorChange }
+        const one = ({ partitionIndex, replicas }: (typeof partitions)[number]) =>
+          Effect.map(reassign(metadata.image(), nodeId, { ...asked, partition: partitionIndex, replicas }), (verdict) => ({
+            partitionIndex,
+            ...verdict
+          }))
+        return Effect.map(Effect.forEach(partitions, one, { concurrency: 16 }), (verdicts) => ({ name, partitions: verdicts }))
       })
+      return Effect.map(Effect.provide(responses, services), (all) => ({
+        allowReplicationFactorChange,
+        errorCode: ErrorCode.none,
+        responses: all
+      }))
     }
     return handler
   })

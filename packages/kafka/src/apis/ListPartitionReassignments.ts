@@ -1,14 +1,14 @@
 /**
- * ListPartitionReassignments: the partitions whose shard groups are being copied to other nodes.
+ * ListPartitionReassignments: the partitions that are being copied to other nodes.
  */
-import { groupOf, groupsOf } from "@effectmq/metadata/core/Groups"
+import { groupsOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { api, type Handler } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, string } from "../codec/Field.js"
-import { isReassigned } from "../internal/reassignments.js"
+import { isReassigned, reassignmentOf } from "../internal/reassignments.js"
 
 const table = new ApiTable({
   key: 46,
@@ -51,20 +51,15 @@ export const listPartitionReassignments = api(
       ({ topics: asked }, { client }) => {
         if (!client.isManager()) return { errorCode: ErrorCode.clusterAuthorizationFailed, topics: [] }
         const image = metadata.image()
-        if (!groupsOf(image).some(isReassigned)) return { errorCode: ErrorCode.none, topics: [] }
+        const isAnyGroupMoving = groupsOf(image).some(isReassigned)
         const wanted = asked && new Map(asked.map(({ name, partitionIndexes }) => [name, new Set(partitionIndexes)]))
-        const topics = client.topics.list().flatMap(({ name, owners = [] }) => {
-          const partitions = owners.flatMap((groupId, partitionIndex) => {
-            const group = groupOf(image, groupId)
-            if (
-              group === undefined ||
-              !isReassigned(group) ||
-              (wanted !== null && wanted.get(name)?.has(partitionIndex) !== true)
-            )
-              return []
-            const addingReplicas = group.target.filter((nodeId) => !group.replicas.includes(nodeId))
-            const removingReplicas = group.replicas.filter((nodeId) => !group.target.includes(nodeId))
-            return [{ partitionIndex, replicas: [...group.target, ...removingReplicas], addingReplicas, removingReplicas }]
+        const topics = client.topics.list().flatMap((topic) => {
+          const { copies, name, owners = [] } = topic
+          if (!isAnyGroupMoving && copies === undefined) return []
+          const partitions = owners.flatMap((_, partitionIndex) => {
+            const isAsked = wanted === null || wanted.get(name)?.has(partitionIndex) === true
+            const moving = isAsked ? reassignmentOf(image, topic, partitionIndex) : undefined
+            return moving === undefined ? [] : [{ partitionIndex, ...moving }]
           })
           return partitions.length === 0 ? [] : [{ name, partitions }]
         })

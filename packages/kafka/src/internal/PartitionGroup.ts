@@ -20,7 +20,7 @@ export interface PartitionGroup {
 /** Producer ids that one group can give: those of other groups lie beyond. */
 const producerIdsPerGroup = 2 ** 32
 
-export const activatePartitions = ({ groupId }: ActiveGroup, engineName: EngineName) =>
+export const activatePartitions = (active: ActiveGroup, engineName: EngineName) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const producersByTenant = new Map<string, ProducerStore>()
@@ -39,7 +39,7 @@ export const activatePartitions = ({ groupId }: ActiveGroup, engineName: EngineN
           ? yield* Random.nextIntBetween(0, producerIdsPerGroup / 4)
           : 0
         const store = yield* ProducerStore.open(shard, systemTime, {
-          firstProducerId: (groupId % 2 ** 20) * producerIdsPerGroup + skipped
+          firstProducerId: (active.groupId % 2 ** 20) * producerIdsPerGroup + skipped
         })
         producersByTenant.set(tenant, store)
         return store
@@ -49,6 +49,11 @@ export const activatePartitions = ({ groupId }: ActiveGroup, engineName: EngineN
         for (const store of producersByTenant.values()) store.flush()
       })
     )
+    active.carry?.("producers", {
+      save: ({ name, tenant }, partition) => Effect.map(producers(tenant), (store) => store.snapshotOf(name, partition)),
+      load: ({ name, tenant }, partition, snapshot) =>
+        Effect.flatMap(producers(tenant), (store) => store.adopt(name, partition, snapshot))
+    })
     const group: PartitionGroup = { engines, producersByTenant, producers }
     return group
   })

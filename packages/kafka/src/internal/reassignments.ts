@@ -1,16 +1,16 @@
 /**
- * Kafka's reassignments, on shard groups: a partition moves with its whole group.
+ * Kafka's reassignments: a partition is copied into a shard group that has the replicas which are asked for.
  */
-import { isSameSet, withPreferred } from "@effectmq/cluster/core/Layout"
-import { reassign, reassignmentProblem } from "@effectmq/cluster/GroupControl"
+import { isSameSet } from "@effectmq/cluster/core/Layout"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { groupOf, implicitGroup } from "@effectmq/metadata/core/Groups"
-import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import { Metadata } from "@effectmq/metadata/Metadata"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { moveOf } from "@effectmq/metadata/core/Placement"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { ErrorCode } from "../codec/ErrorCode.js"
+import { errorCodeOf } from "../topics/TopicMaker.js"
 
 export interface Verdict {
   readonly errorCode: number
@@ -21,50 +21,41 @@ const verdict = (errorCode: number, errorMessage: string | null = null): Verdict
 
 export const isReassigned = ({ replicas, target }: ShardGroup): boolean => !isSameSet(replicas, target)
 
-/** The partitions of one request. */
-export class ReassignmentPlan {
-  private readonly targets = new Map<number, ReadonlyArray<number>>()
-  private readonly resized = new Map<Topic, number>()
-
-  constructor(
-    private readonly image: Image,
-    private readonly nodeId: number,
-    private readonly mayResize: boolean
-  ) {}
-
-  /** `wished`: null ends a move. */
-  add(topic: Topic | undefined, partition: number, wished: ReadonlyArray<number> | null): Verdict {
-    if (topic === undefined || partition < 0 || partition >= topic.partitions) return verdict(ErrorCode.unknownTopicOrPartition)
-    const group = groupOf(this.image, topic.owners?.[partition]) ?? implicitGroup(this.nodeId)
-    if (wished === null && !isReassigned(group)) return verdict(ErrorCode.noReassignmentInProgress)
-    const target = wished ?? withPreferred(group.replicas, group.primary)
-    const planned = this.targets.get(group.groupId)
-    if (planned !== undefined && String(planned) !== String(target)) {
-      const why = `it moves with shard group ${group.groupId}, to which this request already gives the replicas ${planned}`
-      return verdict(ErrorCode.invalidReplicaAssignment, why)
-    }
-    if (planned === undefined && String(target) !== String(group.target)) {
-      if (!this.mayResize && wished !== null && target.length !== group.copies)
-        return verdict(ErrorCode.invalidReplicationFactor, `it has ${group.copies} replicas, and the request forbids a change`)
-      const problem = reassignmentProblem(this.image, group, target, topic.topicId)
-      if (problem !== undefined) return verdict(ErrorCode.invalidReplicaAssignment, problem)
-    }
-    this.targets.set(group.groupId, target)
-    if (topic.replicas !== undefined && target.length !== topic.replicas) this.resized.set(topic, target.length)
-    return verdict(ErrorCode.none)
-  }
-
-  /** A topic all of whose partitions get another number of replicas has chosen it from then on. */
-  readonly carryOut = Effect.gen(this, function* () {
-    const moves = [...this.targets].filter(
-      ([groupId, target]) => String(groupOf(this.image, groupId)?.target ?? target) !== String(target)
-    )
-    if (moves.length > 0) yield* reassign(new Map(moves))
-    for (const [{ name, tenant }, replicas] of this.resized) {
-      const image = (yield* Metadata).image()
-      const isEven = topicOf(image, tenant, name)?.owners?.every((groupId) => groupOf(image, groupId)?.copies === replicas)
-      if (isEven === true)
-        yield* (yield* Controller).submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, replicas })
-    }
-  })
+/** Of a partition that moves, by itself or with its group. */
+export const reassignmentOf = (image: Image, topic: Topic, partition: number) => {
+  const own = groupOf(image, topic.owners?.[partition])
+  const next = groupOf(image, moveOf(topic, partition)?.groupId)
+  if (own === undefined || (next === undefined && !isReassigned(own))) return undefined
+  const { target } = next ?? own
+  const removingReplicas = own.replicas.filter((nodeId) => !target.includes(nodeId))
+  const addingReplicas = target.filter((nodeId) => !own.replicas.includes(nodeId))
+  return { replicas: [...target, ...removingReplicas], addingReplicas, removingReplicas }
 }
+
+export interface Reassignment {
+  readonly topic: Topic | undefined
+  readonly partition: number
+  /** null ends a move. */
+  readonly replicas: ReadonlyArray<number> | null
+  readonly mayResize: boolean
+}
+
+export const reassign = (image: Image, nodeId: number, { mayResize, partition, replicas, topic }: Reassignment) =>
+  Effect.gen(function* () {
+    if (topic === undefined || partition < 0 || partition >= topic.partitions) return verdict(ErrorCode.unknownTopicOrPartition)
+    const group = groupOf(image, topic.owners?.[partition]) ?? implicitGroup(nodeId)
+    const isMoving = moveOf(topic, partition) !== undefined
+    if (replicas === null && !isMoving) {
+      const why = isReassigned(group) ? "it moves with its shard group, by `effectmq cluster`" : null
+      return verdict(ErrorCode.noReassignmentInProgress, why)
+    }
+    if (!isMoving && String(replicas) === String(group.target)) return verdict(ErrorCode.none)
+    if (!mayResize && replicas !== null && replicas.length !== group.copies)
+      return verdict(ErrorCode.invalidReplicationFactor, `it has ${group.copies} replicas, and the request forbids a change`)
+    const { name, tenant, topicId } = topic
+    const command = { _tag: "MovePartition", ...(yield* stamp), tenant, name, topicId, partition } as const
+    return yield* Effect.match((yield* Controller).submit(replicas === null ? command : { ...command, replicas }), {
+      onSuccess: () => verdict(ErrorCode.none),
+      onFailure: (error) => verdict(errorCodeOf(error), error.message)
+    })
+  })

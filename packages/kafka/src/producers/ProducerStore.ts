@@ -59,6 +59,20 @@ const tailOffset = (shard: Shard): number => {
   return shard.committedOffset() - Math.ceil(count * Math.min(1, tailBytes / shard.sizeBytes()))
 }
 
+const encodeSnapshot = (table: ProducerTable): Uint8Array => {
+  const offset = table.settledOffset
+  const producers = [...table.sequences.states()].map((producer) => ({
+    ...producer,
+    batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
+  }))
+  return encodeProducerSnapshot({
+    topicId: table.topicId,
+    offset,
+    producers,
+    transactions: storedIndexOf(table.transactions, offset)
+  })
+}
+
 export class ProducerStore implements ProducerTableHost {
   /** As the topic has them, until their partition is opened. */
   private readonly snapshotsByKey = new Map<string, Buffer>()
@@ -179,6 +193,24 @@ export class ProducerStore implements ProducerTableHost {
     if (this.builder.count > 0) this.shard.append(this.builder.finish(), () => {})
   }
 
+  /** What goes with a partition to another shard group. */
+  snapshotOf(topic: string, partition: number): Uint8Array | undefined {
+    const key = keyOf(topic, partition)
+    const table = this.keptByKey.get(key)?.table
+    return table === undefined ? this.snapshotsByKey.get(key) : encodeSnapshot(table)
+  }
+
+  /** Replaces what is known of a partition that is not open. */
+  adopt(topic: string, partition: number, snapshot: Uint8Array | undefined): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => {
+      const key = keyOf(topic, partition)
+      this.keptByKey.delete(key)
+      if (snapshot === undefined) this.snapshotsByKey.delete(key)
+      else this.snapshotsByKey.set(key, Buffer.from(snapshot))
+      return this.appendRecord(key, snapshot)
+    }).pipe(this.opening.withPermits(1))
+  }
+
   private rebuild(key: string, topicId: number, shard: Shard, isShared: boolean, isVolatile: boolean) {
     return Effect.gen(this, function* () {
       const sequences = new ProducerSequences(this.limits)
@@ -225,27 +257,17 @@ export class ProducerStore implements ProducerTableHost {
     for (const table of tables) {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
-      const offset = table.settledOffset
-      const producers = [...table.sequences.states()].map((producer) => ({
-        ...producer,
-        batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
-      }))
-      const transactions = storedIndexOf(table.transactions, offset)
-      this.builder.append(
-        this.time.nowMs(),
-        key,
-        encodeProducerSnapshot({ topicId: table.topicId, offset, producers, transactions })
-      )
+      this.builder.append(this.time.nowMs(), key, encodeSnapshot(table))
       table.bytesSinceSnapshot = 0
       const kept = this.keptByKey.get(key)
-      if (kept !== undefined) kept.offset = offset
+      if (kept !== undefined) kept.offset = table.settledOffset
       written.push(table)
       if (this.builder.sizeBytes >= batchBytesMax) append()
     }
     append()
   }
 
-  private appendRecord(key: string, value: Uint8Array): Effect.Effect<void, StorageError> {
+  private appendRecord(key: string, value: Uint8Array | undefined): Effect.Effect<void, StorageError> {
     return Effect.async((resume) => {
       this.builder.append(this.time.nowMs(), key, value)
       this.shard.append(this.builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))

@@ -1,17 +1,18 @@
 /**
  * Which shard group has which partition of a stored topic.
  *
- * Partitions are given to groups as their topic is created, and move between nodes with their group. A partition goes to another group, empty, only when
- * its own is retired. One in a store that all nodes share goes to another group as soon as its own is offline. A node alone has all partitions, and nothing
+ * Partitions are given to groups as their topic is created, and move between nodes with their group. A reassignment copies one to another group
+ * (`PartitionMoves`). It goes to another group, empty, only when its own is retired.
+ * One in a store that all nodes share goes to another group as soon as its own is offline. A node alone has all partitions, and nothing
  * is written down.
  */
 import { type GroupTables, generalGroupsOf, groupOf, isImplicit, isOffline, ownerNodeOf, preferredOwnerOf } from "./Groups.js"
-import { topicOf } from "./Image.js"
+import { nameKey, topicOf } from "./Image.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { type PartitionCopy, streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Image } from "./Image.js"
 
 /** The release that first shared partitions. */
@@ -46,13 +47,19 @@ export const slotCount = 60
 export const ownerOf = (image: GroupTables, { owners }: Pick<Topic, "owners">, partition: number): number | undefined =>
   groupOf(image, owners?.[partition])?.groupId
 
-/** The leader epoch at which the partition entered its group. From there on every leader has all records of the one before. */
+/** The leader epoch at which the partition last began anew in a group. From there on every leader has all records of the one before. */
 export const firstEpochOf = ({ leaderEpochs }: Pick<Topic, "leaderEpochs">, partition: number): number =>
   leaderEpochs?.[partition] ?? 0
 
 /** Rises each time the partition goes to another group, and with the epoch of its group. */
-export const leaderEpochOf = (image: GroupTables, topic: Pick<Topic, "leaderEpochs" | "owners">, partition: number): number =>
-  firstEpochOf(topic, partition) + (image.groupsById.get(String(topic.owners?.[partition]))?.epoch ?? 0)
+export const leaderEpochOf = (
+  image: GroupTables,
+  topic: Pick<Topic, "epochOffsets" | "leaderEpochs" | "owners">,
+  partition: number
+): number =>
+  firstEpochOf(topic, partition) +
+  (topic.epochOffsets?.[partition] ?? 0) +
+  (image.groupsById.get(String(topic.owners?.[partition]))?.epoch ?? 0)
 
 /** Whether the group that has the partition is offline. */
 export const isOnLostNode = (image: GroupTables, { owners }: Pick<Topic, "owners">, partition: number): boolean => {
@@ -60,9 +67,24 @@ export const isOnLostNode = (image: GroupTables, { owners }: Pick<Topic, "owners
   return group !== undefined && isOffline(image, group)
 }
 
-/** Whether this group has the partition. */
-export const has = (image: GroupTables, groupId: number, topic: Pick<Topic, "owners">, partition: number): boolean =>
-  !sharesPartitions(image) || ownerOf(image, topic, partition) === groupId
+/** The copy that a partition is moving into. */
+export const moveOf = ({ copies, owners }: Pick<Topic, "copies" | "owners">, partition: number): PartitionCopy | undefined =>
+  copies?.find((copy) => copy.partition === partition && copy.from !== undefined && copy.from === owners?.[partition])
+
+/** Its group, except in the last moment of a move. */
+export const servingGroupOf = (
+  image: GroupTables,
+  topic: Pick<Topic, "copies" | "owners">,
+  partition: number
+): number | undefined => (moveOf(topic, partition)?.sealedAt === undefined ? ownerOf(image, topic, partition) : undefined)
+
+/** Whether this group has the partition, and may serve it. */
+export const has = (image: GroupTables, groupId: number, topic: Pick<Topic, "copies" | "owners">, partition: number): boolean =>
+  !sharesPartitions(image) || servingGroupOf(image, topic, partition) === groupId
+
+/** A stream stays with its virtual host. A topic with the name of a queue may be one. */
+export const isStream = (image: Image, topic: Topic): boolean =>
+  streamOfTopic(topic) !== undefined || image.amqpByKey.has(nameKey(topic.tenant, `queue/${topic.name}`))
 
 /** Whether a partition has no node although nodes share them. */
 export const isUndecided = (image: GroupTables, topic: Pick<Topic, "owners" | "partitions">): boolean => {

@@ -5,7 +5,7 @@
 import { LimitReached, type MetadataRefusal } from "@effectmq/schemas/errors/MetadataError"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { changed, groupsOf, isAlive, isImplicit, isOffline, newGroup, storageNodesOf, usualCopiesOf } from "./Groups.js"
+import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline, newGroup, storageNodesOf, usualCopiesOf } from "./Groups.js"
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { spread } from "./Placement.js"
@@ -15,7 +15,7 @@ type Assignment = ReadonlyArray<ReadonlyArray<number>>
 
 export interface Placed {
   readonly owners: ReadonlyArray<number>
-  /** To be created. */
+  /** To be created or changed. */
   readonly groups: ReadonlyArray<ShardGroup>
 }
 
@@ -71,8 +71,9 @@ const dedicated = (image: Image, planned: ReadonlyArray<ShardGroup>, target: Rea
 
 const withinLimit = (image: Image, placed: Placed, perNodeMax: number): Placed | MetadataRefusal => {
   const max = perNodeMax * storageNodesOf(image).length
-  const count = groupsOf(image).filter(({ isDedicated }) => isDedicated).length + placed.groups.length
-  return placed.groups.length > 0 && count > max ? new LimitReached({ what: "shard groups for chosen replicas", max }) : placed
+  const added = placed.groups.filter(({ groupId }) => groupOf(image, groupId) === undefined).length
+  const count = groupsOf(image).filter(({ isDedicated }) => isDedicated).length + added
+  return added > 0 && count > max ? new LimitReached({ what: "shard groups for chosen replicas", max }) : placed
 }
 
 /** Spreads `count` partitions from `first` on. */
@@ -92,17 +93,49 @@ export const placeOnReplicas = (image: Image, name: string, first: number, count
   )
 }
 
-/** Each partition in a group with exactly its replicas. */
+/** Assigned partitions may get dedicated groups, which keep only the replicas that their topics name. So the topic keeps what it has now. */
+export const replicasOnceAssigned = (image: Image, { engine }: Topic): number | undefined => {
+  const usual = usualCopiesOf(image) ?? 1
+  if (usual === 1) return undefined
+  return engine === "memory" ? 1 : usual
+}
+
+/** The dedicated groups that no topic uses. */
+const unusedOf = (image: Image, among: ReadonlyArray<ShardGroup>): ReadonlyArray<ShardGroup> => {
+  const used = new Set<number>()
+  for (const { copies = [], owners = [] } of image.topicsByName.values()) {
+    for (const groupId of owners) used.add(groupId)
+    for (const { groupId } of copies) used.add(groupId)
+  }
+  return among.filter(({ groupId, isDedicated }) => isDedicated && !used.has(groupId))
+}
+
+/** Each partition in a group with exactly its replicas. At the limit of groups, one that is unused is given these replicas. */
 export const placeAsAssigned = (image: Image, assignment: Assignment): Placed | MetadataRefusal => {
   const existing = groupsOf(image).filter((group) => !isImplicit(group) && !isOffline(image, group))
-  const groups: Array<ShardGroup> = []
-  const owners = assignment.map((nodeIds) => {
-    const fits = ({ copies, target }: ShardGroup) => copies === nodeIds.length && String(target) === String(nodeIds)
-    if (!existing.some(fits) && !groups.some(fits)) groups.push(dedicated(image, groups, nodeIds, nodeIds.length))
-    return ((existing.find(fits) ?? groups.find(fits)) as ShardGroup).groupId
-  })
   // Assignments leave room for a group of each size on each node.
-  return withinLimit(image, { owners, groups }, limits.dedicatedGroupsPerNodeMax - limits.replicasMax)
+  const perNodeMax = limits.dedicatedGroupsPerNodeMax - limits.replicasMax
+  const groups: Array<ShardGroup> = []
+  const owners: Array<number> = []
+  const lists = new Set(assignment.map(String))
+  let spare: Array<ShardGroup> | undefined
+  for (const target of assignment) {
+    const fits = (group: ShardGroup) => group.copies === target.length && String(group.target) === String(target)
+    let group = existing.find(fits) ?? groups.find(fits)
+    if (group === undefined) {
+      group = dedicated(image, groups, target, target.length)
+      const placed = withinLimit(image, { owners, groups: [...groups, group] }, perNodeMax)
+      if ("_tag" in placed) {
+        spare ??= unusedOf(image, existing).filter((one) => !lists.has(String(one.target)))
+        const at = spare.findIndex(({ copies }) => copies === target.length)
+        if (at < 0) return placed
+        group = changed(spare.splice(at, 1)[0] as ShardGroup, { target, broker: 0 })
+      }
+      groups.push(group)
+    }
+    owners.push(group.groupId)
+  }
+  return { owners, groups }
 }
 
 /** By group: the most replicas that one of its topics has chosen. */

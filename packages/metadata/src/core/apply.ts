@@ -9,6 +9,8 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { aclRulesOf, banKey, configsKey, type Image, nameKey } from "./Image.js"
+import { defined } from "./Outcome.js"
+import { withPartition } from "./PartitionMoves.js"
 import { rememberCommand } from "./RecentCommands.js"
 import type { Table } from "./Table.js"
 
@@ -84,10 +86,20 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
     case "TopicConfigured": {
       const key = nameKey(event.tenant, event.name)
       const before = topicNamed(image, key)
-      const { topicId, createdAtMs } = before
+      const { copies, createdAtMs, epochOffsets, topicId } = before
       const { engine, formerEngines } = event.engine === undefined ? before : event
-      const topic = { ...body(event), topicId, engine: engine ?? before.engine, createdAtMs }
+      const topic = {
+        ...body(event),
+        ...defined({ copies, epochOffsets }),
+        topicId,
+        engine: engine ?? before.engine,
+        createdAtMs
+      }
       return { topicsByName: image.topicsByName.set(key, formerEngines === undefined ? topic : { ...topic, formerEngines }) }
+    }
+    case "PartitionPlaced": {
+      const key = nameKey(event.tenant, event.name)
+      return { topicsByName: image.topicsByName.set(key, withPartition(topicNamed(image, key), event)) }
     }
     case "TopicDeleted":
       return { topicsByName: image.topicsByName.delete(nameKey(event.tenant, event.name)) }

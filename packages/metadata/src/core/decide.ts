@@ -21,6 +21,7 @@ import { fenceNode, registerNode, unfenceNode, unregisterNode } from "./decideNo
 import { configureTenant, createTenant, deleteTenant } from "./decideTenant.js"
 import { configureTopic, createTopic, deleteTopic, placeTopic } from "./decideTopic.js"
 import type { Image } from "./Image.js"
+import { advanceMove, movePartition } from "./PartitionMoves.js"
 import type { DecideOne } from "./Outcome.js"
 import { recentCommandOf } from "./RecentCommands.js"
 import { checkCommand } from "./validate.js"
@@ -38,6 +39,8 @@ const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
   CreateTopic: createTopic,
   ConfigureTopic: configureTopic,
   PlaceTopic: placeTopic,
+  MovePartition: movePartition,
+  AdvanceMove: advanceMove,
   DeleteTopic: deleteTopic,
   PutUser: putUser,
   DeleteUser: deleteUser,

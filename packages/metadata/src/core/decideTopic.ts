@@ -1,7 +1,7 @@
 /**
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
-import { groupOf, usualCopiesOf } from "./Groups.js"
+import { groupOf } from "./Groups.js"
 import { firstEpochOf } from "./Placement.js"
 import {
   InvalidTopic,
@@ -27,6 +27,7 @@ import {
   type Placed,
   placeAsAssigned,
   placeOnReplicas,
+  replicasOnceAssigned,
   resized
 } from "./TopicReplicas.js"
 import { checkFilter, checkInt, checkText, checkTopicName, invalid } from "./validate.js"
@@ -119,13 +120,6 @@ const movedTo = (engine: string | undefined, topic: Topic) =>
           .slice(0, limits.formerEnginesMax)
       }
 
-/** Assigned partitions may get dedicated groups, which keep only the replicas that their topics name. So the topic keeps what it has now. */
-const replicasOnceAssigned = (image: Image, { engine }: Topic): number | undefined => {
-  const usual = usualCopiesOf(image) ?? 1
-  if (usual === 1) return undefined
-  return engine === "memory" ? 1 : usual
-}
-
 export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   const { tenant, name } = command
   const topic = topicOf(image, tenant, name)
@@ -184,7 +178,7 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeI
     movable.has(index) && isOnLostNode(image, topic, index) ? wish : (ownerOf(image, topic, index) ?? wish)
   )
   if (owners.every((owner, index) => owner === (topic.owners?.[index] ?? 0))) return done()
-  const { topicId, engine, formerEngines, createdAtMs, ...config } = topic
+  const { topicId, engine, formerEngines, createdAtMs, copies, epochOffsets, ...config } = topic
   return done({ _tag: "TopicConfigured", ...config, owners, ...defined({ leaderEpochs: epochsAfter(image, topic, owners) }) })
 }
 

@@ -35,6 +35,7 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
         break
       case "TopicCreated":
       case "TopicConfigured":
+      case "PartitionPlaced":
       case "TopicDeleted":
         touched.topics.add(nameKey(event.tenant, event.name))
         break

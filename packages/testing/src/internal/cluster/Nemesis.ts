@@ -5,10 +5,12 @@ import * as GroupControl from "@effectmq/cluster/GroupControl"
 import * as Effect from "effect/Effect"
 import type { Fault, FaultKind } from "../../Scenario.js"
 import { ClusterNode } from "./ClusterNode.js"
-import { addNode, command, removeNode } from "./operator.js"
+import { addNode, command, reassignFor, removeNode } from "./operator.js"
 import type { Run } from "./Run.js"
 
 const momentMsMax = 4_000
+/** So that the next faults meet it. */
+const reassignMs = 6_000
 
 export class Nemesis {
   private readonly troubled = new Map<ClusterNode, FaultKind>()
@@ -97,6 +99,8 @@ export class Nemesis {
       case "drain":
         this.drained.push(node.nodeId)
         return void command(run, GroupControl.drain(node.nodeId))
+      case "reassign":
+        return void reassignFor(run, reassignMs)
       case "balance": {
         const back = Effect.forEach(this.drained.splice(0), (nodeId) => Effect.ignore(GroupControl.drain(nodeId, false)))
         return void command(run, Effect.zipRight(back, GroupControl.balance(false)))

@@ -3,7 +3,10 @@
  */
 import * as GroupControl from "@effectmq/cluster/GroupControl"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
-import { groupsOf } from "@effectmq/metadata/core/Groups"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { isInternalTopic } from "@effectmq/metadata/core/Placement"
+import { availableNodesOf } from "@effectmq/metadata/core/TopicReplicas"
+import { groupOf, groupsOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -47,10 +50,35 @@ export const addNode = (run: Run, nodeId: number): Promise<void> =>
     })
   )
 
-/** Groups that some node does not see online with all their replicas in sync. */
+/** Moves partitions to other nodes, each with as many replicas as before. Some moves are changed or ended on their way. */
+export const reassignFor = async (run: Run, durationMs: number): Promise<void> => {
+  const { random, world } = run
+  const move = Effect.gen(function* () {
+    const image = (yield* Metadata).image()
+    const topics = [...image.topicsByName.values()].filter(({ name }) => !isInternalTopic(name))
+    const { name, owners = [], tenant, topicId } = random.pick(topics)
+    const partition = random.int(0, owners.length - 1)
+    const count = groupOf(image, owners[partition])?.copies ?? 0
+    const nodeIds = [...availableNodesOf(image)]
+    if (nodeIds.length < count) return
+    const replicas = Array.from({ length: count }, () => nodeIds.splice(random.int(0, nodeIds.length - 1), 1)[0] as number)
+    const asked = { _tag: "MovePartition", ...(yield* stamp), tenant, name, topicId, partition } as const
+    yield* (yield* Controller).submit(random.chance(0.9) ? { ...asked, replicas } : asked)
+  })
+  for (const untilMs = world.nowMs + durationMs; world.nowMs < untilMs && run.isWriting; await world.sleep(random.int(50, 900))) {
+    if (await command(run, move)) run.count("reassignments")
+  }
+}
+
+/** Moves of partitions, and groups that some node does not see online with all their replicas in sync. */
 export const unsettledGroups = (run: Run): ReadonlyArray<string> =>
   run.nodes.flatMap(({ problem, services }) => {
     if (services === undefined) return problem ?? []
     const image = Context.get(services, Metadata).image()
-    return groupsOf(image).flatMap((group) => (GroupControl.stateOf(image, group) === "online" ? [] : JSON.stringify(group)))
+    return [
+      ...[...image.topicsByName.values()].flatMap(({ copies, name }) =>
+        copies === undefined ? [] : `${name}: ${JSON.stringify(copies)}`
+      ),
+      ...groupsOf(image).flatMap((group) => (GroupControl.stateOf(image, group) === "online" ? [] : JSON.stringify(group)))
+    ]
   })

@@ -14,10 +14,13 @@ const momentByMessage: Readonly<Record<string, Moment>> = {
   synced: "synced",
   volatile: "handingOver",
   acks: "forwarded",
-  claim: "claimed"
+  claim: "claimed",
+  sealedAt: "sealed"
 }
 
-const beginsJson = [..."{["].map((character) => character.charCodeAt(0))
+/** A message in JSON, or an RPC in msgpack. */
+const firstBytes = [0x7b, 0x85]
+const named = /"is":"(\w+)"|tag.(claim)|"(sealedAt)"/
 
 export const watchMoments = (
   report: (moment: Moment, fromNodeId: number) => void
@@ -28,8 +31,8 @@ export const watchMoments = (
       const handler = acceptor(link)
       return {
         onFrame: (frame) => {
-          const start = beginsJson.includes(frame[0] ?? 0) ? String.fromCharCode(...frame.subarray(0, 48)) : ""
-          const moment = momentByMessage[/"is":"(\w+)"/.exec(start)?.[1] ?? ""]
+          const start = firstBytes.includes(frame[0] ?? 0) ? String.fromCharCode(...frame.subarray(0, 120)) : ""
+          const moment = momentByMessage[named.exec(start)?.slice(1).join("") ?? ""]
           handler.onFrame(frame)
           if (moment !== undefined) report(moment, link.peerNodeId)
         },
