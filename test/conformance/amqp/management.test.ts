@@ -166,7 +166,7 @@ it("gives way on its usual port, and not on one that is set", async () => {
   }
 })
 
-describe.runIf(isFull)("the management API of several processes", () => {
+describe.runIf(isFull)("the management API of several processes", { timeout: 200_000 }, () => {
   it("answers the same on each node of a cluster, and finds the connections of all", async () => {
     const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
     try {

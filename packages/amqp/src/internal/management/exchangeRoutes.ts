@@ -28,7 +28,7 @@ const pathOf = (request: ViewRequest) => `/amqp/exchanges/${escaped(request.part
 
 const PutBody = Schema.Struct({
   type: Schema.optionalWith(Schema.String, { default: () => "direct" }),
-  durable: flag(true),
+  durable: flag(false),
   auto_delete: flag(false),
   internal: flag(false),
   arguments: table
