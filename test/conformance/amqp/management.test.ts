@@ -174,7 +174,11 @@ describe.runIf(isFull)("the management API of several processes", { timeout: 200
         cluster.nodeIds.map(async (id) => managementClient(await managementPort(cluster.node(id))))
       )
       await obeyAll(clients)
-      const connections = await Promise.all(cluster.nodeIds.map((id) => connect(`amqp://127.0.0.1:${cluster.node(id).amqpPort}`)))
+      await clients[0]?.("PUT", "users/c", { password: "secret" })
+      for (const client of clients) expect((await client("GET", "users/c")).status).toBe(200)
+      const connections = await Promise.all(
+        cluster.nodeIds.map((id) => connect(`amqp://c:secret@127.0.0.1:${cluster.node(id).amqpPort}`))
+      )
       for (const connection of connections) connection.on("error", () => {})
       for (const [at, client] of clients.entries()) {
         expect((await client("GET", "nodes")).body).toMatchObject(clients.map(() => ({ running: true, mem_alarm: false })))
