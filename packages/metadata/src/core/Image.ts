@@ -67,11 +67,11 @@ export const emptyImage: Image = {
   groupsById: Table.empty(),
   tenantsById: Table.empty(),
   topicsByName: Table.empty(),
-  usersByName: Table.empty(),
+  usersByName: Table.perTenant(),
   aclRulesByTenant: Table.empty(),
   bansByKey: Table.empty(),
   amqpByKey: Table.empty(),
-  configsByKey: Table.empty(),
+  configsByKey: Table.perTenant(),
   definitions: DefinitionTable.empty,
   configByKey: Table.empty(),
   recentCommands: emptyRecentCommands

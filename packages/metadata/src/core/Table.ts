@@ -7,12 +7,32 @@ import * as HashMap from "effect/HashMap"
 import * as Option from "effect/Option"
 
 export class Table<V> implements Iterable<readonly [string, V]> {
-  private constructor(private readonly entriesByKey: HashMap.HashMap<string, V>) {}
+  private constructor(
+    private readonly entriesByKey: HashMap.HashMap<string, V>,
+    private readonly sizesByTenant?: Table<number>
+  ) {}
 
   private static readonly none: Table<never> = new Table(HashMap.empty<string, never>())
 
   static empty<V>(): Table<V> {
     return Table.none as Table<V>
+  }
+
+  /** For keys that begin with a tenant and a slash: it also counts each tenant's entries. */
+  static perTenant<V>(): Table<V> {
+    return new Table(HashMap.empty<string, V>(), Table.empty())
+  }
+
+  /** Of a table that `perTenant` began. */
+  sizeOf(tenant: string): number {
+    return this.sizesByTenant?.get(tenant) ?? 0
+  }
+
+  private counted(key: string, difference: number): Table<number> | undefined {
+    if (this.sizesByTenant === undefined || difference === 0) return this.sizesByTenant
+    const tenant = key.slice(0, key.indexOf("/"))
+    const size = this.sizeOf(tenant) + difference
+    return size === 0 ? this.sizesByTenant.delete(tenant) : this.sizesByTenant.set(tenant, size)
   }
 
   get size(): number {
@@ -28,11 +48,12 @@ export class Table<V> implements Iterable<readonly [string, V]> {
   }
 
   set(key: string, value: V): Table<V> {
-    return new Table(HashMap.set(this.entriesByKey, key, value))
+    const entries = HashMap.set(this.entriesByKey, key, value)
+    return new Table(entries, this.counted(key, HashMap.size(entries) - this.size))
   }
 
   delete(key: string): Table<V> {
-    return this.has(key) ? new Table(HashMap.remove(this.entriesByKey, key)) : this
+    return this.has(key) ? new Table(HashMap.remove(this.entriesByKey, key), this.counted(key, -1)) : this
   }
 
   /** In no order. */

@@ -5,6 +5,7 @@ import { LimitReached, UnknownTenant } from "@effectmq/schemas/errors/MetadataEr
 import { configsKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
+import { shareReached } from "./TenantShare.js"
 import { checkText } from "./validate.js"
 
 export const changeConfigs: DecideOne<"ChangeConfigs"> = (image, { kind, name, removed, tenant, values: given }) => {
@@ -19,9 +20,11 @@ export const changeConfigs: DecideOne<"ChangeConfigs"> = (image, { kind, name, r
   for (const key of removed) valuesByKey.delete(key)
   for (const { key, value } of given) valuesByKey.set(key, value)
   if (before === undefined && valuesByKey.size === 0) return done()
-  if (before === undefined && image.configsByKey.size >= limits.configsMax) {
-    return refuse(new LimitReached({ what: "groups with configs, and quotas", max: limits.configsMax }))
-  }
+  const full =
+    before === undefined
+      ? shareReached("groups with configs, and quotas", limits.configsMax, image.configsByKey, tenant)
+      : undefined
+  if (full !== undefined) return refuse(full)
   if (valuesByKey.size > limits.settingsPerTopicMax) {
     return refuse(new LimitReached({ what: "settings", max: limits.settingsPerTopicMax }))
   }

@@ -13,6 +13,7 @@ export const limits = {
   settingsPerTopicMax: 64,
   /** Engines that a topic was in before, and may still be moved from. */
   formerEnginesMax: 16,
+  /** Of one tenant, at most: see `TenantShare`. */
   usersMax: 100_000,
   aclRulesPerTenantMax: 10_000,
   bansMax: 100_000,
@@ -20,7 +21,7 @@ export const limits = {
   amqpDefinitionsMax: 200_000,
   /** Of the arguments of one of them, as text. */
   amqpArgumentsLengthMax: 65_536,
-  /** Kafka's groups that have configs, and quotas, of all tenants together. */
+  /** Kafka's groups that have configs, and quotas, of one tenant, at most: see `TenantShare`. */
   configsMax: 200_000,
   /** Of all kinds and tenants together, and the characters of their names and values. Each kind also has limits per tenant. */
   definitionsMax: 1_000_000,
