@@ -17,6 +17,7 @@
  * `npm run bench -- kafka` with the same options, the peers being effectmq and kafka: Kafka's perf tools, see kafka/main.mjs.
  * `npm run bench -- kafka-limit` with the same options: Kafka beside a bare server that takes the same requests, see kafka-limit/main.mjs.
  * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
+ * `npm run bench -- logins`: a fleet with device secrets or tokens beside an anonymous one, see logins.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
  *
  * Peers take turns within each run, so that a noisy moment hits all of them.
@@ -55,6 +56,7 @@ const others = {
   kafka: async () => (await import("./kafka/main.mjs")).benchKafka,
   guards: async () => (await import("./guards/main.mjs")).benchGuards,
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
+  logins: async () => (await import("./logins.mjs")).benchLogins,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
 }
@@ -81,7 +83,7 @@ const seconds = Number(options.seconds)
 const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
 if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
   say(
-    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
+    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|logins|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
   )
   if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
   process.exit(2)

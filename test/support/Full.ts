@@ -24,6 +24,7 @@ export const longest = [
   "test/chaos/roles.test.ts",
   "test/chaos/shareGroups.test.ts",
   "test/clients/hdfs.test.ts",
+  "test/clients/logins/cluster.test.ts",
   "test/clients/s3.test.ts",
   "test/conformance/amqp/large.test.ts",
   "test/conformance/kafka/copy.test.ts"

@@ -9,13 +9,19 @@ import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { ruleError } from "@effectmq/metadata/core/decideAccess"
 import { aclRulesOf, userOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { roles } from "@effectmq/schemas/metadata/Role"
+import { validityText } from "@effectmq/schemas/WeeklyHours"
+import { ValidityClock } from "@effectmq/security/core/ValidityClock"
+import { rolesOf } from "@effectmq/security/Roles"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
+import { noSuchRole } from "./RolesResource.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { ServedProtocols } from "./Protocol.js"
 import { connectedTo } from "./ConnectionsResource.js"
-import { judge, shutOutConnections, trialOf } from "./AclTrial.js"
+import { judge, type RuleTrial, shutOutConnections, trialOf } from "./AclTrial.js"
 import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
 
 /** Room between positions, so that a rule can be put between two. */
@@ -38,14 +44,20 @@ const show = (tenantId: string) =>
 const positionOf = (rules: ReadonlyArray<AclRule>, id: string | undefined, wished: number | undefined): number =>
   wished ?? rules.find((rule) => rule.id === id)?.position ?? (rules.at(-1)?.position ?? 0) + positionStep
 
-const wordsOf = ({ action, effect, who, ...target }: PutAclBody): string => {
-  const whom = [who.user, who.clientId, who.address].filter((each) => each !== undefined).join(", ")
-  return `${effect} ${action} ${aclTarget(target)}${whom === "" ? "" : ` for ${whom}`}`
+const wordsOf = ({ action, effect, validity, who, ...target }: PutAclBody): string => {
+  const whom = [who.user, who.clientId, who.address, who.role && `role ${who.role}`]
+    .filter((each) => each !== undefined)
+    .join(", ")
+  return `${effect} ${action} ${aclTarget(target)}${whom === "" ? "" : ` for ${whom}`}${validity === undefined ? "" : `, ${validityText(validity)}`}`
 }
 
 const putRule = (tenantId: string, id: string | undefined) =>
   Effect.gen(function* () {
     const wished = yield* body(PutAclBody)
+    const { role } = wished.who
+    if (role !== undefined && Definitions.get((yield* Metadata).image(), roles, tenantId, role) === undefined) {
+      return yield* Effect.fail(noSuchRole(tenantId, role))
+    }
     const controller = yield* Controller
     const stamped = yield* stamp
     const position = positionOf(aclRulesOf((yield* Metadata).image(), tenantId), id, wished.position)
@@ -91,7 +103,12 @@ const tryAction = Effect.gen(function* () {
   const image = (yield* Metadata).image()
   const user = asked.user === undefined ? undefined : userOf(image, tenantId, asked.user)
   const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
-  return ok(judge(asked, { rules, defaultEffect }, user, virtualHost))
+  const clock = new ValidityClock(Date.now())
+  const external = user === undefined ? { provider: "", groups: asked.groups ?? [], roles: asked.roles ?? [] } : undefined
+  const held = rolesOf(image, { tenant: tenantId, user: asked.user, external }, clock)
+  return ok(
+    judge(asked, { rules: rules.filter(({ validity }) => clock.holds(validity)), defaultEffect }, user, virtualHost, held)
+  )
 })
 
 const tryRule = Effect.gen(function* () {
@@ -103,7 +120,12 @@ const tryRule = Effect.gen(function* () {
   const refused = ruleError(image, rule)
   if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
   const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true
-  const trial = trialOf({ rules, defaultEffect }, rule, isSuperuser)
+  // The others count as they are now, and the tried rule as it will when it is in force.
+  const clock = new ValidityClock(Date.now())
+  const trial: RuleTrial = {
+    ...trialOf({ rules: rules.filter(({ validity }) => clock.holds(validity)), defaultEffect }, rule, isSuperuser),
+    rolesOf: ({ external, user }) => rolesOf(image, { tenant: tenantId, user, external }, clock)
+  }
   const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
   const connected = yield* connectedTo(tenantId)
   const ofSessions = [...(yield* ServedProtocols).values()].flatMap((one) => one.shutOut?.(tenantId, trial) ?? [])

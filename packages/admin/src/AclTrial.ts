@@ -65,12 +65,13 @@ export const judge = (
   asked: TryAclBody,
   { defaultEffect, rules }: RulesOfTenant,
   user: User | undefined,
-  virtualHost?: string
+  virtualHost?: string,
+  roles?: ReadonlyArray<string>
 ): AclVerdict => {
   const { address = thisMachine, clientId = asked.user ?? "client" } = asked
   const whom = { user: asked.user ?? null, clientId, address, userExists: user !== undefined }
   if (user?.superuser === true) return { allowed: true, by: "superuser", rule: null, ...whom }
-  const ofSubject = new AclRules(rules).of({ user: asked.user, clientId, address })
+  const ofSubject = new AclRules(rules).of({ user: asked.user, clientId, address, roles })
   const { allowed, rule } = verdictWithKey(asked, ofSubject, defaultEffect === "allow", {
     user: asked.user,
     clientId,
@@ -94,6 +95,7 @@ export interface RuleTrial {
   /** Where no rule applies. */
   readonly isAllowed: boolean
   readonly isSuperuser: (user: string) => boolean
+  readonly rolesOf?: (client: Pick<ConnectedClient, "user" | "external">) => ReadonlyArray<string>
 }
 
 export const trialOf = (
@@ -120,7 +122,7 @@ const connectionsPerTurn = 20
 /** Which connected clients would lose a right that they have recently used. */
 export const shutOutConnections = (
   connections: Iterable<{ readonly protocol: string; readonly client: ConnectedClient }>,
-  { after, before, isAllowed, isSuperuser }: RuleTrial,
+  { after, before, isAllowed, isSuperuser, rolesOf }: RuleTrial,
   virtualHost: string
 ): Effect.Effect<ShutOut> =>
   Effect.gen(function* () {
@@ -128,7 +130,8 @@ export const shutOutConnections = (
     yield* lookThrough(connections, connectionsPerTurn, ({ client, protocol }) => {
       const { clientId, user } = client
       if (user !== undefined && isSuperuser(user)) return true
-      const [had, has] = [before.of(client), after.of(client)]
+      const withRoles = { ...client, roles: rolesOf?.(client) }
+      const [had, has] = [before.of(withRoles), after.of(withRoles)]
       const subject = { clientId, user, virtualHost }
       const lost = [...(client.usedRights?.() ?? [])].filter(
         (used) => !allows(used, has, isAllowed, subject) && allows(used, had, isAllowed, subject)

@@ -31,12 +31,16 @@ import * as ConfigResource from "./ConfigResource.js"
 import * as ConnectionsResource from "./ConnectionsResource.js"
 import * as DelayedResource from "./DelayedResource.js"
 import * as EventsResource from "./EventsResource.js"
+import * as FleetResource from "./FleetResource.js"
 import * as HistoryResource from "./HistoryResource.js"
 import { serveView } from "./internal/serveView.js"
+import { acceptTokens } from "./internal/principalCallers.js"
+import * as LoginsResource from "./LoginsResource.js"
 import * as OpenApi from "./OpenApi.js"
 import * as OtherNodes from "./OtherNodes.js"
 import * as RetainedResource from "./RetainedResource.js"
 import { type Resources, ServedProtocols } from "./Protocol.js"
+import * as RolesResource from "./RolesResource.js"
 import { routes as ownRoutes, type Routes } from "./Routes.js"
 import * as SignInResource from "./SignInResource.js"
 import * as StatusResource from "./StatusResource.js"
@@ -58,6 +62,9 @@ const ownRouter = HttpRouter.concatAll(
   BackupResource.router,
   TenantsResource.router,
   UsersResource.router,
+  FleetResource.router,
+  LoginsResource.router,
+  RolesResource.router,
   AclResource.router,
   BansResource.router,
   TopicsResource.router,
@@ -158,6 +165,7 @@ const look =
 export const layer = Layer.scopedDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
+    if (server.gate !== undefined) yield* acceptTokens(server.gate)
     const resources = [...(yield* ServedProtocols).values()].flatMap((one) => one.resources ?? [])
     const served = withResources(resources)
     const whole = yield* WholeChanges.make

@@ -1,6 +1,7 @@
 /**
  * Who asks the admin API, and what they may do there. The guard says it to everything behind it.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { AdminRole } from "@effectmq/schemas/metadata/User"
 import * as Context from "effect/Context"
 
@@ -9,6 +10,8 @@ export interface AdminCallerService {
   readonly role: AdminRole | undefined
   /** undefined where the admin token, or this machine, speaks for them. */
   readonly user: string | undefined
+  /** Of a user whom an identity provider vouches for. */
+  readonly external?: ExternalIdentity | undefined
   /** Where the request came from. */
   readonly address?: string
   /** Looks again and again: what this node knows is good enough. */

@@ -1,5 +1,5 @@
 /**
- * Who may use `/api`: whoever brings `admin.token` as a bearer token, or the token of somebody who signed in; where there is no
+ * Who may use `/api`: whoever brings `admin.token` as a bearer token, the token of somebody who signed in, or one of an identity provider; where there is no
  * `admin.token`, programs on this machine too. A foreign web page is none: a request with a foreign `Host` (a name that was made to lead here)
  * or another `Origin` than this server is refused.
  */
@@ -11,9 +11,10 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { isLoopback } from "@effectmq/network/Loopback"
+import { isJwt } from "@effectmq/security/core/OAuthBearer"
 import { type AdminCallerService, administrator, nobody } from "./AdminCaller.js"
 import { AdminError } from "./AdminRequest.js"
-import { isSignInToken, type SignIns } from "./SignIns.js"
+import { isSignInToken, type SignedIn, type SignIns } from "./SignIns.js"
 import type { WrongGuesses } from "./WrongGuesses.js"
 
 export interface SignInOptions {
@@ -28,9 +29,18 @@ export interface Gate {
   readonly signIn: Live<SignInOptions>
   readonly signIns: SignIns
   readonly guesses: WrongGuesses
+  /** Set while the API is served, where an identity provider checks tokens. */
+  tokens?: ProviderTokens | undefined
+}
+
+export interface ProviderTokens {
+  callerOf(token: string, address: string): Effect.Effect<AdminCallerService, AdminError>
+  /** Of a caller that `callerOf` gave. */
+  loginOf(caller: AdminCallerService): SignedIn | undefined
 }
 
 export const signInPath = "/api/v1/sign-in"
+export const signOnPath = `${signInPath}/oidc`
 
 const digest = (text: string): Buffer => createHash("sha256").update(text).digest()
 
@@ -41,6 +51,12 @@ const hostName = (header: string): string =>
 
 const forbidden = (message: string) => new AdminError({ status: 403, error: "Forbidden", message })
 export const unauthorized = (message: string) => new AdminError({ status: 401, error: "Unauthorized", message })
+
+export const noRole = new AdminError({
+  status: 403,
+  error: "NoRole",
+  message: "this user has no role in the admin API: an administrator gives one with effectmq user role, or effectmq role grant"
+})
 
 type Request = HttpServerRequest.HttpServerRequest
 
@@ -68,15 +84,31 @@ export const tooManyGuesses = (waitMs: number) =>
     message: `too many wrong guesses from this address: try again in ${Math.ceil(waitMs / 1000)} seconds`
   })
 
-const byToken = (request: Request, given: string, { guesses, token }: Gate): Effect.Effect<AdminCallerService, AdminError> => {
+const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<AdminCallerService, AdminError> => {
+  const { guesses, token } = gate
+  const tokens = isPrivate(request, gate) ? gate.tokens : undefined
   // After a restart every open page brings its old token. That is no guess at an admin token of another form.
   if (isSignInToken(given) && !isSignInToken(token ?? ""))
     return Effect.fail(unauthorized("the sign-in has ended: sign in again"))
   const address = addressOf(request)
+  // A signature cannot be guessed, and expired tokens must not shut out others behind the same address.
+  if (tokens !== undefined && isJwt(given) && !isJwt(token ?? "")) return tokens.callerOf(given, address)
   const waitMs = guesses.waitMs(address, Date.now())
   if (waitMs > 0) return Effect.fail(tooManyGuesses(waitMs))
   if (token !== undefined && sameText(given, token)) return Effect.succeed(administrator)
   guesses.add(address, given, Date.now())
+  if (tokens !== undefined) {
+    const right = Effect.sync(() => guesses.takeBack(address, given))
+    // While the provider is down the guess stays counted: it was compared with the admin token.
+    return Effect.tapBoth(tokens.callerOf(given, address), {
+      onSuccess: () => right,
+      onFailure: (error) => (error === noRole ? right : Effect.void)
+    })
+  }
+  if (gate.tokens !== undefined)
+    return Effect.fail(
+      unauthorized("that is not the admin token, and other tokens need TLS from other machines (admin.tls.certFile)")
+    )
   return Effect.fail(unauthorized("a bearer token is needed: see admin.token, or sign in again"))
 }
 
@@ -100,7 +132,7 @@ const byMachine = (request: Request, gate: Gate): Effect.Effect<AdminCallerServi
 
 export const guard = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Request> =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
-    if (request.method === "POST" && request.url === signInPath) {
+    if ((request.method === "POST" && request.url === signInPath) || request.url === signOnPath) {
       if (isForeignPage(request)) return Effect.fail(forbidden("people sign in on the broker's own page only"))
       return isPrivate(request, gate)
         ? Effect.succeed(nobody)
@@ -111,5 +143,6 @@ export const guard = (gate: Gate): Effect.Effect<AdminCallerService, AdminError,
     const given = bearerOf(request)
     const signedIn = given === undefined ? undefined : gate.signIns.find(given, Date.now())
     if (signedIn !== undefined) return Effect.succeed(signedIn)
-    return given !== undefined && gate.token !== undefined ? byToken(request, given, gate) : byMachine(request, gate)
+    const isChecked = given !== undefined && (gate.token !== undefined || (gate.tokens !== undefined && !isSignInToken(given)))
+    return isChecked ? byToken(request, given, gate) : byMachine(request, gate)
   })

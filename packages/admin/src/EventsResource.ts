@@ -26,6 +26,8 @@ export const stillIn = Effect.gen(function* () {
   const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
   const { gate } = yield* AdminServer
   const caller = yield* AdminCaller
+  const byToken = gate?.tokens?.loginOf(caller)
+  if (byToken !== undefined) return () => byToken.caller()?.role === caller.role
   const isSignedIn = () => bearer !== undefined && gate?.signIns.find(bearer, Date.now())?.role === caller.role
   return isSignedIn() ? isSignedIn : () => true
 })

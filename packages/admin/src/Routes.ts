@@ -13,7 +13,9 @@ import * as Cluster from "@effectmq/schemas/admin/Cluster"
 import * as Config from "@effectmq/schemas/admin/Config"
 import { ConnectionList } from "@effectmq/schemas/admin/Connections"
 import * as History from "@effectmq/schemas/admin/History"
+import * as Logins from "@effectmq/schemas/admin/Logins"
 import * as Messages from "@effectmq/schemas/admin/Messages"
+import * as Roles from "@effectmq/schemas/admin/Roles"
 import * as Sessions from "@effectmq/schemas/admin/Sessions"
 import * as SignIn from "@effectmq/schemas/admin/SignIn"
 import * as Status from "@effectmq/schemas/admin/Status"
@@ -23,6 +25,7 @@ import * as Topics from "@effectmq/schemas/admin/Topics"
 import * as Users from "@effectmq/schemas/admin/Users"
 import { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { Ban } from "@effectmq/schemas/metadata/Ban"
+import { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AdminRole } from "@effectmq/schemas/metadata/User"
 import * as Schema from "effect/Schema"
@@ -61,6 +64,8 @@ export const routes: Routes = {
   "POST /sign-in": anybody("Signs somebody in; answers a bearer token", { body: SignIn.SignInBody, answer: SignIn.SignedIn }),
   "GET /sign-in": viewer("Who asks, and what they may do", { answer: SignIn.Caller }),
   "DELETE /sign-in": viewer("Signs out: the token that is brought ends"),
+  "GET /sign-in/oidc": anybody("Whether people can sign in at an identity provider", { answer: SignIn.SignOnOffer }),
+  "POST /sign-in/oidc": anybody("Begins such a sign-in", { body: SignIn.BeginSignOnBody, answer: SignIn.SignOnBegun }),
   "GET /openapi.json": viewer("This description", { answer: Schema.Unknown }),
 
   "GET /events": viewer("Answers of other paths as server-sent events, again whenever they have changed", {
@@ -130,6 +135,24 @@ export const routes: Routes = {
     body: Users.ImportUsersBody,
     answer: Users.UserImportReport
   }),
+  "POST /devices": administrator("Adds users with generated secrets", {
+    query,
+    body: Users.AddDevicesBody,
+    answer: Users.DeviceReport
+  }),
+  "GET /password-policy": viewer("How the tenant's passwords are hashed", { query, answer: PasswordPolicy }),
+  "PUT /password-policy": administrator("Sets that", { query, body: PasswordPolicy, answer: PasswordPolicy }),
+  "POST /auth/try": administrator("Explains a login step by step", {
+    query,
+    body: Logins.TryLoginBody,
+    answer: Logins.LoginTrial
+  }),
+  "GET /roles": viewer("Roles", { query, answer: Roles.RoleList }),
+  "GET /roles/:name": viewer("One role with all its grants", { query, answer: Roles.RoleSummary }),
+  "PUT /roles/:name": administrator("Creates or changes a role", { query, body: Roles.PutRoleBody, answer: Roles.RoleSummary }),
+  "DELETE /roles/:name": administrator("Deletes a role without rules, and its grants", { query }),
+  "PUT /roles/:name/grants/:kind/:grantee": administrator("Grants it to a user or group", { query, body: Roles.PutGrantBody }),
+  "DELETE /roles/:name/grants/:kind/:grantee": administrator("Revokes it", { query }),
   "GET /acl": viewer("The rules in their order, and the default", { query, answer: Acl.AclView }),
   "POST /acl/rules": administrator("Adds a rule", { query, body: Acl.PutAclBody, answer: AclRule }),
   "PUT /acl/rules/:id": administrator("Puts a rule in the place of another", { query, body: Acl.PutAclBody, answer: AclRule }),

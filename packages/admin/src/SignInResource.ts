@@ -1,51 +1,65 @@
 /**
- * `/sign-in`: a token of their own for people, in place of the admin token or their password.
+ * `/sign-in`: a token of their own for people, in place of the admin token, their password, or a sign-on at an identity provider.
  */
-import { type Caller, SignInBody, type SignedIn } from "@effectmq/schemas/admin/SignIn"
+import { BeginSignOnBody, type Caller, SignInBody, type SignedIn, type SignOnAnswer } from "@effectmq/schemas/admin/SignIn"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { userOf } from "@effectmq/metadata/core/Image"
-import { Metadata } from "@effectmq/metadata/Metadata"
-import { Authenticator } from "@effectmq/security/Authenticator"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
-import { AdminCaller, type AdminCallerService, administrator } from "./AdminCaller.js"
-import { addressOf, bearerOf, sameText, tooManyGuesses, unauthorized } from "./AdminGuard.js"
-import { AdminError, audited, body, done, notFound, ok } from "./AdminRequest.js"
+import { AdminCaller, administrator } from "./AdminCaller.js"
+import { addressOf, bearerOf, noRole, sameText, tooManyGuesses, unauthorized } from "./AdminGuard.js"
+import { audited, badRequest, body, done, notFound, ok } from "./AdminRequest.js"
 import { AdminServer } from "./AdminServer.js"
+import { adminCredentials, principalCallers, refusalOf } from "./internal/principalCallers.js"
 
 const gate = Effect.flatMap(AdminServer, ({ gate }) =>
   gate === undefined ? Effect.fail(notFound("nobody signs in here")) : Effect.succeed(gate)
 )
 
-/** Who the user is from now on, for as long as their login and their role hold. Bans do not count: operators set them. */
-const userWith = (user: string, password: string, address: string) =>
+const byPassword = (user: string, password: string, address: string) =>
   Effect.gen(function* () {
-    const authenticator = Option.getOrUndefined(yield* Effect.serviceOption(Authenticator))
+    const { authenticator, signedIn } = yield* principalCallers
     const refused = unauthorized("unknown user or wrong password")
     if (authenticator === undefined) return yield* Effect.fail(refused)
-    const credentials = {
-      tenant: defaultTenant,
-      clientId: "admin API",
-      username: user,
-      password: Buffer.from(password),
-      certificateCommonName: undefined,
-      address
-    }
-    const principal = yield* Effect.mapError(authenticator.authenticate(credentials), (error) =>
-      error.reason === "unavailable" ? new AdminError({ status: 503, error: "Busy", message: error.message }) : refused
+    const principal = yield* Effect.mapError(authenticator.authenticate(adminCredentials(address, user, password)), (error) =>
+      error.reason === "unavailable" ? refusalOf(error) : refused
     )
-    // Where there are no users, nobody looks at the password.
-    if (principal.user !== user || principal.tenant !== defaultTenant) return yield* Effect.fail(refused)
-    const metadata = yield* Metadata
-    return (): AdminCallerService | undefined => {
-      const hasEnded =
-        authenticator.holds?.(principal) === false || Date.now() >= (principal.expiresAtMs ?? Number.POSITIVE_INFINITY)
-      const role = hasEnded ? undefined : userOf(metadata.image(), defaultTenant, user)?.role
-      return role && { role, user }
-    }
+    // Where there are no users, nobody looks at the password. A provider spells the name its own way.
+    const isUser = principal.external !== undefined || (principal.user === user && principal.tenant === defaultTenant)
+    return isUser ? signedIn(principal) : yield* Effect.fail(refused)
   })
+
+const signOn = Effect.flatMap(principalCallers, ({ authenticator, signedIn }) =>
+  authenticator?.signOn === undefined
+    ? Effect.fail(notFound("single sign-on is not configured: see auth.token.dashboard.clientId"))
+    : Effect.succeed({ flow: authenticator.signOn, signedIn })
+)
+
+/** The provider sends the code there, so it must be the page of the broker that is asked. */
+const ownPage = (redirectUri: string) =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
+    [`http://${headers["host"]}/`, `https://${headers["host"]}/`].includes(redirectUri)
+      ? Effect.succeed(redirectUri)
+      : Effect.fail(badRequest("redirectUri: expected the address of the dashboard"))
+  )
+
+const byCode = (answer: SignOnAnswer, address: string) =>
+  Effect.gen(function* () {
+    const { flow, signedIn } = yield* signOn
+    yield* ownPage(answer.redirectUri)
+    return signedIn(yield* Effect.mapError(flow.finish({ ...answer, credentials: adminCredentials(address) }), refusalOf))
+  })
+
+const isSignOnOffered = Effect.map(principalCallers, ({ authenticator }) =>
+  ok({ isOffered: authenticator?.signOn !== undefined })
+)
+
+const beginSignOn = Effect.gen(function* () {
+  const redirectUri = yield* ownPage((yield* body(BeginSignOnBody)).redirectUri)
+  const { flow } = yield* signOn
+  const begun = Effect.tapError(flow.begin(redirectUri), ({ detail }) => Effect.logWarning("single sign-on cannot begin", detail))
+  return ok(yield* Effect.mapError(begun, refusalOf))
+})
 
 const signIn = Effect.gen(function* () {
   const { guesses, signIn: options, signIns, token: adminToken } = yield* gate
@@ -53,34 +67,34 @@ const signIn = Effect.gen(function* () {
   const address = addressOf(yield* HttpServerRequest.HttpServerRequest)
   const waitMs = guesses.waitMs(address, Date.now())
   if (waitMs > 0) return yield* Effect.fail(tooManyGuesses(waitMs))
-  const guess = "token" in given ? given.token : `${given.user}\n${given.password}`
+  const guess = "token" in given ? given.token : "code" in given ? given.code : `${given.user}\n${given.password}`
   guesses.add(address, guess, Date.now())
   const right = Effect.sync(() => guesses.takeBack(address, guess))
-  const callerOf =
-    "user" in given
-      ? yield* Effect.tapError(userWith(given.user, given.password, address), ({ status }) =>
-          status === 503 ? right : Effect.void
-        )
-      : adminToken !== undefined && sameText(given.token, adminToken)
-        ? () => administrator
+  const login =
+    "token" in given
+      ? adminToken !== undefined && sameText(given.token, adminToken)
+        ? { caller: () => administrator, endsAtMs: Number.POSITIVE_INFINITY }
         : yield* Effect.fail(unauthorized("that is not the admin token"))
+      : yield* Effect.tapError(
+          "code" in given ? byCode(given, address) : byPassword(given.user, given.password, address),
+          ({ status }) => (status === 503 ? right : Effect.void)
+        )
   yield* right
-  const caller = callerOf()
-  if (caller?.role === undefined) {
-    const message = "this user has no role in the admin API: an administrator gives one with effectmq user role"
-    return yield* Effect.fail(new AdminError({ status: 403, error: "NoRole", message }))
-  }
-  const endsAtMs = Date.now() + options.current.sessionMinutes * 60_000
-  const token = signIns.open({ caller: callerOf, endsAtMs })
+  const caller = login.caller()
+  if (caller?.role === undefined) return yield* Effect.fail(noRole)
+  const endsAtMs = Math.min(login.endsAtMs, Date.now() + options.current.sessionMinutes * 60_000)
+  const token = signIns.open({ caller: login.caller, endsAtMs })
   yield* audited(defaultTenant, "sign-in", caller.user ?? "with the admin token")
   const answer: SignedIn = { role: caller.role, user: caller.user ?? null, endsAtMs, token }
   return ok(answer)
 })
 
 const whoAsks = Effect.gen(function* () {
-  const { role = "viewer", user = null } = yield* AdminCaller
+  const caller = yield* AdminCaller
+  const { role = "viewer", user = null } = caller
   const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
-  const signedIn = bearer === undefined ? undefined : (yield* gate).signIns.find(bearer, Date.now())
+  const signedIn =
+    bearer === undefined ? undefined : ((yield* gate).tokens?.loginOf(caller) ?? (yield* gate).signIns.find(bearer, Date.now()))
   const answer: Caller = { role, user, endsAtMs: signedIn?.endsAtMs ?? null }
   return ok(answer)
 })
@@ -94,5 +108,7 @@ const signOut = Effect.gen(function* () {
 export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/sign-in", whoAsks),
   HttpRouter.post("/sign-in", signIn),
-  HttpRouter.del("/sign-in", signOut)
+  HttpRouter.del("/sign-in", signOut),
+  HttpRouter.get("/sign-in/oidc", isSignOnOffered),
+  HttpRouter.post("/sign-in/oidc", beginSignOn)
 )

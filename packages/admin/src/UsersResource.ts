@@ -3,14 +3,17 @@
  */
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
 import { ImportUsersBody, PutUserBody } from "@effectmq/schemas/admin/Users"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import { quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { configsKey, type Image, isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { parsePasswordFile } from "@effectmq/security/core/MosquittoHash"
 import { PasswordHash, type Secrets } from "@effectmq/security/PasswordHash"
+import { passwordsOf } from "@effectmq/security/TenantPasswords"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as Effect from "effect/Effect"
@@ -43,6 +46,7 @@ const summaryOf = (image: Image, user: User): UserSummary => ({
   name: user.name,
   superuser: user.superuser,
   hasPassword: user.passwordHash !== undefined,
+  ...(isDeviceHash(user.passwordHash) ? { isDevice: true } : {}),
   hasScram: (user.scram ?? user.scram512) !== undefined,
   ...(user.role === undefined ? {} : { role: user.role }),
   ...quotaOf(image, user),
@@ -60,9 +64,13 @@ const show = (tenantId: string, name: string) =>
 const isKnown = (name: string) => new AdminError({ status: 412, error: "UserExists", message: `user ${name} is known already` })
 
 /** What of a user comes from its password. */
-export const secretsOf = (password: string, withScram: boolean): Effect.Effect<Secrets, AdminError, PasswordHash | Metadata> =>
+export const secretsOf = (
+  password: string,
+  withScram: boolean,
+  tenantId: string = defaultTenant
+): Effect.Effect<Secrets, AdminError, PasswordHash | Metadata> =>
   Effect.gen(function* () {
-    const hashing = yield* PasswordHash
+    const hashing = passwordsOf(yield* PasswordHash, (yield* Metadata).image(), tenantId)
     const bytes = Buffer.from(password, "utf8")
     const passwordHash = yield* hashing.hash(bytes)
     if (!withScram) return { passwordHash }
@@ -114,7 +122,7 @@ const putUser = Effect.gen(function* () {
   }
   // Who had no keys gets none with a new password either.
   const withScram = scram ?? (before?.passwordHash === undefined || before.scram !== undefined)
-  const made = password === undefined ? undefined : yield* secretsOf(password, withScram)
+  const made = password === undefined ? undefined : yield* secretsOf(password, withScram, tenantId)
   const put = Effect.gen(function* () {
     // Others may have changed it since.
     const known = find()

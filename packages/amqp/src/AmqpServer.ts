@@ -209,6 +209,7 @@ const make = (given: AmqpServerOptions) =>
           id: output.id,
           clientId,
           user: username,
+          external: opened.principal?.().external,
           address: output.remoteAddress,
           sinceMs,
           end,

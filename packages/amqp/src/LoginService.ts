@@ -46,6 +46,8 @@ const againMs = 100
 
 const refusalOf = ({ username = "" }: LoginRequest, host: string) => `access to vhost '${host}' refused for user '${username}'`
 
+const listenerOf = ({ transport }: LoginRequest): string => (transport === undefined ? "amqp" : `amqp.${transport}`)
+
 export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) => {
   const run = Runtime.runFork(runtime)
   const login = new Login(parts)
@@ -53,22 +55,32 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
   const authenticate = (tenant: string, request: LoginRequest): Effect.Effect<Option.Option<Principal>> => {
     const { address, certificateCommonName, clientId, password, username } = request
     const hasUser = certificateCommonName !== undefined && parts.definitions.tenantsOfUser(certificateCommonName).includes(tenant)
-    const credentials = { tenant: parts.defaultTenant(), clientId, username, password, certificateCommonName, address }
+    const credentials = {
+      tenant: parts.defaultTenant(),
+      clientId,
+      username,
+      password,
+      certificateCommonName,
+      address,
+      listener: listenerOf(request)
+    }
     return Effect.option(login.authenticate(credentials, { tenant, hasUser }))
   }
 
   const updateSecret = (client: ClientLogin, request: LoginRequest, password: Buffer): Effect.Effect<boolean> =>
-    Effect.gen(function* () {
-      const { tenant } = client.subject.principal
-      const principal = yield* authenticate(tenant, { ...request, password, certificateCommonName: undefined })
-      if (Option.isSome(principal) && client.renew(principal.value) === undefined) return true
-      noteRefused(tenant, request, "the new secret was refused")
-      return false
+    Effect.match(login.renewWith(client, password, listenerOf(request)), {
+      onSuccess: () => true,
+      onFailure: ({ message }) => {
+        noteRefused(client.subject.principal.tenant, request, `the new secret was refused: ${message}`)
+        return false
+      }
     })
 
   /** Who the client is in the first tenant that knows it. */
   const find = (request: LoginRequest, known: ReadonlyArray<string>): Effect.Effect<Option.Option<Principal>> => {
-    const tenants = known.length === 0 ? [parts.defaultTenant()] : known
+    // A user of some tenant must not hide the one of that name whom an identity provider knows.
+    const hasProviders = (parts.authenticator.providersOf?.(listenerOf(request)).length ?? 0) > 0
+    const tenants = known.length === 0 || hasProviders ? new Set([...known, parts.defaultTenant()]) : known
     return Effect.reduce(tenants, Option.none<Principal>(), (found, tenant) =>
       Option.isSome(found) ? Effect.succeed(found) : authenticate(tenant, request)
     )
@@ -117,11 +129,18 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
           refused: client.reason === "quota-exceeded" ? `${refused}: connection limit (${connectionsMax}) is reached` : refused
         }
       }
+      const binder = () => {
+        const { external, superuser, user } = client.subject.principal
+        return superuser || parts.authenticator.open() ? undefined : binderOf(user, request.clientId, external)
+      }
       return {
         host,
+        principal: () => client.subject.principal,
         rights: nameRights(client.permissions, (topic) => host.rewritten(topic)),
         tenant,
-        binder: principal.superuser || parts.authenticator.open() ? undefined : binderOf(principal.user, request.clientId),
+        get binder() {
+          return binder()
+        },
         rate: client.rate,
         usedRights: client.usedRights,
         updateSecret: (secret: Buffer, done: (isAccepted: boolean) => void) =>
@@ -151,7 +170,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
 
   return {
     onChange: login.onChange,
-    relayed: ({ clientId, principal }: RelayedClient, address: string): LoggedIn => ({
+    relayed: ({ clientId, principal }: RelayedClient, address: string, transport?: string): LoggedIn => ({
       open: (name, opened, onExpired) => {
         const request = {
           username: principal.user,
@@ -159,7 +178,8 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
           mechanism: "",
           certificateCommonName: undefined,
           address,
-          clientId
+          clientId,
+          transport
         }
         run(Effect.map(open(request, login.adopt(principal), name, onExpired), opened))
       }

@@ -30,6 +30,8 @@ export interface LoginService {
   plain(session: Session): Effect.Effect<void, LoginRefused>
   password(session: Session, username: string, password: Uint8Array): Effect.Effect<void, LoginRefused>
   exchange(session: Session, mechanism: string, username: string | undefined): Effect.Effect<LoginExchange, LoginRefused>
+  /** Whether its listener offers OAUTHBEARER. */
+  takesTokens?(session: Session): boolean
   /** Ends an exchange. A client may log in again on the same connection [KIP-368], as the same user. */
   admit(session: Session, principal: Principal): Effect.Effect<void, LoginRefused>
   /** Remembers a refusal for the admin API. */
@@ -89,7 +91,16 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
         const { address, principal } = subject
         if (principal.tenant !== tenant) continue
         const end = () => connection.close("closed-by-broker")
-        yield { id: connection.id, clientId, user: principal.user, address, sinceMs, end, usedRights }
+        yield {
+          id: connection.id,
+          clientId,
+          user: principal.user,
+          external: principal.external,
+          address,
+          sinceMs,
+          end,
+          usedRights
+        }
       }
     }
 
@@ -99,7 +110,8 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
       username,
       password,
       certificateCommonName: password === undefined ? connection.peerCertificate?.commonName : undefined,
-      address: connection.remoteAddress
+      address: connection.remoteAddress,
+      listener: `kafka.${connection.transport}`
     })
 
     const refused: LoginService["refused"] = ({ clientId, connection }, { message, tenant = broker.options.current.tenant }) =>
@@ -155,6 +167,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
       plain: (session) => Effect.tapError(authenticate(session), (why) => refused(session, why)),
       password: authenticate,
       exchange: (session, mechanism, username) => login.exchange(mechanism, credentialsOf(session, username)),
+      takesTokens: ({ connection }) => login.takesTokens(`kafka.${connection.transport}`),
       admit,
       refused,
       clients,

@@ -1,9 +1,10 @@
 /**
  * SASL: how clients show who they are, with the users that MQTT has. PLAIN sends the password, so it belongs on a TLS listener; SCRAM
- * does not.
+ * does not. OAUTHBEARER is offered where tokens are configured.
  */
 import { AuthenticationFailed } from "@effectmq/security/Authenticator"
 import type { LoginRefused } from "@effectmq/security/Login"
+import { bearerMethod } from "@effectmq/security/core/OAuthBearer"
 import { parsePlain } from "@effectmq/security/core/SaslPlain"
 import { parseClientFirst } from "@effectmq/security/core/Scram"
 import * as Context from "effect/Context"
@@ -14,12 +15,11 @@ import type { Session } from "./Session.js"
 
 export const mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] as const
 
-export const isMechanism = (name: string): name is (typeof mechanisms)[number] =>
-  (mechanisms as ReadonlyArray<string>).includes(name)
-
 export interface SaslService {
   /** The next token of the client, after SaslHandshake; answers with the broker's. The session is the client's once it is let in. */
   step(session: Session, token: Uint8Array): Effect.Effect<Uint8Array, AuthenticationFailed | LoginRefused>
+  /** Those that the session's listener offers. Absent: `mechanisms`. */
+  mechanismsOf?(session: Session): ReadonlyArray<string>
 }
 
 export class Sasl extends Context.Tag("@effectmq/kafka/Sasl")<Sasl, SaslService>() {}
@@ -48,21 +48,22 @@ export const layer: Layer.Layer<Sasl, never, Login> = Layer.effect(
         return nothing
       })
 
-    const scram = (session: Session, mechanism: string, token: Uint8Array) =>
+    const exchange = (session: Session, mechanism: string, token: Uint8Array) =>
       Effect.gen(function* () {
         const { sasl } = session
         if (sasl === undefined) return nothing
-        sasl.exchange ??= yield* login.exchange(session, mechanism, userOfScram(token))
+        sasl.exchange ??= yield* login.exchange(session, mechanism, mechanism === bearerMethod ? undefined : userOfScram(token))
         const { data, principal } = yield* sasl.exchange.step(token)
         if (principal !== undefined) yield* login.admit(session, principal)
         return data ?? nothing
       })
 
     return {
+      mechanismsOf: (session) => (login.takesTokens?.(session) === true ? [...mechanisms, bearerMethod] : mechanisms),
       step: (session, token) => {
         const mechanism = session.sasl?.mechanism ?? ""
         const answer: ReturnType<SaslService["step"]> =
-          mechanism === "PLAIN" ? plain(session, token) : scram(session, mechanism, token)
+          mechanism === "PLAIN" ? plain(session, token) : exchange(session, mechanism, token)
         return Effect.tapError(answer, (why) => login.refused(session, why))
       }
     }

@@ -8,6 +8,7 @@
  *   QoS 2 those who are connected get it only once its removal is durable.
  * - No id is given twice, whatever the clock does: it names the place in the shard at which this process began.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import * as Effect from "effect/Effect"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -33,6 +34,7 @@ export interface DelayedLimits {
 export interface Scheduling {
   /** undefined: nobody in particular. */
   readonly user: string | undefined
+  readonly external?: ExternalIdentity | undefined
   readonly receivedAtMs: number
 }
 
@@ -167,7 +169,8 @@ export class Delayed {
     acknowledger: Acknowledger | undefined,
     token: number,
     user?: string,
-    succeeds?: string
+    succeeds?: string,
+    external?: ExternalIdentity
   ): string | undefined {
     const { bytesMax, countMax } = this.limits
     const isFull = this.entriesById.size >= countMax || this.sizeBytes + message.sizeBytes > bytesMax
@@ -188,7 +191,7 @@ export class Delayed {
       message.publisher,
       id
     )
-    const entry = { id, dueMs, message: kept, scheduling: { user, receivedAtMs: message.publishedAtMs } }
+    const entry = { id, dueMs, message: kept, scheduling: { user, external, receivedAtMs: message.publishedAtMs } }
     if (!this.entriesById.has(id)) this.queue.push(dueMs, id)
     this.remember(entry)
     const done = (error: StorageError | undefined) => {
@@ -321,7 +324,8 @@ const headersOf = ({ scheduling }: DelayedEntry): ReadonlyArray<RecordHeader> =>
     ? []
     : [
         { name: headerName.user, value: scheduling.user ?? "" },
-        { name: headerName.received, value: String(scheduling.receivedAtMs) }
+        { name: headerName.received, value: String(scheduling.receivedAtMs) },
+        ...(scheduling.external === undefined ? [] : [{ name: headerName.external, value: JSON.stringify(scheduling.external) }])
       ]
 
 /** By offset. */
@@ -330,12 +334,14 @@ const readScheduling = (batch: Uint8Array): ReadonlyMap<number, Scheduling> => {
   const cursor = new RecordCursor(batch)
   while (cursor.next()) {
     let user: string | undefined
+    let external: ExternalIdentity | undefined
     let receivedAtMs: number | undefined
     for (const { name, value } of cursor.headers()) {
       if (name === headerName.user) user = value?.toString("utf8") || undefined
+      else if (name === headerName.external && value) external = JSON.parse(value.toString("utf8"))
       else if (name === headerName.received) receivedAtMs = Number(value?.toString("latin1"))
     }
-    if (receivedAtMs !== undefined) found.set(cursor.offset, { user, receivedAtMs })
+    if (receivedAtMs !== undefined) found.set(cursor.offset, { user, external, receivedAtMs })
   }
   return found
 }

@@ -1,6 +1,7 @@
 /**
  * What the space of a tenant, and the protocols on it, know of other nodes.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { PeerMatches } from "./core/RouteTable.js"
 import type { Message } from "./Message.js"
 import type { Acknowledger } from "./Publish.js"
@@ -13,6 +14,7 @@ export interface KeptWill {
   readonly delaySeconds: number
   /** Whose it is. */
   readonly user?: string | undefined
+  readonly external?: ExternalIdentity | undefined
 }
 
 /** The tenant's subscribers on other nodes. */

@@ -52,12 +52,6 @@ describe("the image holds so many and no more:", () => {
     ],
     ["topics", limits.topicsMax, (size) => ({ ...begun, topicsByName: filled(size) }), topic(1)],
     [
-      "users",
-      limits.usersMax,
-      (size) => ({ ...begun, usersByName: filled(size) }),
-      command("PutUser", { tenant, name: "ann", superuser: false })
-    ],
-    [
       "rules in a tenant",
       limits.aclRulesPerTenantMax,
       (size) => ({
@@ -77,6 +71,34 @@ describe("the image holds so many and no more:", () => {
   it.each(cases)("%s, %d", (what, max, imageOf, wish) => {
     expect(outcome(imageOf(max - 1), wish)).toBe("taken")
     expect(outcome(imageOf(max), wish)).toMatchObject({ _tag: "LimitReached", what, max })
+  })
+})
+
+describe("no tenant holds more than is still free:", () => {
+  const withCounts = <V>(sizes: Readonly<Record<string, number>>): Table<V> =>
+    Object.create(Table.perTenant<V>(), {
+      size: { value: Object.values(sizes).reduce((sum, size) => sum + size) },
+      sizeOf: { value: (name: string) => sizes[name] ?? 0 }
+    })
+  const configs = command("ChangeConfigs", { tenant, kind: "group", name: "g", values: [{ key: "k", value: "v" }], removed: [] })
+
+  it.each([
+    ["usersByName", limits.usersMax, command("PutUser", { tenant, name: "ann", superuser: false })],
+    ["configsByKey", limits.configsMax, configs]
+  ] as const)("%s", (table, max, wish) => {
+    const beside = (own: number, others: number) => outcome({ ...begun, [table]: withCounts({ [tenant]: own, others }) }, wish)
+    expect([beside(max - 1, 0), beside(0, max), beside(max / 2 - 1, max)]).toEqual(["taken", "taken", "taken"])
+    expect([beside(max, 0), beside(max / 2, max)]).toMatchObject([
+      { _tag: "LimitReached", max },
+      { _tag: "LimitReached", max: max / 2 }
+    ])
+  })
+
+  it("these tables count each tenant's entries", () => {
+    for (const empty of [emptyImage.usersByName, emptyImage.configsByKey] as ReadonlyArray<Table<unknown>>) {
+      const table = empty.set("a/1", 1).set("a/1", 2).set("a/2/x", 1).set("b/1", 1).delete("b/1").delete("a/3")
+      expect([table.sizeOf("a"), table.sizeOf("b")]).toEqual([2, 0])
+    }
   })
 })
 

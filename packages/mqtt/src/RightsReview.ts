@@ -126,7 +126,7 @@ export class RightsReview {
   }
 
   private *reviewSession(tenant: string, registry: SessionRegistry, session: Session, isNamed: boolean): Generator<void> {
-    const { client, clientId, user } = session
+    const { client, clientId, external, user } = session
     if (client !== undefined) {
       yield* client.reviewRights?.() ?? []
       if (session.client === client) return
@@ -134,7 +134,10 @@ export class RightsReview {
     }
     if (session.ended || session.client !== undefined) return
     const { nowMs, rights } = this.parts
-    const loss = rights.lossOf({ principal: { tenant, user, superuser: false }, clientId, address: "", isAway: true }, nowMs())
+    const loss = rights.lossOf(
+      { principal: { tenant, user, external, superuser: false }, clientId, address: "", isAway: true },
+      nowMs()
+    )
     // Users may be made after the broker has begun to run: only of one that is named is it certain that it was deleted.
     const isOver =
       loss?.reason === "tenant-deleted" ||

@@ -9,6 +9,7 @@
  *   first, and not at all where the client said goodbye, came back in time, or was never let in [MQTT-3.1.2-8], [MQTT-3.1.2-10],
  *   [MQTT-3.1.3-9].
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { ProtocolVersion, Will } from "./codec/Packets.js"
 import { ReasonCode } from "./codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"
@@ -27,6 +28,7 @@ export interface OpenRequest {
   readonly expirySeconds: number
   readonly will: Will | undefined
   readonly user: string | undefined
+  readonly external?: ExternalIdentity | undefined
   readonly address: string
 }
 
@@ -116,6 +118,7 @@ export class SessionRegistry {
     session.version = request.version
     session.expirySeconds = request.expirySeconds
     session.user = request.user
+    session.external = request.external
     session.address = request.address
     session.will = request.will
     this.tellWill(session)
@@ -129,6 +132,14 @@ export class SessionRegistry {
     if (session.durable) this.context.journal.headerChanged(session)
     else this.keepWill(session)
     return { session, present }
+  }
+
+  /** Its client has authenticated again, with other groups or roles. */
+  renewed(session: Session, external: ExternalIdentity | undefined): void {
+    session.external = external
+    this.tellWill(session)
+    if (session.durable) this.context.journal.headerChanged(session)
+    else this.keepWill(session)
   }
 
   /**
@@ -314,13 +325,14 @@ export class SessionRegistry {
   }
 
   /** Another node publishes it should this one be lost. */
-  private tellWill({ clientId, expirySeconds, user, will }: Session): void {
+  private tellWill({ clientId, expirySeconds, external, user, will }: Session): void {
     const { peers } = this.context.space
     if (peers === undefined) return
     const kept = will && {
       message: willMessage(clientId, will, this.context.nowMs(), undefined),
       delaySeconds: Math.min(will.delaySeconds, expirySeconds),
-      user
+      user,
+      external
     }
     peers.setWill(clientId, kept)
   }
@@ -390,7 +402,7 @@ export class SessionRegistry {
     const origin = isKept ? willOriginOf(clientId, session.incarnation, session.connection) : willOrigin
     if (session.durable) this.context.journal.headerChanged(session)
     if (isKept && origin !== undefined) this.context.journal.willChanged(clientId, origin, ownedBy(session, will))
-    this.publish({ clientId, user: session.user, address: session.address }, will, origin)
+    this.publish({ clientId, user: session.user, external: session.external, address: session.address }, will, origin)
   }
 
   private publish(owner: SessionPublisher, will: Will, origin: string | undefined): void {
@@ -424,13 +436,13 @@ export class SessionRegistry {
       if (owner !== undefined && this.context.mayPublish?.({ ...owner, clientId, address: "" }, will) === false) {
         this.context.journal.willChanged(clientId, origin, undefined)
       } else {
-        this.publish({ clientId, user: owner?.user, address: "" }, will, origin)
+        this.publish({ clientId, user: owner?.user, external: owner?.external, address: "" }, will, origin)
       }
     }
   }
 }
 
-const ownedBy = ({ user }: Session, will: Will): StoredWill => ({ ...will, owner: { user } })
+const ownedBy = ({ external, user }: Session, will: Will): StoredWill => ({ ...will, owner: { user, external } })
 
 /** Not the time of its disconnect: a failover sets that, and would make a discarded session look newer than its successor. */
 const seenAtMs = ({ connectedAtMs, createdAtMs }: Session): number => Math.max(connectedAtMs, createdAtMs)

@@ -49,7 +49,10 @@ const saveTimeout = "5 seconds"
 export type { TenantClocks } from "./core/ClockWatch.js"
 
 /** Whether a client that has gone would be let in again: it is not banned, and its user is there. */
-export type MayStay = (tenant: string, client: Pick<Session, "address" | "clientId" | "user">) => boolean
+export type MayStay = (
+  tenant: string,
+  client: Pick<Session, "address" | "clientId" | "user"> & Partial<Pick<Session, "external">>
+) => boolean
 
 const openAgainMs = 5000
 
@@ -232,14 +235,14 @@ export class TenantTable {
           const now = nowMs()
           slow.observe(session.clientId, topic, Math.min(latencyMs, now - session.connectedAtMs), now)
         },
-        mayPublish: ({ address, clientId, user }, will) => {
-          const subject = { principal: { tenant, user, superuser: false }, clientId, address, isAway: true }
+        mayPublish: ({ address, clientId, external, user }, will) => {
+          const subject = { principal: { tenant, user, external, superuser: false }, clientId, address, isAway: true }
           return this.authorizer?.permissions(subject).publish(will.topic, will.retain) ?? true
         },
         deadline: (session, now) => registry.deadline(session, now)
       }
-      space.delayed.mayPublish = (message, { user }) => {
-        const publisher = { clientId: message.publisher, user, address: "" }
+      space.delayed.mayPublish = (message, { external, user }) => {
+        const publisher = { clientId: message.publisher, user, external, address: "" }
         return this.mayStay?.(tenant, publisher) !== false && context.mayPublish?.(publisher, message) !== false
       }
       const registry: SessionRegistry = new SessionRegistry(context)

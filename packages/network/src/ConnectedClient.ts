@@ -1,6 +1,7 @@
 /**
  * A client that a protocol has let in, as those see it who look after the node.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 
 export interface ConnectedClient {
@@ -10,6 +11,7 @@ export interface ConnectedClient {
   readonly clientId: string
   /** undefined for an anonymous client. */
   readonly user: string | undefined
+  readonly external?: ExternalIdentity | undefined
   readonly address: string
   readonly sinceMs: number
   /** What it has recently read and written. */

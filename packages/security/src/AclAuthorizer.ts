@@ -1,8 +1,8 @@
 /**
  * Says what a client may do by the ACL rules in metadata; what they mean is in `core/AclRules`.
  *
- * Decisions are remembered per client and topic, up to a bound, and forgotten when the tenant's rules, its default or the user
- * change: a change of the rules holds from the next packet on. Superusers may do everything.
+ * Decisions are remembered per client and topic, up to a bound, and forgotten when the tenant's rules, its default, its roles or the user
+ * change, or a validity begins or ends: a change holds from the next packet on. Superusers may do everything.
  */
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
@@ -30,6 +30,9 @@ import {
 import { aclChanges } from "./core/aclChanges.js"
 import { DecisionCache } from "./core/DecisionCache.js"
 import { KeyRules } from "./core/KeyRules.js"
+import type { ValidityClock } from "./core/ValidityClock.js"
+import { Timetable } from "./internal/Timetable.js"
+import { rolesOf } from "./Roles.js"
 
 export interface AclAuthorizerOptions {
   /** What holds where no rule matches and the tenant has not decided otherwise. */
@@ -43,6 +46,7 @@ const decisionsMaxDefault = 64
 /** What all permissions of one authorizer share. */
 interface Shared {
   readonly metadata: MetadataService
+  readonly timetable: Timetable
   readonly audit: AuditService
   readonly deniedPublishes: Counter
   readonly deniedSubscribes: Counter
@@ -64,6 +68,7 @@ class AclPermissions implements Permissions {
   private image: Image | undefined
   private options: AclAuthorizerOptions | undefined
   private rulesOfTenant: ReadonlyArray<AclRule> | undefined
+  private clock: ValidityClock | undefined
   private tenant: Tenant | undefined
   private user: User | undefined
   private rules: ReadonlyArray<SubjectRule> = []
@@ -176,14 +181,19 @@ class AclPermissions implements Permissions {
   private follow(): void {
     const image = this.shared.metadata.image()
     const options = this.shared.options.current
-    if (image === this.image && options === this.options) return
-    const sameOptions = options === this.options
+    const clock = this.shared.timetable.clock
+    if (image === this.image && options === this.options && clock === this.clock) return
+    const sameOptions = options === this.options && clock === this.clock
+    this.clock = clock
     this.image = image
     this.options = options
     const { principal } = this.subject
     const rulesOfTenant = aclRulesOf(image, principal.tenant)
     const tenant = image.tenantsById.get(principal.tenant)
-    const user = principal.user === undefined ? undefined : userOf(image, principal.tenant, principal.user)
+    const user =
+      principal.user === undefined || principal.external !== undefined
+        ? undefined
+        : userOf(image, principal.tenant, principal.user)
     // A tenant without rules has a new empty list each time.
     const sameRules = rulesOfTenant === this.rulesOfTenant || (rulesOfTenant.length === 0 && this.rulesOfTenant?.length === 0)
     if (sameOptions && sameRules && tenant === this.tenant && user === this.user) return
@@ -194,9 +204,10 @@ class AclPermissions implements Permissions {
     const { address, clientId, isAnybody, isAway, virtualHost } = this.subject
     // A right that was taken away is gone at once; one that was given holds from the next login.
     this.superuser = isAway === true ? user?.superuser === true : principal.superuser && (user === undefined || user.superuser)
-    const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address }
-    if (isAnybody === true) this.rules = rulesOfAnybody(rulesOfTenant, principal.user)
-    else this.rules = rulesOfTenant.length === 0 ? [] : compiled(this.shared, rulesOfTenant).of(asked)
+    const roles = rolesOf(image, principal, clock)
+    const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address, roles }
+    if (isAnybody === true) this.rules = rulesOfAnybody(rulesOfTenant, principal.user, clock)
+    else this.rules = rulesOfTenant.length === 0 ? [] : compiled(this.shared, rulesOfTenant).of(asked, clock)
     const limitsKeys = !this.superuser && this.rules.some(({ rule }) => rule.keys !== undefined)
     this.keyRules = limitsKeys ? new KeyRules(this.rules, { ...asked, virtualHost }) : undefined
     this.plain.clear()
@@ -212,15 +223,23 @@ class AclPermissions implements Permissions {
 }
 
 export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authorizer, never, Metadata | Audit | Meters> =>
-  Layer.effect(
+  Layer.scoped(
     Authorizer,
     Effect.gen(function* () {
       const options = liveOf(given)
       const meters = yield* Meters
       const denied = (action: string) =>
         meters.counter("effectmq_authorization_denied_total", "Actions that ACL rules denied.", { action })
+      const metadata = yield* Metadata
+      const time = yield* Effect.clock
+      const timetable = new Timetable(metadata, () => time.unsafeCurrentTimeMillis())
+      yield* Effect.acquireRelease(
+        Effect.sync(() => timetable.start()),
+        (stop) => Effect.sync(stop)
+      )
       const shared: Shared = {
-        metadata: yield* Metadata,
+        metadata,
+        timetable,
         audit: yield* Audit,
         deniedPublishes: denied("publish"),
         deniedSubscribes: denied("subscribe"),
@@ -235,6 +254,7 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
             shared.metadata.onChange((delta) => {
               for (const change of aclChanges(delta)) listener(change)
             }),
+            timetable.listeners.add(listener),
             options.onChange(() => listener({ tenant: undefined }))
           ]
           return () => {

@@ -1,11 +1,15 @@
 /**
  * The port that says who a client is. Adapters: `UsersAuthenticator.layer` (users in metadata),
- * `UsersAuthenticator.layerAnonymous`.
+ * `UsersAuthenticator.layerAnonymous`, `AuthenticatorChain.layer` (identity providers beside one of those).
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import type * as Effect from "effect/Effect"
 import type { FollowRights } from "./Rights.js"
+
+/** Is told each step of a login: who did it, and what. No secret is in the text. */
+export type Explain = (by: string, text: string) => void
 
 export interface Credentials {
   readonly tenant: string
@@ -15,6 +19,12 @@ export interface Credentials {
   /** Common name of a verified client certificate. */
   readonly certificateCommonName: string | undefined
   readonly address: string
+  /** Where the client came in: the protocol and the transport, as in `mqtt.tls`, or `admin`. */
+  readonly listener?: string | undefined
+  /** The protocol has said that `password` is a token. */
+  readonly isToken?: boolean | undefined
+  /** Given where the login is only tried. */
+  readonly explain?: Explain | undefined
 }
 
 /** Who a client turned out to be. */
@@ -25,13 +35,38 @@ export interface Principal {
   readonly superuser: boolean
   /** Wall-clock ms at which the client is disconnected, unless it has authenticated again. Absent: never. */
   readonly expiresAtMs?: number | undefined
+  /** Of a user that an identity provider vouches for. */
+  readonly external?: ExternalIdentity | undefined
 }
 
 /** `bad-credentials`: unknown user or wrong password (never told apart). `not-authorized`: known, and not let in. */
 export class AuthenticationFailed extends Data.TaggedError("AuthenticationFailed")<{
   readonly reason: "bad-credentials" | "not-authorized" | "unavailable" | "bad-method"
   readonly message: string
+  /** For operators; the client is not told. */
+  readonly detail?: string | undefined
 }> {}
+
+export const badCredentials = (detail?: string) =>
+  new AuthenticationFailed({ reason: "bad-credentials", message: "unknown user or wrong password", detail })
+
+/** A sign-in through the browser. The page keeps what `begin` answers, so any node can finish it. */
+export interface SignOn<Who> {
+  begin(
+    redirectUri: string
+  ): Effect.Effect<
+    { readonly url: string; readonly state: string; readonly nonce: string; readonly verifier: string },
+    AuthenticationFailed
+  >
+  finish(answer: {
+    readonly redirectUri: string
+    readonly code: string
+    readonly nonce: string
+    readonly verifier: string
+    /** For the audit. */
+    readonly credentials: Credentials
+  }): Effect.Effect<Who, AuthenticationFailed>
+}
 
 /** One challenge-response conversation [MQTT5 4.12]; ends in a principal. */
 export interface AuthenticationExchange {
@@ -56,6 +91,12 @@ export interface AuthenticatorService {
   readonly adopt?: (principal: Principal) => Principal
   /** Tells for whom `holds` may answer otherwise now. */
   readonly onChange?: FollowRights
+  /** Whether the login is this one's to decide, without checking it. Absent: a chain tries it, and goes on after `bad-credentials`. */
+  readonly recognizes?: (credentials: Credentials) => boolean
+  /** The identity providers that are asked for clients of a listener. */
+  readonly providersOf?: (listener: string) => ReadonlyArray<{ readonly name: string; readonly takes: "token" | "password" }>
+  /** For the dashboard. */
+  readonly signOn?: SignOn<Principal> | undefined
 }
 
 export class Authenticator extends Context.Tag("@effectmq/security/Authenticator")<Authenticator, AuthenticatorService>() {}

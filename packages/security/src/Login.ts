@@ -108,16 +108,48 @@ export class Login {
   authenticate(given: Credentials, named?: NamedTenant): Effect.Effect<Principal, LoginRefused> {
     return orUnavailable(given.tenant, () =>
       Effect.flatMap(this.locate(given, named), (credentials) =>
-        Effect.mapBoth(this.ports.authenticator.authenticate(credentials), {
-          onFailure: refusedIn(credentials),
-          // A certificate holds outside the listener's tenant only as long as its user does.
-          onSuccess: (principal) =>
-            credentials.tenant !== given.tenant && credentials.certificateCommonName !== undefined
-              ? this.adopt(principal)
-              : principal
+        Effect.matchEffect(this.ports.authenticator.authenticate(credentials), {
+          onFailure: (error) => Effect.fail(refusedIn(credentials)(error)),
+          onSuccess: (principal) => {
+            const hasAskedForTenant = named === undefined && credentials.username !== given.username
+            if (hasAskedForTenant && principal.external !== undefined && principal.tenant !== credentials.tenant) {
+              return Effect.fail(notAuthorized(credentials.tenant, "the login is for another tenant"))
+            }
+            // A certificate holds outside the listener's tenant only as long as its user does.
+            const isAdopted = credentials.tenant !== given.tenant && credentials.certificateCommonName !== undefined
+            return Effect.succeed(isAdopted ? this.adopt(principal) : principal)
+          }
         })
       )
     )
+  }
+
+  /** Renews the login of an open connection with a new password or token of the same user. Review what the client is doing afterwards. */
+  renewWith(client: ClientLogin, secret: Uint8Array, listener: string): Effect.Effect<void, LoginRefused> {
+    const { address, clientId, principal } = client.subject
+    const { external, tenant, user: username } = principal
+    const isToken = this.ports.authenticator
+      .providersOf?.(listener)
+      .some(({ name, takes }) => takes === "token" && name === external?.provider)
+    const credentials = {
+      tenant,
+      clientId,
+      username,
+      password: secret,
+      certificateCommonName: undefined,
+      address,
+      listener,
+      isToken
+    }
+    return Effect.flatMap(
+      this.authenticate(credentials, { tenant, hasUser: false }),
+      (renewed) => client.renew(renewed) ?? Effect.void
+    )
+  }
+
+  /** Whether clients of that listener can log in by OAUTHBEARER. */
+  takesTokens(listener: string): boolean {
+    return this.ports.authenticator.providersOf?.(listener).some(({ takes }) => takes === "token") === true
   }
 
   /** Begins a challenge-response method, such as SCRAM. */

@@ -10,6 +10,7 @@
  * Hashes that were taken over from other brokers are cheap to check. They are made anew behind a login (`renew`), as the line of those who
  * wait allows.
  */
+import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { ScramVerifier, User } from "@effectmq/schemas/metadata/User"
 import * as Context from "effect/Context"
@@ -21,9 +22,10 @@ import { promisify } from "node:util"
 import { formatScrypt, memoryBytesMax, memoryBytesOf, parseScrypt, type ScryptHash } from "./core/PhcString.js"
 import { parseMosquittoHash, verifySha512 } from "./core/MosquittoHash.js"
 import { rabbitSaltOf, verifyRabbitHash } from "./core/RabbitHash.js"
-import { type Place, WaitingLine } from "./core/WaitingLine.js"
+import { WaitingLine } from "./core/WaitingLine.js"
 import { saslPrep } from "./core/SaslPrep.js"
 import { keysOf } from "./core/Scram.js"
+import { inLine } from "./internal/inLine.js"
 
 /** Too many passwords wait to be hashed. */
 export class PasswordHashBusy extends Data.TaggedError("PasswordHashBusy")<{ readonly waitingMax: number }> {
@@ -75,6 +77,8 @@ export interface PasswordHashService {
   ) => Effect.Effect<Secrets | undefined, PasswordHashBusy>
   /** Nobody has this hash any more. */
   readonly forget?: (hash: string) => void
+  /** The same at a tenant's own cost, with the same queue. */
+  readonly withPolicy?: (policy: PasswordPolicy) => PasswordHashService
 }
 
 export class PasswordHash extends Context.Tag("@effectmq/security/PasswordHash")<PasswordHash, PasswordHashService>() {}
@@ -173,22 +177,43 @@ export const make = (given: Options<PasswordHashOptions> = {}): PasswordHashServ
   const remembered = new Remembered(options.rememberedMax ?? 100_000)
   // Not a semaphore of Effect's: with each permit that is given back that wakes all who wait for one.
   const line = new WaitingLine(concurrencyMax, waitingMax)
-  const nobody = { costLog2, blockSize, parallelism, salt: randomBytes(saltBytes) }
 
   const bounded = <A>(work: Effect.Effect<A>): Effect.Effect<A, PasswordHashBusy> =>
-    Effect.suspend(() => {
-      if (line.isFull) return new PasswordHashBusy({ waitingMax })
-      let begin = () => {}
-      const place: Place = { state: "new", begin: () => begin() }
-      const turn = Effect.async<void>((resume) => {
-        begin = () => resume(Effect.void)
-        line.enter(place)
-      })
-      return Effect.ensuring(
-        Effect.zipRight(turn, Effect.uninterruptible(work)),
-        Effect.sync(() => line.leave(place))
-      )
-    })
+    Effect.suspend(() => (line.isFull ? new PasswordHashBusy({ waitingMax }) : inLine(line, work)))
+
+  const shared: Shared = { bounded, iterationsNow, line, remembered }
+  const standard = { costLog2, parallelism }
+  const byPolicy = new WeakMap<PasswordPolicy, PasswordHashService>()
+  return {
+    ...atCost(shared, standard, {}),
+    withPolicy: (policy) => {
+      const { hashCost } = policy
+      const service =
+        byPolicy.get(policy) ?? atCost(shared, hashCost === undefined ? standard : { costLog2: hashCost, parallelism: 1 }, policy)
+      byPolicy.set(policy, service)
+      return service
+    }
+  }
+}
+
+/** What all tenants have in common. */
+interface Shared {
+  readonly line: WaitingLine
+  readonly remembered: Remembered
+  bounded<A>(work: Effect.Effect<A>): Effect.Effect<A, PasswordHashBusy>
+  iterationsNow(): number
+}
+
+const atCost = (
+  { bounded, iterationsNow, line, remembered }: Shared,
+  { costLog2, parallelism }: Pick<ScryptHash, "costLog2" | "parallelism">,
+  { hashCost, keepImportedHashes = false }: PasswordPolicy
+): PasswordHashService => {
+  const nobody = { costLog2, blockSize, parallelism, salt: randomBytes(saltBytes) }
+
+  /** A hash is made cheaper only where its tenant has asked for that. */
+  const isOtherCost = (stored: ScryptHash): boolean =>
+    hashCost === undefined ? costOf(stored) < costOf(nobody) : costOf(stored) !== costOf(nobody)
 
   const hashWith = (password: Uint8Array, salt: Uint8Array) => {
     const parameters = { costLog2, blockSize, parallelism, salt }
@@ -280,11 +305,11 @@ export const make = (given: Options<PasswordHashOptions> = {}): PasswordHashServ
       Effect.gen(function* () {
         const stored = passwordHash === undefined ? undefined : parseScrypt(passwordHash)
         const imported = passwordHash === undefined ? undefined : importedSaltOf(passwordHash)
-        const isCheapHash = imported !== undefined || (stored !== undefined && costOf(stored) < costOf(nobody))
+        const needsHash = (imported !== undefined && !keepImportedHashes) || (stored !== undefined && isOtherCost(stored))
         const isCheapScram = scram !== undefined && scram.iterations < iterationsNow()
         const lacksSha512 = withSha512 && scram !== undefined && scram512 === undefined
-        if ((!isCheapHash && !isCheapScram && !lacksSha512) || line.isBusy) return undefined
-        const hash = isCheapHash ? yield* hashWith(password, stored?.salt ?? longSalt(imported)) : passwordHash
+        if ((!needsHash && !isCheapScram && !lacksSha512) || line.isBusy) return undefined
+        const hash = needsHash ? yield* hashWith(password, stored?.salt ?? longSalt(imported)) : passwordHash
         const keys = isCheapScram ? ((yield* scramWith(password, Buffer.from(scram.salt, "base64"))) ?? scram) : scram
         const isNew = lacksSha512 || (isCheapScram && scram512 !== undefined)
         const keys512 = isNew ? ((yield* scramWith(password, Buffer.from(scram.salt, "base64"), "sha512")) ?? scram512) : scram512

@@ -1,5 +1,5 @@
 /**
- * Says who a client is by the users in metadata: password, SCRAM, or the common name of a verified certificate.
+ * Says who a client is by the users in metadata: password, device secret, SCRAM, or the common name of a verified certificate.
  *
  * - While no user exists at all and nothing else is configured, the broker is open: everybody is let in, as nobody in particular, and
  *   the broker listens on loopback only. The first user closes it, until the next start: deleting the last one does not open a
@@ -12,19 +12,22 @@ import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { userOf } from "@effectmq/metadata/core/Image"
-import { Meters } from "@effectmq/metrics/Meters"
+import type { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { createHmac, randomBytes } from "node:crypto"
-import { Audit } from "./Audit.js"
+import type { Audit } from "./Audit.js"
 import {
   type AuthenticationExchange,
   AuthenticationFailed,
   Authenticator,
   type AuthenticatorService,
+  badCredentials,
   type Credentials,
+  type Explain,
   type Principal
 } from "./Authenticator.js"
+import { isDeviceHash, verifyDeviceSecret } from "./core/DeviceSecret.js"
 import { certificateProof, type LoginProof, passwordProof, samePassword, scramProof, stillProves } from "./core/LoginProof.js"
 import {
   challenge,
@@ -34,9 +37,11 @@ import {
   type ServerChallenge,
   verifyClientFinal
 } from "./core/Scram.js"
+import { loginCounts } from "./internal/LoginCounts.js"
 import { renewsSecrets } from "./internal/renewsSecrets.js"
 import { PasswordHash } from "./PasswordHash.js"
 import type { RightsChange } from "./Rights.js"
+import { passwordsOf } from "./TenantPasswords.js"
 
 /** The method of enhanced authentication [MQTT5 4.12] and SASL that every user with SCRAM keys can use. */
 export const scramMethod = "SCRAM-SHA-256"
@@ -57,10 +62,6 @@ export interface UsersAuthenticatorOptions {
    */
   readonly useCertificateCommonName?: boolean
 }
-
-const results = ["accepted", "bad-credentials", "not-authorized", "unavailable", "bad-method"] as const
-
-const badCredentials = () => new AuthenticationFailed({ reason: "bad-credentials", message: "unknown user or wrong password" })
 
 const busy = () => new AuthenticationFailed({ reason: "unavailable", message: "too many clients are logging in" })
 
@@ -92,24 +93,12 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const passwords = yield* PasswordHash
-    const audit = yield* Audit
-    const meters = yield* Meters
+    const counts = yield* loginCounts
     const renew = yield* renewsSecrets(passwords, metadata)
     const allowAnonymous = options.current.allowAnonymous ?? false
     const useCertificates = () => options.current.useCertificateCommonName ?? false
     /** Makes up salts for users that do not exist: the same one each time, as a real user's would be. */
     const salting = randomBytes(32)
-    const counters = new Map(
-      results.map((result) => [
-        result,
-        meters.counter("effectmq_authentications_total", "Clients that said who they are, by result.", { result })
-      ])
-    )
-
-    const count = (result: (typeof results)[number]) => {
-      const counter = counters.get(result)
-      if (counter !== undefined) counter.value += 1
-    }
 
     /** Counts and records the outcome of one attempt. */
     const watched = <A>(
@@ -119,14 +108,8 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       attempt: Effect.Effect<A, AuthenticationFailed>
     ): Effect.Effect<A, AuthenticationFailed> =>
       attempt.pipe(
-        Effect.tap((value) => Effect.sync(() => accepted(value) && count("accepted"))),
-        Effect.tapError((error) =>
-          Effect.sync(() => {
-            count(error.reason)
-            const { address, clientId, tenant } = credentials
-            audit.record({ kind: "login-failed", subject: { tenant, user: user(), clientId, address }, reason: error.reason })
-          })
-        )
+        Effect.tap((value) => Effect.sync(() => accepted(value) && counts.accepted())),
+        Effect.tapError((error) => Effect.sync(() => counts.failed(credentials, user(), error)))
       )
 
     const nobodyExists = () => metadata.image().usersByName.size === 0
@@ -160,6 +143,8 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
     }
 
     const holds = (principal: Principal): boolean => {
+      // Its provider is not configured any more.
+      if (principal.external !== undefined) return false
       if (principal.user === undefined) return allowAnonymous || isOpen()
       const proof = proofs.get(principal)
       const user = userOf(metadata.image(), principal.tenant, principal.user)
@@ -194,18 +179,22 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       return proven({ tenant, user: certificateCommonName, superuser }, certificateProof)
     }
 
-    const byPassword = (tenant: string, name: string, password: Uint8Array) =>
+    const byPassword = (tenant: string, name: string, password: Uint8Array, explain: Explain | undefined) =>
       Effect.gen(function* () {
         const user = userOf(metadata.image(), tenant, name)
         const scram = user?.scram ?? user?.scram512
-        const right = yield* user?.passwordHash !== undefined
-          ? passwords.verify(password, user.passwordHash)
+        const hashing = passwordsOf(passwords, metadata.image(), tenant)
+        const right = yield* user?.passwordHash !== undefined && !isDeviceHash(user.passwordHash)
+          ? hashing.verify(password, user.passwordHash)
           : scram !== undefined
-            ? Effect.zipRight(passwords.verifyNobody(password), passwords.verifyScram(password, scram))
-            : passwords.verifyNobody(password)
+            ? Effect.zipRight(hashing.verifyNobody(password), hashing.verifyScram(password, scram))
+            : hashing.verifyNobody(password)
         // Read again: the user may have gone while the password was checked.
         const now = userOf(metadata.image(), tenant, name)
-        if (!right || user === undefined || now === undefined || !samePassword(user, now)) return yield* badCredentials()
+        if (!right || user === undefined || now === undefined || !samePassword(user, now)) {
+          explain?.("users", user === undefined ? "the broker has no such user" : "the password is wrong")
+          return yield* badCredentials()
+        }
         yield* renew(now, password)
         return proven({ tenant, user: name, superuser: now.superuser }, passwordProof(now))
       }).pipe(Effect.catchTag("PasswordHashBusy", () => Effect.fail(busy())))
@@ -214,13 +203,17 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       const { password, tenant, username } = credentials
       const principal = certified(credentials)
       if (principal !== undefined) return Effect.succeed(principal)
+      const user = username === undefined ? undefined : userOf(metadata.image(), tenant, username)
+      if (isDeviceHash(user?.passwordHash) && password !== undefined && verifyDeviceSecret(password, user.passwordHash)) {
+        return Effect.succeed(proven({ tenant, user: user.name, superuser: user.superuser }, passwordProof(user)))
+      }
       // What a broker without users is told is not checked, and so not believed.
       if (nobodyExists() && (allowAnonymous || isOpen())) return Effect.succeed(anonymous(tenant))
       if (username === undefined) {
         if (allowAnonymous) return Effect.succeed(anonymous(tenant))
         return Effect.fail(new AuthenticationFailed({ reason: "not-authorized", message: "a user name is needed" }))
       }
-      return byPassword(tenant, username, password ?? new Uint8Array(0))
+      return byPassword(tenant, username, password ?? new Uint8Array(0), credentials.explain)
     }
 
     const challengeFor = (hash: Hash, credentials: Credentials, data: Uint8Array) => {
@@ -305,6 +298,10 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
           })
         ),
       open: isOpen,
+      recognizes: ({ certificateCommonName = "", tenant, username }) =>
+        username === undefined ||
+        (useCertificates() && certificateCommonName !== "") ||
+        userOf(metadata.image(), tenant, username) !== undefined,
       holds,
       adopt: (principal) => {
         const user = principal.user === undefined ? undefined : userOf(metadata.image(), principal.tenant, principal.user)

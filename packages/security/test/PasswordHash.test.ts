@@ -1,4 +1,6 @@
 import { LiveCell } from "@effectmq/schemas/config/Live"
+import { pbkdf2Sync } from "node:crypto"
+import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -150,5 +152,28 @@ describe("PasswordHash", () => {
     for (const parameters of ["ln=25,r=8,p=1", "ln=19,r=8,p=1", "ln=0,r=8,p=1", "ln=14,r=0,p=1", "ln=14,r=8,p=17", "ln=14,r=8"]) {
       expect(parseScrypt(`$scrypt$${parameters}${tail}`), parameters).toBeUndefined()
     }
+  })
+})
+
+describe("a tenant's policy", () => {
+  const password = Buffer.from("secret")
+  const standard = PasswordHash.make({ costLog2: 8 })
+  const renewed = (policy: PasswordPolicy, passwordHash: string) =>
+    Effect.runPromise(standard.withPolicy?.(policy).renew?.(password, { passwordHash }) ?? Effect.die("no policies"))
+
+  it("sets the cost of new hashes, and of old ones at their next login", async () => {
+    const before = await Effect.runPromise(standard.hash(password))
+    expect(await renewed({}, before)).toBeUndefined()
+    const after = (await renewed({ hashCost: 5 }, before))?.passwordHash ?? ""
+    expect(after).toMatch(/^\$scrypt\$ln=5,r=8,p=1\$/)
+    expect(await Effect.runPromise(PasswordHash.make().verify(password, after))).toBe(true)
+    expect(await renewed({ hashCost: 5 }, after)).toBeUndefined()
+  })
+
+  it("keeps imported hashes", async () => {
+    const salt = Buffer.alloc(12, 1)
+    const imported = `$7$101$${salt.toString("base64")}$${pbkdf2Sync(password, salt, 101, 64, "sha512").toString("base64")}`
+    expect(await renewed({ keepImportedHashes: true }, imported)).toBeUndefined()
+    expect((await renewed({}, imported))?.passwordHash).toMatch(/^\$scrypt/)
   })
 })

@@ -29,7 +29,8 @@ export const PutAclBody = Schema.Struct({
   /** With `names`: for these routing and binding keys of topic exchanges instead: a regular expression. */
   keys: Schema.optional(Schema.String),
   prefix: AclRule.fields.prefix,
-  operation: AclRule.fields.operation
+  operation: AclRule.fields.operation,
+  validity: AclRule.fields.validity
 })
 export type PutAclBody = typeof PutAclBody.Type
 
@@ -47,6 +48,9 @@ export const TryAclBody = Schema.Struct({
   retain: Schema.optionalWith(Schema.Boolean, { default: () => false }),
   /** Absent: a client without a user name. */
   user: Schema.optional(Schema.String),
+  /** As its token or LDAP would name them. */
+  groups: Schema.optional(Schema.Array(Schema.String)),
+  roles: Schema.optional(Schema.Array(Schema.String)),
   /** Absent: one that is called like its user. */
   clientId: Schema.optional(Schema.String),
   /** Absent: the broker's own machine. */

@@ -4,10 +4,30 @@
 import * as Schema from "effect/Schema"
 import { AdminRole } from "../metadata/User.js"
 
-/** The admin token, or the name and password of a user who has a role. */
+export const SignOnOffer = Schema.Struct({ isOffered: Schema.Boolean })
+
+/** `redirectUri`: the dashboard's own address, ending in a slash. */
+export const BeginSignOnBody = Schema.Struct({ redirectUri: Schema.String })
+
+/** The page keeps the rest, goes to `url`, and compares `state` when it is back. */
+export const SignOnBegun = Schema.Struct({
+  url: Schema.String,
+  state: Schema.String,
+  nonce: Schema.String,
+  verifier: Schema.String
+})
+export type SignOnBegun = typeof SignOnBegun.Type
+
+const short = Schema.String.pipe(Schema.maxLength(8192))
+
+export const SignOnAnswer = Schema.Struct({ redirectUri: short, code: short, nonce: short, verifier: short })
+export type SignOnAnswer = typeof SignOnAnswer.Type
+
+/** The admin token, the name and password of a user who has a role, or the answer of an identity provider. */
 export const SignInBody = Schema.Union(
   Schema.Struct({ token: Schema.String }),
-  Schema.Struct({ user: Schema.String, password: Schema.String })
+  Schema.Struct({ user: Schema.String, password: Schema.String }),
+  SignOnAnswer
 )
 
 export const Caller = Schema.Struct({

@@ -10,6 +10,8 @@ export const UserSummary = Schema.Struct({
   name: Schema.String,
   superuser: Schema.Boolean,
   hasPassword: Schema.Boolean,
+  /** True: its password is a generated secret. */
+  isDevice: Schema.optional(Schema.Boolean),
   /** Whether SCRAM can be used. */
   hasScram: Schema.Boolean,
   /** In the admin API; absent where the user has none. */
@@ -51,3 +53,16 @@ export const UserImportReport = Schema.Struct({
   skipped: Schema.Array(Schema.String)
 })
 export type UserImportReport = typeof UserImportReport.Type
+
+/** `rotate`: devices that exist get a new secret, and their clients are disconnected. */
+export const AddDevicesBody = Schema.Struct({
+  names: Schema.Array(Schema.String).pipe(Schema.maxItems(10_000)),
+  rotate: Schema.optionalWith(Schema.Boolean, { default: () => false })
+})
+
+/** The only time that the secrets are shown. */
+export const DeviceReport = Schema.Struct({
+  devices: Schema.Array(Schema.Struct({ name: Schema.String, secret: Schema.String })),
+  skipped: Schema.Array(Schema.Struct({ name: Schema.String, reason: Schema.String }))
+})
+export type DeviceReport = typeof DeviceReport.Type

@@ -91,6 +91,10 @@ export const atStartGroups: ReadonlyArray<Group> = [
   },
   { reason: "it depends on the memory of this node's machine", keys: ["limits.memoryBytesMax"] },
   { reason: "it decides what the ports may listen on", keys: ["auth.allowAnonymous"] },
+  {
+    reason: "each node decides by itself which identity providers it trusts",
+    keys: keyNames.filter((key) => /^auth\.(token\.|ldap\.|chain$|listeners$|timeoutMs$|cacheSeconds$)/.test(key))
+  },
   { reason: "it is about the network that this node is in", keys: ["admin.signIn.plainHttp"] },
   { reason: "a secret does not stand in the cluster's metadata", keys: ["admin.token"] },
   { reason: "it belongs to what this process writes to", keys: ["log.format"] },

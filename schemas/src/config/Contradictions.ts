@@ -1,6 +1,7 @@
 /**
  * Values that are each right and do not fit together.
  */
+import { authContradictions } from "./AuthContradictions.js"
 import { clusterContradictions } from "./ClusterContradictions.js"
 import type { ConfigProblem } from "./ConfigError.js"
 import { listenerProtocols } from "./ListenerKeys.js"
@@ -74,5 +75,6 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
   }
   for (const [key, other] of sharedPorts({ settings, sources })) refuse(key, `another port than ${other}`)
   clusterContradictions(settings, refuse)
+  authContradictions({ settings, sources }, refuse)
   return problems
 }

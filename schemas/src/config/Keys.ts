@@ -4,6 +4,7 @@
 import { adminKeys } from "./AdminKeys.js"
 import { alarmKeys } from "./AlarmKeys.js"
 import { amqpKeys } from "./AmqpKeys.js"
+import { authKeys } from "./AuthKeys.js"
 import { clusterKeys } from "./ClusterKeys.js"
 import { kafkaGroupKeys } from "./KafkaGroupKeys.js"
 import { kafkaKeys } from "./KafkaKeys.js"
@@ -19,6 +20,7 @@ import { tracingKeys } from "./TracingKeys.js"
 
 export const keys = {
   ...nodeKeys,
+  ...authKeys,
   ...s3Keys,
   ...tierKeys,
   ...adminKeys,

@@ -3,13 +3,16 @@
  */
 import * as Schema from "effect/Schema"
 import { AclEffect } from "./Tenant.js"
+import { Validity } from "./Validity.js"
 
 /** Every given field must match; no field matches everybody. */
 export const AclWho = Schema.Struct({
   user: Schema.optional(Schema.String),
   clientId: Schema.optional(Schema.String),
   /** An IP address or a block in CIDR notation. */
-  address: Schema.optional(Schema.String)
+  address: Schema.optional(Schema.String),
+  /** Those who hold this role. */
+  role: Schema.optional(Schema.String)
 })
 export type AclWho = typeof AclWho.Type
 
@@ -56,6 +59,8 @@ export const AclRule = Schema.Struct({
   /** True: `filter` is plain text, and the rule is for every topic that begins with it. */
   prefix: Schema.optional(Schema.Boolean),
   /** Set: beside its action, the rule decides this operation of Kafka clients on the topics and groups that its filter names. */
-  operation: Schema.optional(AclOperation)
+  operation: Schema.optional(AclOperation),
+  /** Absent: always. At other times the rule is skipped. */
+  validity: Schema.optional(Validity)
 })
 export type AclRule = typeof AclRule.Type

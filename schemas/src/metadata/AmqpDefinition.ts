@@ -5,6 +5,7 @@
  * an empty text.
  */
 import * as Schema from "effect/Schema"
+import { ExternalIdentity } from "./ExternalIdentity.js"
 
 const kind = <Kind extends string>(name: Kind) => Schema.Literal(name)
 
@@ -30,7 +31,15 @@ export const AmqpBinding = Schema.Struct({
   routingKey: Schema.String,
   arguments: Schema.String,
   /** Of a binding of `amq.topic`: the clients on whose rights it depends. */
-  binders: Schema.optional(Schema.Array(Schema.Struct({ user: Schema.optional(Schema.String), clientId: Schema.String })))
+  binders: Schema.optional(
+    Schema.Array(
+      Schema.Struct({
+        user: Schema.optional(Schema.String),
+        clientId: Schema.String,
+        external: Schema.optional(ExternalIdentity)
+      })
+    )
+  )
 })
 const policyFields = {
   name: Schema.String,

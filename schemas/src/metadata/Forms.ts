@@ -54,8 +54,12 @@ interface AclLike {
   readonly keys?: unknown
   readonly prefix?: unknown
   readonly operation?: unknown
+  readonly who?: { readonly role?: unknown }
+  readonly validity?: unknown
 }
-const acl = kind<AclLike>([firstRelease, "0.3.0", "0.5.0", "0.6.0"], ({ action, keys, names, operation, prefix }) => {
+const acl = kind<AclLike>([firstRelease, "0.3.0", "0.5.0", "0.6.0", "0.6.0"], (rule) => {
+  const { action, keys, names, operation, prefix, validity, who } = rule
+  if (validity !== undefined || who?.role !== undefined) return 5
   if (operation !== undefined || prefix !== undefined) return 4
   if (keys !== undefined) return 3
   return names === undefined && action !== "configure" ? 1 : 2

@@ -36,6 +36,7 @@ export const headerName = {
   topic: "emq-topic",
   user: "emq-user",
   received: "emq-received",
+  external: "emq-external",
   shared: "emq-shared"
 } as const
 

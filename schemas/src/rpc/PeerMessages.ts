@@ -7,6 +7,7 @@
  * | 0 | a record batch of messages. Producer id: the tenant, by its place in what the caller said of tenants. Base sequence: the source of the caller's log that they stand in; -1: they do not, and their offsets are numbers of this link's caller; -2: they are changes of its retained messages |
  * | 1 | the offsets of the records of the next batch, where they have gaps |
  */
+import type { ExternalIdentity } from "../metadata/ExternalIdentity.js"
 export const brokerStreamChannel = "broker/2"
 /** To and from release 0.5: the same messages, each as a plain frame. */
 export const brokerChannel = "broker/1"
@@ -48,7 +49,9 @@ export type PeerWord =
   | {
       readonly is: "wills"
       readonly tenant: string
-      readonly changes: ReadonlyArray<readonly [clientId: string, batch: string | null, delaySeconds: number, user?: string]>
+      readonly changes: ReadonlyArray<
+        readonly [clientId: string, batch: string | null, delaySeconds: number, user?: string, external?: ExternalIdentity]
+      >
     }
   | {
       readonly is: "routes"

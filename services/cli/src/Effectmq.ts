@@ -5,6 +5,7 @@ import * as Command from "@effect/cli/Command"
 import { acl } from "./commands/Acl.js"
 import { binding, definitions, exchange, policy, queue } from "./commands/Amqp.js"
 import { alarm } from "./commands/Alarm.js"
+import { auth } from "./commands/Auth.js"
 import { backup, restore } from "./commands/Backup.js"
 import { ban } from "./commands/Ban.js"
 import { cluster } from "./commands/Cluster.js"
@@ -12,6 +13,7 @@ import { config } from "./commands/Config.js"
 import { group } from "./commands/Group.js"
 import { delayed, retained } from "./commands/Message.js"
 import { pub } from "./commands/Pub.js"
+import { role } from "./commands/Role.js"
 import { session } from "./commands/Session.js"
 import { start } from "./commands/Start.js"
 import { status } from "./commands/Status.js"
@@ -38,6 +40,8 @@ export const commands = [
   tenant,
   user,
   acl,
+  role,
+  auth,
   ban,
   session,
   trace,

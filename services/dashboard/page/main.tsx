@@ -10,6 +10,7 @@ import { Asked } from "./ask.js"
 import { finding, places } from "./places.js"
 import { Needs } from "./rights.js"
 import { SignedInAs, SignIn, useCaller } from "./signIn.js"
+import { finishSignOn } from "./signOn.js"
 import { WhenLoaded } from "./WhenLoaded.js"
 
 const icon = new URL("./icon.svg", import.meta.url).href
@@ -150,4 +151,7 @@ const App = () => {
   )
 }
 
-render(<App />, document.getElementById("app")!)
+void finishSignOn().then(() => {
+  address.value = location.hash
+  render(<App />, document.getElementById("app")!)
+})

@@ -2,11 +2,12 @@
  * Signing in and out.
  */
 import type { Caller, SignedIn } from "@effectmq/schemas/admin/SignIn"
-import { useEffect } from "preact/hooks"
+import { useEffect, useState } from "preact/hooks"
 import { call, keepToken, signInWanted, token } from "./api.js"
 import { caller, Needs } from "./rights.js"
+import { beginSignOn, signOnProblem } from "./signOn.js"
 import { date } from "./text.js"
-import { Field, Form } from "./ui.js"
+import { Field, Form, Problem } from "./ui.js"
 
 /** Asks once who looks, and again when another token is there. */
 export const useCaller = (): Caller | undefined => {
@@ -36,10 +37,31 @@ export const signOut = async (): Promise<void> => {
   signInWanted.value = true
 }
 
+const SignOn = () => {
+  const [isOffered, setOffered] = useState(false)
+  useEffect(() => {
+    call<{ readonly isOffered: boolean }>(["sign-in", "oidc"]).then(
+      (answer) => setOffered(answer.isOffered),
+      () => setOffered(false)
+    )
+  }, [])
+  return !isOffered ? null : (
+    <>
+      <section class="card" aria-label="Single sign-on">
+        <Form label="Use single sign-on" send={beginSignOn}>
+          <Problem of={signOnProblem.value} />
+        </Form>
+      </section>
+      <p class="quiet">or with a name and password:</p>
+    </>
+  )
+}
+
 export const SignIn = () => (
   <main class="alone">
     <h1>EffectMQ</h1>
     <Needs by="anybody">
+      <SignOn />
       <section class="card" aria-label="Sign in as a user">
         <Form label="Sign in" send={(field) => signIn({ user: field("user"), password: field("password") })}>
           <Field label="User">

@@ -14,10 +14,10 @@ import * as Layer from "effect/Layer"
 import { bannerLines } from "./Banner.js"
 import { roomWarning } from "./ConnectionRoom.js"
 import { NodeState, type NodeStateService } from "@effectmq/admin/NodeState"
-import type { StartError } from "./StartError.js"
-import { startErrorOf } from "./StartError.js"
+import { StartError, startErrorOf } from "./StartError.js"
 import { onHangup, type ReadAgain, reload } from "./Reload.js"
 import { refuseHalfRestored } from "./RestoreBackup.js"
+import { providerProblems } from "./IdentityProviders.js"
 import * as Server from "./Server.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { tuneV8 } from "./V8Tuning.js"
@@ -51,6 +51,8 @@ export const run = (
     // What is stored is for this user only: messages, sessions, password hashes.
     process.umask(0o077)
     yield* Effect.provide(refuseHalfRestored(settings["data.dir"]), NodeFileSystem.layer)
+    const problems = yield* providerProblems(settings)
+    if (problems.length > 0) return yield* new StartError({ message: problems.join("\n") })
     const started = yield* Deferred.make<NodeStateService>()
     yield* onHangup(Effect.flatMap(Deferred.await(started), (state) => reload(state, serverSettings, readAgain)))
     const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)

@@ -23,6 +23,7 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as IdentityProviders from "./IdentityProviders.js"
 import * as LocalAnonymous from "./LocalAnonymous.js"
 
 export type SecurityParts =
@@ -43,7 +44,8 @@ const authenticator = (live: Live<Settings>) => {
     useCertificateCommonName: settings["auth.certificateUsers"]
   }))
   const users = UsersAuthenticator.layer(options)
-  return options.current.allowAnonymous ? users : Layer.provide(LocalAnonymous.layer, users)
+  const own = options.current.allowAnonymous ? users : Layer.provide(LocalAnonymous.layer, users)
+  return Layer.provide(IdentityProviders.layer(live.current), own)
 }
 
 /** What a tenant has no quota for is as configured. */

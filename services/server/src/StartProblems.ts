@@ -9,6 +9,7 @@ import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import { unreadableFiles } from "./ConfigFile.js"
+import { hasProviders, providerProblems } from "./IdentityProviders.js"
 import { isLoopback } from "@effectmq/network/Loopback"
 import { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
 
@@ -53,6 +54,7 @@ const ofHost = ({ host, key }: { readonly key: string; readonly host: string }):
 const ofOpenBroker = (settings: Settings): Problems =>
   Effect.gen(function* () {
     if (settings["auth.allowAnonymous"] || settings["auth.certificateUsers"] || settings["cluster.nodes"].length > 0) return []
+    if (hasProviders(settings)) return []
     if (yield* Effect.exists(["raft.sqlite", "metadata.sqlite"], (name) => exists(join(settings["data.dir"], name)))) return []
     return hostsOf(settings)
       .filter(({ host, key }) => !/^(admin|cluster)\./.test(key) && !isLoopback(host))
@@ -77,6 +79,7 @@ export const startProblems = (resolved: Resolved): Problems =>
       ...withTls.map((prefix) => ofCertificates(settings, prefix)),
       ...hostsOf(settings).map(ofHost),
       ofOpenBroker(settings),
+      ...(unreadable.length > 0 ? [] : [providerProblems(settings)]),
       ofDataDir(settings["data.dir"])
     ])
     return [...unreadable, ...others.flat()]

@@ -53,7 +53,8 @@ const access = Effect.gen(function* () {
   const hasSamePassword = own?.passwordHash !== undefined && own.passwordHash === there?.passwordHash
   const isThere = tenantId === defaultTenant || hasSamePassword || (there !== undefined && mayAs(caller, "administrator"))
   if (!isThere) return yield* refused(`access to vhost '${host.name}' refused for user '${user}'`)
-  const principal = { tenant: tenantId, user, superuser: there?.superuser === true }
+  const external = tenantId === defaultTenant ? caller.external : undefined
+  const principal = { tenant: tenantId, user, external, superuser: there?.superuser === true }
   const permissions = operatorAccess.authorizer.permissions({ principal, clientId, address, virtualHost: host.name })
   return { ...common, rights: nameRights(permissions, (topic) => host.rewritten(topic)) }
 })

@@ -43,6 +43,8 @@ export interface NameRights extends PublisherRights {
 export interface LoginRequest {
   /** undefined: anonymous. */
   readonly username: string | undefined
+  /** Of the connection: it chooses the chain of authenticators. */
+  readonly transport?: string | undefined
   readonly password: Buffer | undefined
   readonly mechanism: string
   readonly certificateCommonName: string | undefined
@@ -83,6 +85,8 @@ export interface OpenedHost {
   readonly tenant?: string
   /** Absent: its bindings do not depend on its rights. */
   readonly binder?: Binder | undefined
+  /** Who the client has turned out to be, whatever name it gave; another object after a new secret. */
+  readonly principal?: () => Principal
   readonly usedRights?: () => Iterable<UsedRight>
   /** Authenticates the same user again, with another password or token. */
   updateSecret?(secret: Buffer, done: (isAccepted: boolean) => void): void
@@ -137,7 +141,7 @@ export interface ConnectionContext {
   /** undefined: refused, after a delay that is the same for all. */
   login(request: LoginRequest, done: (loggedIn: LoggedIn | undefined) => void): void
   /** Of a client that another node has let in. */
-  relayed?(client: RelayedClient, address: string): LoggedIn
+  relayed?(client: RelayedClient, address: string, transport?: string): LoggedIn
   /** undefined for a node alone. */
   readonly relay?: Pick<RelayService, "pass"> | undefined
   /** By the whole name of the address they gave out. */

@@ -101,7 +101,7 @@ export class Handshake {
     connection.clientId = client.clientId
     followPacketTrace(connection)
     connection.tuned(channelMax, frameMax, heartbeatSeconds)
-    this.loggedIn = connection.context.relayed?.(client, connection.output.remoteAddress)
+    this.loggedIn = connection.context.relayed?.(client, connection.output.remoteAddress, connection.output.transport)
     this.open(virtualHost)
   }
 
@@ -178,6 +178,7 @@ export class Handshake {
         mechanism,
         certificateCommonName: mechanism === "EXTERNAL" ? output.peerCertificate?.commonName : undefined,
         address: output.remoteAddress,
+        transport: output.transport,
         clientId: connection.clientId
       },
       (loggedIn) => {
@@ -251,6 +252,9 @@ export class Handshake {
         opened.left()
       } else {
         connection.opened = opened
+        // The name beside a token is not checked, and `user_id` is checked against this one.
+        const principal = opened.principal?.()
+        if (principal?.external !== undefined) connection.username = principal.user
         connection.budget.tenant = opened.tenant ?? ""
         connection.context.counters.connectionsOpened++
         this.stage = "running"

@@ -1,6 +1,7 @@
 /**
  * A binding of `amq.topic` is a subscription of those who made it: it routes nothing while none of them may subscribe to its topics.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import { filterOfKey } from "@effectmq/schemas/RoutingKey"
 import type { Binder, Binding } from "../exchanges/Binding.js"
@@ -10,7 +11,8 @@ const bindersMax = 4
 /** No key is longer, so no rule can fill a longer id into one that it allows. */
 const clientIdLengthMax = 256
 
-export const binderOf = (user: string | undefined, clientId: string): Binder => ({
+export const binderOf = (user: string | undefined, clientId: string, external?: ExternalIdentity): Binder => ({
+  ...(external === undefined ? {} : { external }),
   ...(user === undefined ? {} : { user }),
   clientId: clientId.slice(0, clientIdLengthMax)
 })
@@ -25,9 +27,9 @@ export const boundAgain = ({ binders: before, ...known }: Binding, { binders: ad
 /** Binders are judged as clients that are away. */
 export const mayBind =
   (authorizer: AuthorizerService, tenant: string) =>
-  ({ clientId, user }: Binder, routingKey: string): boolean =>
+  ({ clientId, external, user }: Binder, routingKey: string): boolean =>
     authorizer
-      .permissions({ principal: { tenant, user, superuser: false }, clientId, address: "", isAway: true })
+      .permissions({ principal: { tenant, user, external, superuser: false }, clientId, address: "", isAway: true })
       .subscribe(filterOfKey(routingKey))
 
 /** A binding is judged when a message first comes to it, and again after each change of rights. */

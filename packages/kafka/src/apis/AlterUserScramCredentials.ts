@@ -7,6 +7,7 @@
 import { userOf } from "@effectmq/metadata/core/Image"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { iterationsMin, keysOf } from "@effectmq/security/core/Scram"
+import { mayHaveAdminRole } from "@effectmq/security/Roles"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
@@ -69,9 +70,10 @@ export const alterUserScramCredentials = api(
     const alter = Effect.fnUntraced(function* (wish: Wish, call: Call) {
       const { name } = wish
       const { tenant } = call.client.principal
-      const before = userOf(yield* admin.freshImage, tenant, name)
+      const image = yield* admin.freshImage
+      const before = userOf(image, tenant, name)
       // Its password opens the admin API, which is for all tenants.
-      if (before?.role !== undefined && !admin.mayAdministerCluster(call.client)) {
+      if (mayHaveAdminRole(image, tenant, name) && !admin.mayAdministerCluster(call.client)) {
         return failed(ErrorCode.clusterAuthorizationFailed, "only administrators may change a user that has a role")
       }
       const keys = keysAfter(before, wish)

@@ -1,11 +1,12 @@
 /**
  * SaslHandshake: how the client is going to show who it is.
  */
-import { plainApi } from "../Api.js"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
 import { ApiTable, neverFlexible } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, string } from "../codec/Field.js"
-import { isMechanism, mechanisms } from "../Sasl.js"
+import { mechanisms as usual, Sasl } from "../Sasl.js"
 
 const table = new ApiTable({
   key: 17,
@@ -22,12 +23,17 @@ const table = new ApiTable({
 })
 
 /** Clients look for theirs in the list also where the answer is no error. */
-export const saslHandshake = plainApi(
+export const saslHandshake = api(
   table,
-  ({ mechanism }, { session, version }) => {
-    if (!isMechanism(mechanism)) return { errorCode: ErrorCode.unsupportedSaslMechanism, mechanisms }
-    session.sasl = { mechanism, isBare: version === 0, exchange: undefined }
-    return { errorCode: ErrorCode.none, mechanisms }
-  },
+  Effect.map(
+    Sasl,
+    (sasl): Handler<typeof table> =>
+      ({ mechanism }, { session, version }) => {
+        const mechanisms: ReadonlyArray<string> = sasl.mechanismsOf?.(session) ?? usual
+        if (!mechanisms.includes(mechanism)) return { errorCode: ErrorCode.unsupportedSaslMechanism, mechanisms }
+        session.sasl = { mechanism, isBare: version === 0, exchange: undefined }
+        return { errorCode: ErrorCode.none, mechanisms }
+      }
+  ),
   { beforeLogin: true }
 )

@@ -3,6 +3,7 @@
  *
  * Where a node is lost, the lowest of those that are there publishes them, each after its delay unless its client has come back.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { Message } from "../Message.js"
 import { appendMessage, readMessages } from "../MessageRecord.js"
@@ -10,14 +11,21 @@ import { passWill } from "../pipeline/passWill.js"
 import type { KeptWill } from "../SpacePeers.js"
 import type { TenantSpace } from "../TenantSpace.js"
 
-export type WillChange = readonly [clientId: string, batch: string | null, delaySeconds: number, user?: string]
+export type WillChange = readonly [
+  clientId: string,
+  batch: string | null,
+  delaySeconds: number,
+  user?: string,
+  external?: ExternalIdentity
+]
 
 const changeOf = (clientId: string, will: KeptWill | undefined): WillChange => {
   if (will === undefined) return [clientId, null, 0]
   const builder = new RecordBatchBuilder()
   appendMessage(builder, will.message)
   const change = [clientId, builder.finish().toString("base64"), will.delaySeconds] as const
-  return will.user === undefined ? change : [...change, will.user]
+  if (will.user === undefined) return change
+  return will.external === undefined ? [...change, will.user] : [...change, will.user, will.external]
 }
 
 /** Of a lost node's client, waiting for its delay to pass. */
@@ -65,10 +73,12 @@ export class PeerWills {
   learn(nodeId: number, changes: ReadonlyArray<WillChange>): void {
     const wills = this.willsByNode.get(nodeId) ?? new Map<string, KeptWill>()
     this.willsByNode.set(nodeId, wills)
-    for (const [clientId, batch, delaySeconds, user] of changes) {
+    for (const [clientId, batch, delaySeconds, user, external] of changes) {
       if (batch === null) wills.delete(clientId)
       else
-        readMessages(Buffer.from(batch, "base64"), undefined, (message) => wills.set(clientId, { message, delaySeconds, user }))
+        readMessages(Buffer.from(batch, "base64"), undefined, (message) =>
+          wills.set(clientId, { message, delaySeconds, user, external })
+        )
     }
   }
 
@@ -82,10 +92,10 @@ export class PeerWills {
     const { space } = this
     const wills = this.willsByNode.get(nodeId) ?? []
     this.willsByNode.delete(nodeId)
-    for (const [clientId, { message, delaySeconds, user }] of wills) {
+    for (const [clientId, { message, delaySeconds, user, external }] of wills) {
       const publish = () => {
         this.dueByClientId.delete(clientId)
-        this.publishOne(renewed(message, space.time.nowMs()), user)
+        this.publishOne(renewed(message, space.time.nowMs()), user, external)
       }
       if (delaySeconds === 0) publish()
       else {
@@ -95,12 +105,13 @@ export class PeerWills {
     }
   }
 
-  private publishOne(will: Message, user: string | undefined): void {
+  private publishOne(will: Message, user: string | undefined, external: ExternalIdentity | undefined): void {
     const { space } = this
     const { delayed, pipeline, rules, tenant } = space
     // Where MQTT has not opened the tenant, nobody can say.
     const mayPublish = (topic: string) =>
-      delayed.mayPublish?.(renewed(will, will.publishedAtMs, topic), { user, receivedAtMs: will.publishedAtMs }) === true
+      delayed.mayPublish?.(renewed(will, will.publishedAtMs, topic), { user, external, receivedAtMs: will.publishedAtMs }) ===
+      true
     const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
     if (passed === undefined) return
     const { message, trace } = passed

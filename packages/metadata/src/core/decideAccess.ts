@@ -14,9 +14,12 @@ import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { ScramVerifier } from "@effectmq/schemas/metadata/User"
+import type { Validity } from "@effectmq/schemas/metadata/Validity"
+import { validityProblem } from "@effectmq/schemas/WeeklyHours"
 import { aclRulesOf, banKey, type Image, userOf } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, fieldsOf, put, refuse } from "./Outcome.js"
+import { shareReached } from "./TenantShare.js"
 import { checkAddress, checkFilter, checkInt, checkPrincipalName, checkText, checkUserName, invalid } from "./validate.js"
 
 const checkPasswordHash = (hash: string | undefined) =>
@@ -60,8 +63,8 @@ export const putUser: DecideOne<"PutUser"> = (image, command) => {
     checkRole(command)
   if (wrong !== undefined) return refuse(wrong)
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
-  if (created && image.usersByName.size >= limits.usersMax)
-    return refuse(new LimitReached({ what: "users", max: limits.usersMax }))
+  const full = created ? shareReached("users", limits.usersMax, image.usersByName, tenant) : undefined
+  if (full !== undefined) return refuse(full)
   const isExpected = replacing === undefined || (replacing === null ? created : known?.passwordHash === replacing)
   if (!isExpected) return refuse(new UserChanged({ tenant, name, exists: !created }))
   return put(created, { _tag: "UserPut", ...fieldsOf(user), updatedAtMs: command.atMs })
@@ -72,11 +75,18 @@ export const deleteUser: DecideOne<"DeleteUser"> = (image, { tenant, name }) =>
     ? refuse(new UnknownUser({ tenant, name }))
     : done({ _tag: "UserDeleted", tenant, name })
 
-const checkAcl = ({ id, position, who, filter, names, keys, action, retain, operation, prefix }: AclRule) =>
+export const checkValidity = (validity: Validity | undefined) => {
+  const [field, expected] = (validity && validityProblem(validity)) ?? []
+  return field === undefined || expected === undefined ? undefined : invalid(`validity.${field}`, validity?.[field], expected)
+}
+
+const checkAcl = ({ id, position, who, filter, names, keys, action, retain, operation, prefix, validity }: AclRule) =>
   checkText("id", id, 1, 256) ??
   checkInt("position", position, -2147483648, 2147483647) ??
   (who.user === undefined ? undefined : checkPrincipalName("who.user", who.user)) ??
   (who.clientId === undefined ? undefined : checkText("who.clientId", who.clientId, 1, limits.filterBytesMax)) ??
+  (who.role === undefined ? undefined : checkText("who.role", who.role, 1, 256)) ??
+  checkValidity(validity) ??
   checkAddress("who.address", who.address) ??
   checkFilter("filter", filter) ??
   (prefix === true && /[+#]|%[cu]/.test(filter) ? invalid("filter", filter, "plain text where it is a prefix") : undefined) ??
@@ -129,7 +139,13 @@ export const putAcl: DecideOne<"PutAcl"> = (image, command) => {
   if (created && rules.length >= limits.aclRulesPerTenantMax) {
     return refuse(new LimitReached({ what: "rules in a tenant", max: limits.aclRulesPerTenantMax }))
   }
-  return put(created, { _tag: "AclPut", ...fieldsOf(command), who: defined(command.who) })
+  const { validity, who } = command
+  return put(created, {
+    _tag: "AclPut",
+    ...fieldsOf(command),
+    who: defined(who),
+    ...(validity && { validity: defined(validity) })
+  })
 }
 
 export const deleteAcl: DecideOne<"DeleteAcl"> = (image, { tenant, id }) =>

@@ -1,6 +1,7 @@
 /**
  * What the admin API needs to know of MQTT sessions. Adapter: `MqttProtocol`; tests bring their own.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { SlowSubscriberSummary } from "@effectmq/schemas/admin/SlowSubscribers"
 import * as Context from "effect/Context"
 
@@ -29,6 +30,7 @@ export interface InflightFacts {
 export interface SessionFacts {
   readonly clientId: string
   readonly user: string | undefined
+  readonly external?: ExternalIdentity | undefined
   readonly address: string
   /** 3, 4 or 5 as in CONNECT. */
   readonly version: number

@@ -20,14 +20,14 @@ const subjectOf = ({ address, client, clientId, user }: SessionFacts): AclSubjec
 /** Which clients that are there, or have a session, would lose a subscription or the topic that they publish to. */
 export const shutOutSessions = (
   sessions: Iterable<SessionFacts>,
-  { after, before, isAllowed, isSuperuser }: RuleTrial
+  { after, before, isAllowed, isSuperuser, rolesOf }: RuleTrial
 ): Effect.Effect<ShutOut> =>
   Effect.gen(function* () {
     const clients: Array<ShutOutClient> = []
     let more = false
     yield* lookThrough(sessions, turnMax, (session) => {
       const { client, clientId, subscriptions, user = null } = session
-      const subject = subjectOf(session)
+      const subject = { ...subjectOf(session), roles: rolesOf?.(session) }
       const [had, has] = [before.of(subject), after.of(subject)]
       const isSame = had.length === has.length && had.every((each, at) => each.rule === has[at]?.rule)
       if (isSame || (user !== null && isSuperuser(user))) return true

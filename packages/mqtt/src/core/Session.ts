@@ -9,6 +9,7 @@
  * - A gate opens after the write that holds everything marked before it, in the order of closing.
  * - Subscriptions here and in the tenant's space are the same, but for those at rest.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { FeedReader } from "@effectmq/messaging/LogFeed"
 import type { Message, QoS } from "@effectmq/messaging/Message"
 import type { LogHolder } from "@effectmq/messaging/MessageLog"
@@ -55,6 +56,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   disconnectedAtMs = 0
   connectedAtMs = 0
   user: string | undefined = undefined
+  external: ExternalIdentity | undefined = undefined
   address = ""
   will: Will | undefined = undefined
   /** Names the record of a will that has one though its session is not stored. */
@@ -448,8 +450,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   // --- as stored
 
   header(): StoredHeader {
-    const { version, incarnation, expirySeconds, createdAtMs, disconnectedAtMs, user, will, connection } = this
-    return { version, incarnation, expirySeconds, createdAtMs, disconnectedAtMs, user, will, connection }
+    const { version, incarnation, expirySeconds, createdAtMs, disconnectedAtMs, user, external, will, connection } = this
+    return { version, incarnation, expirySeconds, createdAtMs, disconnectedAtMs, user, external, will, connection }
   }
 
   storedSubscription(text: string): StoredSubscription | undefined {
@@ -477,11 +479,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     subscriptions: ReadonlyMap<SubscribeTarget, StoredSubscription>,
     progress: StoredProgress | undefined
   ): void {
-    this.expirySeconds = header.expirySeconds
-    this.disconnectedAtMs = header.disconnectedAtMs
-    this.user = header.user
-    this.will = header.will
-    this.connection = header.connection
+    const { expirySeconds, disconnectedAtMs, user, external, will, connection } = header
+    Object.assign(this, { expirySeconds, disconnectedAtMs, user, external, will, connection } satisfies Partial<Session>)
     const { space } = this.context
     this.nextHandOut = progress?.nextHandOut ?? 1
     if (progress !== undefined && progress.positions.length > 0) this.makeFeed(progress.positions)

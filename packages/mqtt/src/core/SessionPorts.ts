@@ -1,6 +1,7 @@
 /**
  * What a session needs of the world, and what it gives to it: small interfaces, so that it runs in memory under test.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { Message, QoS } from "@effectmq/messaging/Message"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { Slices } from "@effectmq/messaging/core/Slices"
@@ -109,6 +110,7 @@ export interface DeliveryContext {
 export interface SessionPublisher {
   readonly clientId: string
   readonly user: string | undefined
+  readonly external?: ExternalIdentity | undefined
   readonly address: string
 }
 

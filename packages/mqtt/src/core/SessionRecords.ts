@@ -5,10 +5,10 @@
  *
  * | key                      | value, version 1; 2 of header and progress                                                 |
  * | ------------------------ | ----------------------------------------------------------------------------------------- |
- * | `h` clientId             | u8 version, u8 protocol level, u8 flags (1 user, 2 will), incarnation, expirySeconds, createdAtMs, disconnectedAtMs (0: connected), [string user], [will], connection |
+ * | `h` clientId             | u8 version, u8 protocol level, u8 flags (1 user, 2 will, 4 external), incarnation, expirySeconds, createdAtMs, disconnectedAtMs (0: connected), [string user], [will], connection, [string external identity as JSON] |
  * | `f` clientId 0 filter    | u8 version, u8 flags (0-1 QoS, 4 no local, 8 retain as published, 16 has identifier, 32 retained to be sent, 64-128 retain handling), [identifier], count, since of each source, [string filter where it was rewritten] |
  * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays |
- * | `w` : origin of a will   | u8 version, will, [u8 1 user, string user]: it is being published, or will be if the broker ends |
+ * | `w` : origin of a will   | u8 version, will, [u8 flags (1 user, 4 external), [string user], [string external]]: it is being published, or will be if the broker ends |
  * | `c`                      | u8 version, count, position of each source: origins before it are in progress records      |
  *
  * will: u8 flags (0-1 QoS, 4 retain, 8 expiry, 16 properties), string topic, string payload, delaySeconds, [expirySeconds], [properties].
@@ -19,6 +19,7 @@
  *
  * A header of version 1 has no connection. Progress of version 1 ends behind what is in flight, and has no numbers of hand-outs.
  */
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { MessageProperties, QoS } from "@effectmq/messaging/Message"
@@ -35,6 +36,7 @@ export interface StoredHeader {
   /** 0 while connected. */
   readonly disconnectedAtMs: number
   readonly user: string | undefined
+  readonly external?: ExternalIdentity | undefined
   readonly will: Will | undefined
   /** How many connections the session has had: the will is of the last of them. */
   readonly connection: number
@@ -43,7 +45,7 @@ export interface StoredHeader {
 /** A will apart from its session. */
 export interface StoredWill extends Will {
   /** Whose it is: its rights are asked once more. Absent where an older release has stored it. */
-  readonly owner?: { readonly user: string | undefined }
+  readonly owner?: { readonly user: string | undefined; readonly external?: ExternalIdentity | undefined }
 }
 
 export interface StoredSubscription {
@@ -236,10 +238,15 @@ const getWill = (reader: ByteReader): Will => {
   }
 }
 
+const getExternal = (reader: ByteReader, flags: number): { readonly external?: ExternalIdentity } =>
+  (flags & 4) === 0 ? {} : { external: JSON.parse(getString(reader)) }
+
 export const encodeHeader = (header: StoredHeader): Buffer => {
   const writer = begin(headerVersion)
   writer.uint8(header.version)
-  writer.uint8((header.user === undefined ? 0 : 1) | (header.will === undefined ? 0 : 2))
+  writer.uint8(
+    (header.user === undefined ? 0 : 1) | (header.will === undefined ? 0 : 2) | (header.external === undefined ? 0 : 4)
+  )
   writer.varlong(header.incarnation)
   writer.varlong(header.expirySeconds)
   writer.varlong(header.createdAtMs)
@@ -247,6 +254,7 @@ export const encodeHeader = (header: StoredHeader): Buffer => {
   if (header.user !== undefined) putString(writer, header.user)
   if (header.will !== undefined) putWill(writer, header.will)
   writer.varlong(header.connection)
+  if (header.external !== undefined) putString(writer, JSON.stringify(header.external))
   return writer.copy()
 }
 
@@ -262,7 +270,8 @@ export const decodeHeader = (value: Uint8Array): StoredHeader => {
     disconnectedAtMs: reader.varlong(),
     user: (flags & 1) === 0 ? undefined : getString(reader),
     will: (flags & 2) === 0 ? undefined : getWill(reader),
-    connection: layout < 2 ? 0 : reader.varlong()
+    connection: layout < 2 ? 0 : reader.varlong(),
+    ...getExternal(reader, flags)
   }
 }
 
@@ -270,9 +279,10 @@ export const encodeWill = (will: StoredWill): Buffer => {
   const writer = begin()
   putWill(writer, will)
   if (will.owner !== undefined) {
-    const { user } = will.owner
-    writer.uint8(user === undefined ? 0 : 1)
+    const { external, user } = will.owner
+    writer.uint8((user === undefined ? 0 : 1) | (external === undefined ? 0 : 4))
     if (user !== undefined) putString(writer, user)
+    if (external !== undefined) putString(writer, JSON.stringify(external))
   }
   return writer.copy()
 }
@@ -281,7 +291,8 @@ export const decodeWill = (value: Uint8Array): StoredWill => {
   const reader = open(value)
   const will = getWill(reader)
   if (reader.remaining === 0) return will
-  return { ...will, owner: { user: reader.uint8() === 0 ? undefined : getString(reader) } }
+  const flags = reader.uint8()
+  return { ...will, owner: { user: (flags & 1) === 0 ? undefined : getString(reader), ...getExternal(reader, flags) } }
 }
 
 export const encodeSubscription = (subscription: StoredSubscription): Buffer => {

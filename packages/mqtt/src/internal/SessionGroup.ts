@@ -38,8 +38,9 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
     const { log, nowMs, options } = context
     const messaging = yield* Messaging
     const sessions = yield* SessionStore
-    const mayStay: MayStay = (tenant, { address, clientId, user }) =>
-      rights.lossOf({ principal: { tenant, user, superuser: false }, clientId, address, isAway: true }, nowMs()) === undefined
+    const mayStay: MayStay = (tenant, { address, clientId, external, user }) =>
+      rights.lossOf({ principal: { tenant, user, external, superuser: false }, clientId, address, isAway: true }, nowMs()) ===
+      undefined
     const tenants = yield* TenantTable.make(messaging, sessions, options, clocks, quotas, authorizer, mayStay)
     // Wills, expiry and delayed messages of every tenant go on from the start.
     for (const tenant of new Set([options.tenant, ...(yield* sessions.tenants)])) yield* tenants.open(tenant)

@@ -27,6 +27,7 @@ import {
   prefixIntersects
 } from "./FilterRelation.js"
 import { Pattern } from "../Pattern.js"
+import type { ValidityClock } from "./ValidityClock.js"
 
 export interface AclSubject {
   /** undefined for an anonymous client. */
@@ -34,6 +35,8 @@ export interface AclSubject {
   readonly clientId: string
   /** undefined for a client that is away: rules that name an address are judged in its favour. */
   readonly address: string | undefined
+  /** Those that it holds now; absent: none. */
+  readonly roles?: ReadonlyArray<string> | undefined
 }
 
 interface CompiledRule {
@@ -83,6 +86,7 @@ const noRules: ReadonlyArray<SubjectRule> = []
 export class AclRules {
   private readonly forAll: Array<CompiledRule> = []
   private readonly byUser = new Map<string, Array<CompiledRule>>()
+  private readonly byRole = new Map<string, Array<CompiledRule>>()
   private readonly byClientId = new Map<string, Array<CompiledRule>>()
 
   /**
@@ -90,7 +94,7 @@ export class AclRules {
    */
   constructor(rules: ReadonlyArray<AclRule>) {
     rules.forEach((rule, index) => {
-      const { address, clientId, user } = rule.who
+      const { address, clientId, role, user } = rule.who
       const compiled: CompiledRule = {
         index,
         rule,
@@ -100,23 +104,27 @@ export class AclRules {
       // A rule stands in one list, so that ten thousand rules for as many users cost a client nothing.
       if (user !== undefined) append(this.byUser, user, compiled)
       else if (clientId !== undefined) append(this.byClientId, clientId, compiled)
+      else if (role !== undefined) append(this.byRole, role, compiled)
       else this.forAll.push(compiled)
     })
   }
 
-  /** The rules that concern the subject, in order. */
-  of(subject: AclSubject): ReadonlyArray<SubjectRule> {
+  /** The rules that concern the subject, in order. Without a clock, validities are not looked at. */
+  of(subject: AclSubject, clock?: ValidityClock): ReadonlyArray<SubjectRule> {
     const ofUser = subject.user === undefined ? undefined : this.byUser.get(subject.user)
     const ofClient = this.byClientId.get(subject.clientId)
     let candidates: ReadonlyArray<CompiledRule> = this.forAll
-    if (ofUser !== undefined || ofClient !== undefined) {
-      candidates = [...this.forAll, ...(ofUser ?? []), ...(ofClient ?? [])].sort((a, b) => a.index - b.index)
+    const ofRoles = subject.roles?.flatMap((role) => this.byRole.get(role) ?? []) ?? []
+    if (ofUser !== undefined || ofClient !== undefined || ofRoles.length > 0) {
+      candidates = [...this.forAll, ...(ofUser ?? []), ...(ofClient ?? []), ...ofRoles].sort((a, b) => a.index - b.index)
     }
     if (candidates.length === 0) return noRules
     const address = subject.address === undefined ? "away" : parseAddress(subject.address)
     const chosen: Array<SubjectRule> = []
     for (const { block, levels, rule } of candidates) {
       if (rule.who.clientId !== undefined && rule.who.clientId !== subject.clientId) continue
+      if (rule.who.role !== undefined && subject.roles?.includes(rule.who.role) !== true) continue
+      if (clock?.holds(rule.validity, rule.effect === "deny") === false) continue
       if (block !== undefined && !blockApplies(block, address, rule)) continue
       if (levels !== undefined) chosen.push({ rule, levels })
       else {
@@ -130,12 +138,16 @@ export class AclRules {
 }
 
 /** For a user that may act for any client: all deny rules, and the allow rules for that user or for everybody. No name is put into a filter. */
-export const rulesOfAnybody = (rules: ReadonlyArray<AclRule>, user: string | undefined): ReadonlyArray<SubjectRule> => {
+export const rulesOfAnybody = (
+  rules: ReadonlyArray<AclRule>,
+  user: string | undefined,
+  clock?: ValidityClock
+): ReadonlyArray<SubjectRule> => {
   const widened = rules.map((rule) => {
     if (rule.effect === "deny") return { ...rule, who: {} }
     return rule.who.user === user ? { ...rule, who: { ...rule.who, user: undefined } } : rule
   })
-  return new AclRules(widened).of({ user: undefined, clientId: "", address: "" })
+  return new AclRules(widened).of({ user: undefined, clientId: "", address: "" }, clock)
 }
 
 /** What cannot be compared is denied by a deny rule and not allowed by an allow rule. */

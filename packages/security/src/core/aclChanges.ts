@@ -7,20 +7,22 @@ import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { RightsChange } from "../Rights.js"
 
 /** Rules that differ, above which everybody in the tenant is looked at. */
-const narrowMax = 100
+export const narrowMax = 100
 
 const none: ReadonlyArray<AclRule> = []
+
+export const changeOfRule = ({ tenant, who: { clientId, user } }: AclRule): RightsChange => ({
+  tenant,
+  ...(user === undefined ? {} : { user }),
+  ...(clientId === undefined ? {} : { clientId })
+})
 
 const byRules = (tenant: string, before: ReadonlyArray<AclRule>, after: ReadonlyArray<AclRule>): ReadonlyArray<RightsChange> => {
   const [old, now] = [new Set(before), new Set(after)]
   const differing = [...before.filter((rule) => !now.has(rule)), ...after.filter((rule) => !old.has(rule))]
   const everybody = differing.some(({ who }) => who.user === undefined && who.clientId === undefined)
   if (everybody || differing.length > narrowMax) return [{ tenant }]
-  return differing.map(({ who: { clientId, user } }) => ({
-    tenant,
-    ...(user === undefined ? {} : { user }),
-    ...(clientId === undefined ? {} : { clientId })
-  }))
+  return differing.map(changeOfRule)
 }
 
 export const aclChanges = ({ aclRules, tenants, topics, users }: Delta): ReadonlyArray<RightsChange> => {

@@ -8,6 +8,7 @@ import type { User } from "@effectmq/schemas/metadata/User"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { PasswordHashService } from "../PasswordHash.js"
+import { passwordsOf } from "../TenantPasswords.js"
 
 export type RenewSecrets = (user: User, password: Uint8Array) => Effect.Effect<void>
 
@@ -19,14 +20,14 @@ export const renewsSecrets = (
   Effect.gen(function* () {
     const controller = yield* Effect.serviceOption(Controller)
     const scope = yield* Effect.scope
-    const { renew } = passwords
     const nothing: RenewSecrets = () => Effect.void
-    if (controller._tag === "None" || renew === undefined) return nothing
+    if (controller._tag === "None" || passwords.renew === undefined) return nothing
     const { submit } = controller.value
     const renewed: RenewSecrets = ({ passwordHash, scram, scram512, updatedAtMs: _, ...user }, password) =>
       Effect.gen(function* () {
         // Without a hash there is nothing by which to see that somebody has changed the user meanwhile.
-        if (passwordHash === undefined) return
+        const { renew } = passwordsOf(passwords, metadata.image(), user.tenant)
+        if (passwordHash === undefined || renew === undefined) return
         const before = {
           passwordHash,
           ...(scram === undefined ? {} : { scram }),

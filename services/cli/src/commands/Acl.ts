@@ -4,6 +4,7 @@
 import { AclView } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AclAction, AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { validityText } from "@effectmq/schemas/WeeklyHours"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -12,6 +13,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { done, json, line, table } from "../Output.js"
+import { validityOf, validityOptions } from "../ValidityOptions.js"
 import { tryAcl } from "./AclTry.js"
 
 const optional = (name: string, description: string) =>
@@ -48,6 +50,7 @@ const add = Command.make(
       Options.optional
     ),
     user: optional("user", "only for this user"),
+    role: optional("role", "only for those who hold this role"),
     clientId: optional("client-id", "only for this client id"),
     address: optional("address", "only for this address or block"),
     retain: Options.choice("retain", ["true", "false"]).pipe(
@@ -59,11 +62,13 @@ const add = Command.make(
       Options.optional
     ),
     id: optional("id", "name of the rule; a rule of that name is replaced"),
+    ...validityOptions,
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
       const body = {
+        validity: yield* validityOf(options),
         effect: options.effect,
         action: options.action,
         filter: options.filter,
@@ -73,6 +78,7 @@ const add = Command.make(
         keys: Option.getOrUndefined(options.keys),
         who: {
           user: Option.getOrUndefined(options.user),
+          role: Option.getOrUndefined(options.role),
           clientId: Option.getOrUndefined(options.clientId),
           address: Option.getOrUndefined(options.address)
         },
@@ -91,6 +97,7 @@ const listRules = Command.make("list", adminOptions, (options) =>
   Effect.gen(function* () {
     const view = yield* call(options, { path: ["acl"] }, AclView)
     if (options.json) return yield* json(view)
+    const isTimed = view.rules.some(({ validity }) => validity !== undefined)
     const rows = view.rules.map((rule) => [
       rule.position,
       rule.id,
@@ -98,9 +105,10 @@ const listRules = Command.make("list", adminOptions, (options) =>
       rule.action,
       aclTarget(rule),
       rule.retain,
-      whoToString(rule)
+      whoToString(rule),
+      ...(isTimed ? [validityText(rule.validity)] : [])
     ])
-    yield* line(table(["position", "id", "effect", "action", "filter", "retain", "who"], rows))
+    yield* line(table(["position", "id", "effect", "action", "filter", "retain", "who", ...(isTimed ? ["when"] : [])], rows))
     yield* line(`Where no rule matches: ${view.default} (${view.defaultFrom === "acl" ? "set here" : "by auth.defaultAcl"}).`)
   })
 ).pipe(Command.withDescription("list rules in the order in which they are tried"))

@@ -54,6 +54,8 @@ export const tryAcl = Command.make(
     ),
     filter: Args.text({ name: "filter" }).pipe(Args.withDescription("of a rule: its topic filter"), Args.optional),
     user: optional("user", "for this user"),
+    group: Options.text("group").pipe(Options.withDescription("a group that its token or LDAP names"), Options.repeated),
+    role: optional("role", "a role that its token names; of a rule: the role that it is for"),
     clientId: optional("client-id", "for this client id; else one that is called like the user"),
     address: optional("address", "for a client at this address"),
     retain: Options.boolean("retain").pipe(Options.withDescription("for a publish with the retain flag")),
@@ -78,7 +80,16 @@ export const tryAcl = Command.make(
         if (Option.isSome(options.filter))
           return yield* Effect.fail(usage(`${options.filter.value}: one thing can be asked at a time`))
         const key = Option.getOrUndefined(options.key)
-        const body = { action, key, target: options.second, isName: options.name, retain: options.retain, ...who }
+        const body = {
+          action,
+          key,
+          target: options.second,
+          isName: options.name,
+          retain: options.retain,
+          ...who,
+          ...(options.group.length > 0 && { groups: options.group }),
+          ...(Option.isSome(options.role) && { roles: [options.role.value] })
+        }
         const verdict = yield* call(options, { method: "POST", path: ["acl", "try"], body }, AclVerdict)
         const target = key === undefined ? options.second : `${options.second} with the key ${key}`
         return yield* done(options.json, sentenceOf(verdict, action, target), verdict)
@@ -97,7 +108,7 @@ export const tryAcl = Command.make(
         position: Option.getOrUndefined(options.position),
         id: Option.getOrUndefined(options.id),
         retain: options.retain ? true : undefined,
-        who
+        who: { ...who, role: Option.getOrUndefined(options.role) }
       }
       const { clients, more } = yield* call(options, { method: "POST", path: ["acl", "try", "rule"], body }, ShutOut)
       if (clients.length === 0 && !options.json) {

@@ -1,7 +1,6 @@
 /**
  * `effectmq user`: who may connect. Works on a running broker, also for its first user.
  */
-import process from "node:process"
 import { Status } from "@effectmq/schemas/admin/Status"
 import { UserImportReport, UserList, UserSummary } from "@effectmq/schemas/admin/Users"
 import { UserName } from "@effectmq/schemas/Ids"
@@ -11,25 +10,18 @@ import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list } from "../Output.js"
+import { oneAtMost, passwordOf, passwordOptions } from "../PasswordOptions.js"
 import { textOf } from "../TextFile.js"
+import { devices, hashing } from "./Fleet.js"
 
 const isUserName = Schema.is(UserName)
 
 const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the user"))
-
-const passwordOptions = {
-  password: Options.redacted("password").pipe(
-    Options.withDescription("the password; others on this machine may see it: rather use --password-stdin or be asked"),
-    Options.optional
-  ),
-  passwordStdin: Options.boolean("password-stdin").pipe(Options.withDescription("read the password from standard input"))
-}
 
 const roles = AdminRole.literals
 
@@ -37,41 +29,6 @@ const role = Options.choice("role", roles).pipe(
   Options.withDescription("what the user may do in the dashboard and the admin API; none if not given"),
   Options.optional
 )
-
-interface PasswordChoice {
-  readonly password: Option.Option<Redacted.Redacted>
-  readonly passwordStdin: boolean
-}
-
-const readStdin = Effect.tryPromise({
-  try: async () => {
-    const chunks: Array<Buffer> = []
-    for await (const chunk of process.stdin) chunks.push(chunk as Buffer)
-    return Buffer.concat(chunks)
-      .toString("utf8")
-      .replace(/\r?\n$/, "")
-  },
-  catch: (error) => failed(`standard input cannot be read: ${String(error)}`)
-})
-
-const askedFor = Effect.gen(function* () {
-  const Prompt = yield* Effect.promise(() => import("@effect/cli/Prompt"))
-  const first = Redacted.value(yield* Prompt.password({ message: "Password" }))
-  const second = Redacted.value(yield* Prompt.password({ message: "Again" }))
-  return first === second ? first : yield* Effect.fail(usage("the passwords are not the same"))
-}).pipe(Effect.catchTag("QuitException", () => Effect.fail(failed("given up"))))
-
-/** Before the broker is asked for anything. */
-const oneAtMost = ({ password, passwordStdin }: PasswordChoice) =>
-  Option.isSome(password) && passwordStdin ? Effect.fail(usage("give --password or --password-stdin, not both")) : Effect.void
-
-const passwordOf = (choice: PasswordChoice) =>
-  Effect.gen(function* () {
-    if (Option.isSome(choice.password)) return Redacted.value(choice.password.value)
-    if (choice.passwordStdin) return yield* readStdin
-    if (process.stdin.isTTY === true) return yield* askedFor
-    return yield* Effect.fail(usage("give the password with --password-stdin or --password"))
-  })
 
 /** `before`: how the broker was when there was no user yet, if there was none in any tenant. */
 const tellOfFirst = (before: Status) => {
@@ -192,7 +149,7 @@ const listUsers = Command.make("list", { ...nameOptions, ...adminOptions }, (opt
     yield* list(options.json, users, heads, (user) => [
       user.name,
       user.superuser,
-      user.hasPassword,
+      user.isDevice === true ? "generated" : user.hasPassword,
       user.hasScram,
       user.role ?? "-",
       date(user.updatedAtMs),
@@ -219,5 +176,5 @@ const deleteUser = Command.make("delete", { name, ...adminOptions }, (options) =
 
 export const user = Command.make("user").pipe(
   Command.withDescription("who may connect"),
-  Command.withSubcommands([add, listUsers, passwd, setRole, deleteUser, importFile])
+  Command.withSubcommands([add, listUsers, passwd, setRole, deleteUser, importFile, devices, hashing])
 )

@@ -4,14 +4,17 @@
 import type { AclVerdict, AclView, ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act, ask } from "../ask.js"
 import { short } from "../text.js"
 import { Field, Form, More, Name, Problem, Table } from "../ui.js"
+import { ValidityFields, validityOf } from "./ValidityFields.js"
 
-const whomOf = ({ who }: AclRule) => [who.user, who.clientId, who.address].filter(Boolean).join(", ")
+const whomOf = ({ who }: AclRule) =>
+  [who.user, who.clientId, who.address, who.role && `role ${who.role}`].filter(Boolean).join(", ")
 
 const whatOf = (rule: AclRule) => `${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${short(aclTarget(rule))}`
 
@@ -120,6 +123,7 @@ export const Rules = () => {
           { head: "Action", cell: (each) => each.action },
           { head: "Filter", cell: (each) => <Name text={aclTarget(each)} /> },
           { head: "Who", cell: (each) => <Name text={whomOf(each) || "everybody"} /> },
+          { head: "When", cell: (each) => validityText(each.validity) },
           {
             head: "Actions",
             unseen: true,
@@ -143,7 +147,12 @@ export const Rules = () => {
               effect: field("effect"),
               action: field("action"),
               filter: field("filter"),
-              who: { ...(user === "" ? {} : { user }), ...(clientId === "" ? {} : { clientId }) }
+              who: {
+                ...(user === "" ? {} : { user }),
+                ...(clientId === "" ? {} : { clientId }),
+                role: field("role") || undefined
+              },
+              validity: validityOf(field)
             }
             const add = () => call(["acl", "rules"], { method: "POST", body })
             const shutOut = await call<ShutOut>(["acl", "try", "rule"], { method: "POST", body })
@@ -183,6 +192,10 @@ export const Rules = () => {
           <Field label="Client id">
             <input name="clientId" placeholder="any" autocomplete="off" />
           </Field>
+          <Field label="Holders of">
+            <input name="role" placeholder="any role, or none" autocomplete="off" />
+          </Field>
+          <ValidityFields />
         </Form>
       </More>
     </section>

@@ -40,6 +40,9 @@ const nouns: Readonly<Record<string, string>> = {
 
 const sentences: Readonly<Record<string, string>> = {
   "sign-in": "signed in",
+  "auth-try": "tried the login of",
+  "device-secrets": "device secrets made:",
+  "password-policy": "changed how passwords are hashed in",
   backup: "fetched a backup of",
   "cluster-leader": "let another node lead:",
   "cluster-export": "exported the",
@@ -47,6 +50,9 @@ const sentences: Readonly<Record<string, string>> = {
 }
 
 export const changeWords = ({ change, count, detail, target }: Omit<ChangeSummary, "atMs" | "by" | "tenant">): string => {
+  if (change === "role-grant" || change === "role-revoke") {
+    return `role ${short(target)} ${change === "role-grant" ? "granted" : "revoked"} ${short(detail ?? "")}`
+  }
   const at = change.lastIndexOf("-")
   const [noun, verb] = [change.slice(0, at), change.slice(at + 1)]
   const known = sentences[change]

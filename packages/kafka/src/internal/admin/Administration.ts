@@ -4,11 +4,12 @@
  * A client only ever changes its own tenant. Settings of the broker hold for all tenants, so they need what the admin API needs.
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { type Image, userOf } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { Audit } from "@effectmq/security/Audit"
+import { adminRoleOf } from "@effectmq/security/Roles"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -64,8 +65,7 @@ export const layer = (judgeSetting: JudgeSetting | undefined): Layer.Layer<Admin
       const metadata = yield* Metadata
       const controller = yield* Controller
       const audit = Option.getOrUndefined(yield* Effect.serviceOption(Audit))
-      const hasRole = ({ principal: { tenant, user } }: Client) =>
-        user !== undefined && userOf(metadata.image(), tenant, user)?.role === "administrator"
+      const hasRole = ({ principal }: Client) => adminRoleOf(metadata.image(), principal, Date.now()) === "administrator"
       return {
         image: () => metadata.image(),
         freshImage: Effect.orElseSucceed(metadata.sync, () => metadata.image()),

@@ -148,10 +148,21 @@ export const ruleOf = (binding: Binding): Omit<AclRule, "tenant" | "position"> |
 
 const operationByAction: Readonly<Partial<Record<AclAction, AclOperation>>> = { publish: "write", subscribe: "read", all: "all" }
 
-/** undefined for a rule that Kafka has no words for, such as one for a client id or with MQTT's wildcards. */
-export const bindingOf = ({ action, effect, filter, names, operation, prefix, retain, who }: AclRule): Binding | undefined => {
+/** undefined for a rule that Kafka has no words for, such as one for a client id or a role, with a validity, or with MQTT's wildcards. */
+export const bindingOf = ({
+  action,
+  effect,
+  filter,
+  names,
+  operation,
+  prefix,
+  retain,
+  validity,
+  who
+}: AclRule): Binding | undefined => {
   const named = operation ?? operationByAction[action]
   if (named === undefined || names !== undefined || retain !== undefined || who.clientId !== undefined) return undefined
+  if (who.role !== undefined || validity !== undefined) return undefined
   const resource = resources.find(({ root }) => filter.startsWith(root)) as Resource
   const name = filter.slice(resource.root.length)
   const isAll = name === resource.wildcard || (resource === topic && name === "#")

@@ -2,6 +2,7 @@
  * AUTH [MQTT5 3.15, 4.12]: enhanced authentication before CONNACK, and again later.
  */
 import { encodeAuth } from "../../codec/Auth.js"
+import { sameData } from "@effectmq/schemas/config/Live"
 import { isSameUser } from "@effectmq/security/Login"
 import type { AuthPacket } from "../../codec/Packets.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
@@ -43,7 +44,8 @@ const reAuthenticate = (machine: ConnectionMachine, data: Uint8Array): void => {
     username: undefined,
     password: undefined,
     certificateCommonName: machine.connection.peerCertificate?.commonName,
-    address: machine.connection.remoteAddress
+    address: machine.connection.remoteAddress,
+    listener: `mqtt.${machine.connection.transport}`
   }
   machine.context.login.reauthenticate(machine.authenticationMethod as string, credentials, (exchange) => {
     if (machine.state !== "connected") return
@@ -80,6 +82,13 @@ const answered = (machine: ConnectionMachine, answer: LoginAnswer): void => {
     }
     const { permissions, principal } = answer.admission
     machine.admitAs({ ...admission, permissions, principal })
+    const { session } = machine
+    if (session !== undefined && !sameData(session.external, principal.external)) {
+      // Other groups and roles: its will and its subscriptions are judged by them from now on.
+      admission.tenant.registry.renewed(session, principal.external)
+      Array.from(machine.reviewRights())
+      if (machine.state !== "connected") return
+    }
   }
   const reasonCode = answer.kind === "admitted" ? ReasonCode.success : ReasonCode.continueAuthentication
   encodeAuth(machine.connection, { reasonCode, authenticationMethod, authenticationData: answer.data }, machine.packetSizeMax)

@@ -102,7 +102,8 @@ export const credentialsOf = (machine: ConnectionMachine, packet: ConnectPacket)
   username: packet.username,
   password: packet.password,
   certificateCommonName: machine.connection.peerCertificate?.commonName,
-  address: machine.connection.remoteAddress
+  address: machine.connection.remoteAddress,
+  listener: `mqtt.${machine.connection.transport}`
 })
 
 /**
@@ -220,7 +221,7 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   const packet = machine.connect as ConnectPacket
   const { context, clientId } = machine
   if (admission.tenant.isClosed?.() === true) return refuseLogin(machine, shuttingDown)
-  const { user } = admission.principal
+  const { external, user } = admission.principal
   let will: Will | undefined = packet.will
   if (will !== undefined) {
     const verdict = context.rules.publish(will.topic, clientId, user)
@@ -268,6 +269,7 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
       expirySeconds: machine.connectExpirySeconds,
       will,
       user,
+      external,
       address: machine.connection.remoteAddress
     },
     machine

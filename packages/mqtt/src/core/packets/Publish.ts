@@ -181,7 +181,10 @@ const route = (machine: ConnectionMachine, message: Message, acknowledger: Ackno
   if (dueMs !== undefined) {
     const atMs = dueMs(message.publishedAtMs)
     const scheduled = acknowledger && new Scheduled(acknowledger)
-    const id = atMs === undefined ? undefined : space.delayed.schedule(message, atMs, scheduled, token, principal.user)
+    const id =
+      atMs === undefined
+        ? undefined
+        : space.delayed.schedule(message, atMs, scheduled, token, principal.user, undefined, principal.external)
     return id !== undefined || qos === 0
   }
   if (message.retain && qos > 0 && machine.version === 5 && space.retained.refuses(message)) return false

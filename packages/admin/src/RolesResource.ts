@@ -1,0 +1,170 @@
+/**
+ * `/roles`: roles, and whom they are granted to. The rules of a role are under `/acl`.
+ */
+import { checkValidity } from "@effectmq/metadata/core/decideAccess"
+import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { type GrantSummary, PutGrantBody, PutRoleBody, type RoleSummary } from "@effectmq/schemas/admin/Roles"
+import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import { defaultTenant, PrincipalName } from "@effectmq/schemas/Ids"
+import { GranteeKind, granteeName, granteeOf, type RoleGrant, roleGrants, roles } from "@effectmq/schemas/metadata/Role"
+import type { Validity } from "@effectmq/schemas/metadata/Validity"
+import { validityText } from "@effectmq/schemas/WeeklyHours"
+import { ValidityClock } from "@effectmq/security/core/ValidityClock"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import {
+  AdminError,
+  audited,
+  badRequest,
+  body,
+  created,
+  decoded,
+  done,
+  notFound,
+  ofMetadata,
+  ok,
+  pathPart,
+  tenant
+} from "./AdminRequest.js"
+
+const listedGrantsMax = 20
+/** One change of the metadata is bounded. */
+const revokedAtOnceMax = 200
+const changeLengthMax = 512 * 1024
+
+export const noSuchRole = (tenantId: string, name: string) => notFound(`there is no role ${name} in tenant ${tenantId}`)
+
+const asAdminError = (error: MetadataError | AdminError): AdminError => (error instanceof AdminError ? error : ofMetadata(error))
+
+const checked = (validity: Validity | undefined) => {
+  const wrong = checkValidity(validity)
+  return wrong === undefined ? Effect.void : Effect.fail(ofMetadata(wrong))
+}
+
+const summariesOf = (image: Image, tenantId: string, grantsMax: number, only?: string): ReadonlyArray<RoleSummary> => {
+  const clock = new ValidityClock(Date.now())
+  const found = Definitions.list(image, roles, tenantId).filter(({ name }) => (only ?? name) === name)
+  const byRole = new Map(
+    found.map(({ name }) => [name, { ruleIds: [] as Array<string>, grants: [] as Array<GrantSummary>, grantCount: 0 }])
+  )
+  for (const { id, who } of aclRulesOf(image, tenantId)) byRole.get(who.role ?? "")?.ruleIds.push(id)
+  for (const { name, value } of Definitions.list(image, roleGrants, tenantId)) {
+    for (const { role, validity } of value) {
+      const parts = byRole.get(role)
+      if (parts !== undefined && ++parts.grantCount <= grantsMax)
+        parts.grants.push({ ...granteeOf(name), validity, isInForce: clock.holds(validity) })
+    }
+  }
+  return found.map(({ name, value }) => ({
+    name,
+    ...value,
+    isInForce: clock.holds(value.validity),
+    ...(byRole.get(name) as Pick<RoleSummary, "ruleIds" | "grants" | "grantCount">)
+  }))
+}
+
+const show = (tenantId: string, name: string, grantsMax = listedGrantsMax) =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const [summary] = summariesOf(metadata.image(), tenantId, grantsMax, name)
+    return summary === undefined ? Effect.fail(noSuchRole(tenantId, name)) : Effect.succeed(summary)
+  })
+
+const listRoles = Effect.gen(function* () {
+  return ok(summariesOf((yield* Metadata).image(), yield* tenant, listedGrantsMax))
+})
+
+const showRole = Effect.gen(function* () {
+  return ok(yield* show(yield* tenant, yield* pathPart("name"), Number.POSITIVE_INFINITY))
+})
+
+const putRole = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const name = yield* decoded(PrincipalName, yield* pathPart("name"), false)
+  const role = yield* body(PutRoleBody)
+  yield* checked(role.validity)
+  if (role.adminRole !== undefined && tenantId !== defaultTenant) {
+    return yield* badRequest(`only roles of the tenant ${defaultTenant} have a role in the admin API`)
+  }
+  const isNew = Definitions.get((yield* Metadata).image(), roles, tenantId, name) === undefined
+  yield* Effect.mapError(Definitions.change(tenantId, [Definitions.put(roles, name, role)]), ofMetadata)
+  yield* audited(tenantId, "role-put", name, `${role.adminRole ?? "no role"} in the admin API, ${validityText(role.validity)}`)
+  return (isNew ? created : ok)(yield* show(tenantId, name))
+})
+
+const storeGrants = (grantee: string, grants: ReadonlyArray<RoleGrant>, revision: number) =>
+  grants.length === 0 ? Definitions.remove(roleGrants, grantee, revision) : Definitions.put(roleGrants, grantee, grants, revision)
+
+/** Its grants go first, so that a later role of this name does not find them. */
+const deleteRole = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const name = yield* pathPart("name")
+  const step = Definitions.update(tenantId, (image) => {
+    const role = Definitions.get(image, roles, tenantId, name)
+    if (role === undefined) return Effect.fail(noSuchRole(tenantId, name))
+    const rule = aclRulesOf(image, tenantId).find(({ who }) => who.role === name)
+    if (rule !== undefined) {
+      const message = `the role ${name} still has rules, such as ${rule.id}: delete them first`
+      return Effect.fail(new AdminError({ status: 409, error: "RoleInUse", message }))
+    }
+    let length = 0
+    const steps: Array<Definitions.Step> = []
+    for (const { name: grantee, revision, value } of Definitions.list(image, roleGrants, tenantId)) {
+      if (steps.length === revokedAtOnceMax || length > changeLengthMax) break
+      const others = value.filter((grant) => grant.role !== name)
+      if (others.length === value.length) continue
+      length += JSON.stringify(others).length
+      steps.push(storeGrants(grantee, others, revision))
+    }
+    return Effect.succeed(
+      steps.length > 0 ? { steps, result: false } : { steps: [Definitions.remove(roles, name, role.revision)], result: true }
+    )
+  })
+  yield* Effect.mapError(Effect.repeat(step, { until: (isDeleted) => isDeleted }), asAdminError)
+  yield* audited(tenantId, "role-delete", name)
+  return done
+})
+
+const GrantPath = Schema.Struct({ name: Schema.String, kind: GranteeKind, grantee: PrincipalName })
+
+/** undefined revokes. */
+const setGrant = (wished: { readonly validity?: Validity | undefined } | undefined) =>
+  Effect.gen(function* () {
+    const tenantId = yield* tenant
+    const { grantee, kind, name } = yield* decoded(GrantPath, yield* HttpRouter.params, true)
+    yield* checked(wished?.validity)
+    const stored = granteeName(kind, grantee)
+    const change = Definitions.update(tenantId, (image) => {
+      const role = Definitions.get(image, roles, tenantId, name)
+      if (role === undefined) return Effect.fail(noSuchRole(tenantId, name))
+      const { revision = 0, value: before = [] } = Definitions.get(image, roleGrants, tenantId, stored) ?? {}
+      const others = before.filter((grant) => grant.role !== name)
+      if (wished === undefined && others.length === before.length)
+        return Effect.fail(notFound(`the ${kind} ${grantee} has no grant of ${name}`))
+      const grants = wished === undefined ? others : [...others, { role: name, ...wished }]
+      return Effect.succeed({
+        steps: [Definitions.unchanged(roles, name, role.revision), storeGrants(stored, grants, revision)],
+        result: undefined
+      })
+    })
+    yield* Effect.mapError(change, asAdminError)
+    const whom = `${kind} ${grantee}`
+    yield* audited(
+      tenantId,
+      wished ? "role-grant" : "role-revoke",
+      name,
+      wished ? `to ${whom}, ${validityText(wished.validity)}` : `from ${whom}`
+    )
+    return done
+  })
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/roles", listRoles),
+  HttpRouter.get("/roles/:name", showRole),
+  HttpRouter.put("/roles/:name", putRole),
+  HttpRouter.del("/roles/:name", deleteRole),
+  HttpRouter.put("/roles/:name/grants/:kind/:grantee", Effect.flatMap(body(PutGrantBody), setGrant)),
+  HttpRouter.del("/roles/:name/grants/:kind/:grantee", setGrant(undefined))
+)

@@ -1,0 +1,74 @@
+/**
+ * Those whom the `Authenticator` knows, as callers of the admin API. Bans do not count: operators set them.
+ */
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { type AuthenticationFailed, Authenticator, type Credentials, type Principal } from "@effectmq/security/Authenticator"
+import { adminRoleOf } from "@effectmq/security/Roles"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { type Gate, noRole, unauthorized } from "../AdminGuard.js"
+import { AdminError } from "../AdminRequest.js"
+import type { SignedIn } from "../SignIns.js"
+
+const listener = "admin"
+
+export const adminCredentials = (address: string, username?: string, secret?: string): Credentials => ({
+  tenant: defaultTenant,
+  clientId: "admin API",
+  username,
+  password: secret === undefined ? undefined : Buffer.from(secret),
+  certificateCommonName: undefined,
+  address,
+  listener
+})
+
+export const refusalOf = ({ message, reason }: AuthenticationFailed): AdminError =>
+  reason === "unavailable" ? new AdminError({ status: 503, error: "Busy", message }) : unauthorized(message)
+
+export const principalCallers = Effect.gen(function* () {
+  const authenticator = Option.getOrUndefined(yield* Effect.serviceOption(Authenticator))
+  const metadata = yield* Metadata
+  /** For as long as the login and a role hold. */
+  const signedIn = (principal: Principal): SignedIn => {
+    const { expiresAtMs: endsAtMs = Number.POSITIVE_INFINITY, external, user } = principal
+    const caller = () => {
+      const hasEnded = authenticator?.holds?.(principal) === false || Date.now() >= (principal.expiresAtMs ?? endsAtMs)
+      const role = hasEnded ? undefined : adminRoleOf(metadata.image(), principal, Date.now())
+      return role && { role, user, ...(external && { external }) }
+    }
+    return { caller, endsAtMs }
+  }
+  return { authenticator, signedIn }
+})
+
+/** Lets the guard accept the tokens of identity providers, until the scope ends. */
+export const acceptTokens = (gate: Gate) =>
+  Effect.gen(function* () {
+    const { authenticator, signedIn } = yield* principalCallers
+    if (authenticator?.providersOf?.(listener).some(({ takes }) => takes === "token") !== true) return
+    // Each login has an identity object of its own, which copies of its caller share.
+    const byIdentity = new WeakMap<object, SignedIn>()
+    gate.tokens = {
+      loginOf: ({ external }) => external && byIdentity.get(external),
+      callerOf: (token, address) =>
+        Effect.flatMap(
+          Effect.mapError(
+            authenticator.authenticate({ ...adminCredentials(address, undefined, token), isToken: true }),
+            refusalOf
+          ),
+          (principal) => {
+            const login = signedIn(principal)
+            const caller = login.caller()
+            if (caller === undefined) return Effect.fail(noRole)
+            if (caller.external !== undefined) byIdentity.set(caller.external, login)
+            return Effect.succeed(caller)
+          }
+        )
+    }
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        gate.tokens = undefined
+      })
+    )
+  })

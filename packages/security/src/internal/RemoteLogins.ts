@@ -1,0 +1,88 @@
+/**
+ * Logins that cost a request to another system: a bounded number at once, and accepted ones remembered for a while.
+ *
+ * The cache is keyed by a digest under a key that never leaves the process. It holds no refusal, and nothing beyond the identity's expiry.
+ */
+import { createHmac, randomBytes } from "node:crypto"
+import * as Effect from "effect/Effect"
+import { AuthenticationFailed, type Explain } from "../Authenticator.js"
+import { WaitingLine } from "../core/WaitingLine.js"
+import type { Identity } from "../IdentityProvider.js"
+import { inLine } from "./inLine.js"
+
+export interface RemoteOptions {
+  /** For one request; default 5000. */
+  readonly timeoutMs?: number
+  /** How long an accepted login is repeated without asking; default 60. */
+  readonly cacheSeconds?: number
+  /** Default 10,000. The oldest goes first. */
+  readonly cachedMax?: number
+  /** Requests at once; default 16. */
+  readonly concurrencyMax?: number
+  /** Logins that may wait for their turn; default 5000. */
+  readonly waitingMax?: number
+}
+
+export const timeoutMsDefault = 5000
+
+/** The cause is for the log and `auth try`, not for the client. */
+export const unavailable = (cause: unknown): AuthenticationFailed =>
+  new AuthenticationFailed({ reason: "unavailable", message: "the identity provider is not available", detail: causeText(cause) })
+
+export const causeText = (cause: unknown): string => {
+  if (cause instanceof AggregateError) return cause.errors.map(causeText).join(", ")
+  if (!(cause instanceof Error)) return String(cause)
+  return cause.cause === undefined ? cause.message : `${cause.message}: ${causeText(cause.cause)}`
+}
+
+export const attempt = <A>(work: () => Promise<A>): Effect.Effect<A, AuthenticationFailed> =>
+  Effect.tryPromise({ try: work, catch: (cause) => (cause instanceof AuthenticationFailed ? cause : unavailable(cause)) })
+
+export class RemoteLogins {
+  private readonly key = randomBytes(32)
+  private readonly byDigest = new Map<string, { readonly identity: Identity; readonly untilMs: number }>()
+  private readonly line: WaitingLine
+
+  constructor(
+    private readonly options: RemoteOptions,
+    private readonly nowMs: () => number
+  ) {
+    this.line = new WaitingLine(options.concurrencyMax ?? 16, options.waitingMax ?? 5000)
+  }
+
+  /** A login that is explained is always asked for. */
+  identify(
+    secret: { readonly name: string; readonly password: Uint8Array; readonly explain: Explain | undefined },
+    ask: () => Promise<Identity | undefined>
+  ): Effect.Effect<Identity | undefined, AuthenticationFailed> {
+    return Effect.suspend(() => {
+      const digest = createHmac("sha256", this.key).update(JSON.stringify(secret.name)).update(secret.password).digest("base64")
+      const cached = () => {
+        const known = secret.explain === undefined ? this.byDigest.get(digest) : undefined
+        return known !== undefined && this.nowMs() < known.untilMs ? known.identity : undefined
+      }
+      const identity = cached()
+      if (identity !== undefined) return Effect.succeed(identity)
+      if (this.line.isFull) return Effect.fail(unavailable("too many logins wait for it"))
+      const asked = async () => {
+        this.byDigest.delete(digest)
+        return this.remember(digest, await ask())
+      }
+      // Many clients with one account: those behind the first find its answer.
+      return inLine(
+        this.line,
+        attempt(async () => cached() ?? asked())
+      )
+    })
+  }
+
+  private remember(digest: string, identity: Identity | undefined): Identity | undefined {
+    const { cachedMax = 10_000, cacheSeconds = 60 } = this.options
+    if (identity === undefined || cacheSeconds === 0) return identity
+    const untilMs = Math.min(this.nowMs() + cacheSeconds * 1000, identity.expiresAtMs ?? Number.POSITIVE_INFINITY)
+    this.byDigest.set(digest, { identity, untilMs })
+    const [oldest = ""] = this.byDigest.keys()
+    if (this.byDigest.size > cachedMax) this.byDigest.delete(oldest)
+    return identity
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * Follows the rules, roles and grants that have a validity, and tells whose rights change as time passes or roles are edited.
+ *
+ * All permissions are judged by `clock`, which is replaced when an answer, a rule or a role has changed: a message never reads the wall clock. The timer
+ * runs only while something has a validity. It polls, so that a jump of the wall clock is noticed as fast as an end.
+ */
+import type { Delta } from "@effectmq/metadata/core/Delta"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { granteeOf, type Role, type RoleGrant, roleGrants, roles } from "@effectmq/schemas/metadata/Role"
+import type { Validity } from "@effectmq/schemas/metadata/Validity"
+import { changeOfRule, narrowMax } from "../core/aclChanges.js"
+import { Listeners } from "../core/Listeners.js"
+import { ValidityClock } from "../core/ValidityClock.js"
+import type { RightsChange } from "../Rights.js"
+
+const pollMs = 100
+
+interface Timed {
+  readonly validity: Validity
+  readonly change: RightsChange
+  holds: boolean
+}
+
+type Listed = readonly [Validity | undefined, RightsChange]
+
+const changeOfGrantee = (tenant: string, stored: string): RightsChange => {
+  const { kind, name } = granteeOf(stored)
+  return kind === "user" ? { tenant, user: name } : { tenant }
+}
+
+export class Timetable {
+  clock: ValidityClock
+  readonly listeners = new Listeners<RightsChange>()
+  /** By what they are part of. */
+  private readonly timedByKey = new Map<string, ReadonlyArray<Timed>>()
+  private checked: ValidityClock
+  private timer: NodeJS.Timeout | undefined
+
+  constructor(
+    private readonly metadata: MetadataService,
+    private readonly nowMs: () => number
+  ) {
+    this.clock = this.checked = new ValidityClock(nowMs())
+  }
+
+  /** Returns how to stop. */
+  start(): () => void {
+    const image = this.metadata.image()
+    for (const [tenant, rules] of image.aclRulesByTenant) this.setRules(tenant, rules)
+    for (const { name, tenant, value } of Definitions.list(image, roles)) this.setRole(tenant, name, value)
+    for (const { name, tenant, value } of Definitions.list(image, roleGrants)) this.setGrants(tenant, name, value)
+    const stop = this.metadata.onChange((delta) => this.follow(delta))
+    return () => {
+      stop()
+      clearInterval(this.timer)
+    }
+  }
+
+  private follow(delta: Delta): void {
+    const { added, changed, removed } = delta.aclRules
+    const [ofRoles, ofGrants] = [Definitions.changesOf(delta, roles), Definitions.changesOf(delta, roleGrants)]
+    if (added.size + changed.size + removed.size + ofRoles.length + ofGrants.length === 0) return
+    this.check()
+    // What is new may have begun or ended since the last change.
+    this.clock = new ValidityClock(this.nowMs())
+    for (const tenant of removed.keys()) this.setRules(tenant, [])
+    for (const [tenant, rules] of added) this.setRules(tenant, rules)
+    for (const [tenant, { after }] of changed) this.setRules(tenant, after)
+    for (const { after, name, tenant } of ofRoles) this.setRole(tenant, name, after?.value)
+    for (const { after, name, tenant } of ofGrants) this.setGrants(tenant, name, after?.value ?? [])
+    this.tell([
+      ...ofRoles.map(({ tenant }) => ({ tenant })),
+      ...ofGrants.map(({ name, tenant }) => changeOfGrantee(tenant, name))
+    ])
+  }
+
+  private setRules(tenant: string, rules: ReadonlyArray<AclRule>): void {
+    this.set(
+      `rules/${tenant}`,
+      rules.flatMap((rule): Array<Listed> => (rule.validity === undefined ? [] : [[rule.validity, changeOfRule(rule)]]))
+    )
+  }
+
+  private setRole(tenant: string, name: string, role: Role | undefined): void {
+    this.set(`role/${tenant}/${name}`, [[role?.validity, { tenant }]])
+  }
+
+  private setGrants(tenant: string, name: string, grants: ReadonlyArray<RoleGrant>): void {
+    this.set(
+      `grants/${tenant}/${name}`,
+      grants.map(({ validity }) => [validity, changeOfGrantee(tenant, name)])
+    )
+  }
+
+  private set(key: string, listed: ReadonlyArray<Listed>): void {
+    const timed = listed.flatMap(([validity, change]) =>
+      validity === undefined ? [] : [{ validity, change, holds: this.clock.holds(validity) }]
+    )
+    if (timed.length === 0) this.timedByKey.delete(key)
+    else this.timedByKey.set(key, timed)
+    this.checked.nextChangeMs = Math.min(this.checked.nextChangeMs, this.clock.nextChangeMs)
+    if (this.timedByKey.size > 0) {
+      this.timer ??= setInterval(() => this.check(), pollMs).unref()
+    } else {
+      clearInterval(this.timer)
+      this.timer = undefined
+    }
+  }
+
+  private check(): void {
+    const nowMs = this.nowMs()
+    if (nowMs < this.checked.nextChangeMs && nowMs >= Math.max(this.checked.nowMs, this.clock.nowMs)) return
+    this.checked = new ValidityClock(nowMs)
+    const changes: Array<RightsChange> = []
+    for (const all of this.timedByKey.values()) {
+      for (const timed of all) {
+        const holds = this.checked.holds(timed.validity)
+        if (holds !== timed.holds) changes.push(timed.change)
+        timed.holds = holds
+      }
+    }
+    if (changes.length === 0 && nowMs >= this.clock.nowMs) return
+    this.clock = this.checked
+    this.tell(changes)
+  }
+
+  /** Protocols look through their clients for each change, so many are told as one. */
+  private tell(changes: ReadonlyArray<RightsChange>): void {
+    const wide = changes.length > narrowMax ? changes : changes.filter(({ clientId, user }) => (user ?? clientId) === undefined)
+    const tenants = new Set(wide.map(({ tenant }) => tenant))
+    for (const tenant of tenants) this.listeners.tell({ tenant })
+    for (const change of changes) if (!tenants.has(change.tenant)) this.listeners.tell(change)
+  }
+}

@@ -1,0 +1,114 @@
+/** What a JWT must be, and how its keys are kept. Real providers are in test/clients/logins. */
+import * as Effect from "effect/Effect"
+import { exportJWK, generateKeyPair, SignJWT, UnsecuredJWT } from "jose"
+import { describe, expect, it } from "vitest"
+import { parseBearerMessage } from "../src/core/OAuthBearer.js"
+import * as TokenProvider from "../src/TokenProvider.js"
+
+const keyOf = async (kid: string) => {
+  const { privateKey, publicKey } = await generateKeyPair("ES256")
+  return { kid, privateKey, jwk: { ...(await exportJWK(publicKey)), kid } }
+}
+const [old, fresh] = [await keyOf("old"), await keyOf("fresh")]
+
+const startMs = 1_800_000_000_000
+const usual = { iss: "issuer", aud: "broker", sub: "ann", exp: startMs / 1000 + 86_400 }
+const signed = (claims: object = {}, { kid, privateKey } = old) =>
+  new SignJWT({ ...usual, ...claims }).setProtectedHeader({ alg: "ES256", kid }).sign(privateKey)
+
+const world = (options: Partial<TokenProvider.TokenProviderOptions> = {}) => {
+  const state = { nowMs: startMs, keys: [old.jwk] as Array<object> | undefined, loads: 0 }
+  const keys = async () => {
+    state.loads++
+    return state.keys === undefined ? Promise.reject(new Error("down")) : { keys: state.keys }
+  }
+  const provider = TokenProvider.make({ issuer: "issuer", audience: ["broker"], keys, ...options }, () => state.nowMs)
+  const others = { tenant: "default", clientId: "c", address: "", username: undefined, certificateCommonName: undefined }
+  const identify = async (token: string | Promise<string>) =>
+    Effect.runPromise(
+      Effect.merge(
+        Effect.mapError(provider.identify({ ...others, password: Buffer.from(await token) }), ({ message }) => message)
+      )
+    )
+  return { state, identify }
+}
+
+describe("a JWT", () => {
+  it.each([
+    [{ exp: undefined }, /exp is missing/],
+    [{ exp: startMs / 1000 }, /expired/],
+    [{ nbf: startMs / 1000 + 31 }, /not valid yet/],
+    [{ aud: "another" }, /aud/],
+    [{ aud: undefined }, /aud is missing/],
+    [{ sub: undefined }, /claim sub/],
+    [{ cnf: { jkt: "x" } }, /bound to a key/],
+    [{ _claim_names: { groups: "src1" } }, /instead of listing/]
+  ])("is refused with %j", async (claims, why) => {
+    expect(await world().identify(signed(claims))).toMatch(why)
+  })
+
+  it("is refused unsigned, with a shared secret, another key's signature or an algorithm that is not allowed", async () => {
+    const { identify } = world()
+    const shared = new SignJWT(usual).setProtectedHeader({ alg: "HS256", kid: "old" }).sign(Buffer.from(JSON.stringify(old.jwk)))
+    expect(await identify(new UnsecuredJWT(usual).encode())).toMatch(/algorithm/)
+    expect(await identify(shared)).toMatch(/algorithm/)
+    expect(await identify(signed({}, { ...fresh, kid: "old" }))).toMatch(/signature/)
+    expect(await world({ algorithms: ["RS256"] }).identify(signed())).toMatch(/algorithm/)
+  })
+
+  it("of another issuer is left to the next provider", async () => {
+    expect(await world().identify(signed({ iss: "another" }))).toBeUndefined()
+  })
+
+  it("maps to a tenant, groups and roles", async () => {
+    const { identify } = world({ tenantClaim: "org.id", groupsClaim: "https://example.com/groups", rolesClaim: "scope" })
+    const claims = { org: { id: "acme" }, "https://example.com/groups": "night shift", scope: "read write" }
+    expect(await identify(signed(claims))).toEqual({
+      tenant: "acme",
+      user: "ann",
+      groups: ["night shift"],
+      roles: ["read", "write"],
+      expiresAtMs: usual.exp * 1000
+    })
+    expect(await identify(signed())).toMatch(/claim org.id/)
+  })
+})
+
+describe("signing keys", () => {
+  it("are loaded again for an unknown key, but not for each token", async () => {
+    const { identify, state } = world()
+    await Promise.all([identify(signed()), identify(signed())])
+    state.keys = [fresh.jwk]
+    expect(await identify(signed({}, fresh))).toMatch(/no key/)
+    expect(state.loads).toBe(1)
+    state.nowMs += 2000
+    expect(await identify(signed({}, fresh))).toMatchObject({ user: "ann" })
+    expect(await identify(signed())).toMatch(/no key/)
+  })
+
+  it("stop working once they are withdrawn", async () => {
+    const { identify, state } = world()
+    await identify(signed())
+    state.keys = [fresh.jwk]
+    state.nowMs += 6 * 60_000
+    await identify(signed())
+    expect(await identify(signed())).toMatch(/no key/)
+  })
+
+  it("outlast an outage by an hour", async () => {
+    const { identify, state } = world()
+    await identify(signed())
+    state.keys = undefined
+    state.nowMs += 59 * 60_000
+    expect(await identify(signed())).toMatchObject({ user: "ann" })
+    state.nowMs += 2 * 60_000
+    expect(await identify(signed())).toMatch(/not available/)
+  })
+})
+
+it("OAUTHBEARER is read as RFC 7628 writes it", () => {
+  expect(parseBearerMessage("n,a=a=2Cb,\x01host=h\x01auth=Bearer t.t\x01\x01")).toEqual({ actsAs: "a,b", token: "t.t" })
+  for (const wrong of ["", "\x01", "p=tls,,\x01auth=Bearer t\x01\x01", "n,,\x01auth=Basic t\x01\x01", "n,,\x01auth=Bearer t"]) {
+    expect(parseBearerMessage(wrong)).toBeUndefined()
+  }
+})

@@ -1,0 +1,42 @@
+/**
+ * `POST /api/v1/auth/try`: a login, step by step. No client is connected.
+ */
+import * as Schema from "effect/Schema"
+import { ListenerName } from "../config/AuthKeys.js"
+import { AdminRole } from "../metadata/User.js"
+
+/** What is wrong with it is told without it. */
+const Secret = Schema.String.pipe(Schema.maxLength(65_535)).annotations({
+  message: () => ({ message: "expected a text of at most 65535 characters", override: true })
+})
+
+export const TryLoginBody = Schema.Struct({
+  user: Schema.optional(Schema.String),
+  /** A password, a device secret, or a token sent as one. */
+  password: Schema.optionalWith(Secret, { exact: true }),
+  /** True: it comes as a bearer token, or by OAUTHBEARER. */
+  isToken: Schema.optional(Schema.Boolean),
+  listener: Schema.optionalWith(ListenerName, { default: () => "mqtt.tcp" }),
+  clientId: Schema.optionalWith(Schema.String, { default: () => "auth try" }),
+  address: Schema.optionalWith(Schema.String, { default: () => "127.0.0.1" })
+})
+export type TryLoginBody = typeof TryLoginBody.Type
+
+export const LoginTrial = Schema.Struct({
+  steps: Schema.Array(Schema.Struct({ by: Schema.String, text: Schema.String })),
+  /** null: accepted. */
+  refusal: Schema.NullOr(Schema.String),
+  principal: Schema.NullOr(
+    Schema.Struct({
+      tenant: Schema.String,
+      user: Schema.NullOr(Schema.String),
+      superuser: Schema.Boolean,
+      groups: Schema.Array(Schema.String),
+      /** Those in force now. */
+      roles: Schema.Array(Schema.String),
+      adminRole: Schema.NullOr(AdminRole),
+      expiresAtMs: Schema.NullOr(Schema.Number)
+    })
+  )
+})
+export type LoginTrial = typeof LoginTrial.Type

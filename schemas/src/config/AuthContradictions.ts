@@ -1,0 +1,67 @@
+/**
+ * Settings of identity providers that do not fit together.
+ */
+import type { KeyName, Resolved, Settings } from "./Settings.js"
+
+/** Keys and secrets travel by TLS, except within one machine. */
+export const isPrivateUrl = (text: string): boolean => {
+  if (!URL.canParse(text)) return false
+  const { hostname, protocol } = new URL(text)
+  return protocol === "https:" || (protocol === "http:" && /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname))
+}
+
+/** The authenticators that these settings turn on. */
+export const configuredAuthenticators = (settings: Settings): ReadonlyArray<string> => [
+  ...(settings["auth.token.issuer"] === undefined ? [] : ["token"]),
+  "users",
+  ...(settings["auth.ldap.urls"].length === 0 ? [] : ["ldap"])
+]
+
+const needs: ReadonlyArray<readonly [KeyName, KeyName]> = [
+  ["auth.token.issuer", "auth.token.audience"],
+  ["auth.token.introspection.clientId", "auth.token.introspection.clientSecret"],
+  ["auth.token.introspection.clientSecret", "auth.token.introspection.clientId"],
+  ["auth.token.introspection.url", "auth.token.introspection.clientId"],
+  ["auth.token.dashboard.clientSecret", "auth.token.dashboard.clientId"],
+  ["auth.ldap.urls", "auth.ldap.userBase"],
+  ["auth.ldap.bindDn", "auth.ldap.bindPassword"],
+  ["auth.ldap.bindPassword", "auth.ldap.bindDn"]
+]
+
+export const authContradictions = ({ settings, sources }: Resolved, refuse: (key: KeyName, expected: string) => void): void => {
+  const isSet = (key: KeyName) => settings[key] !== undefined && String(settings[key]) !== ""
+  for (const [key, other] of needs) if (isSet(key) && !isSet(other)) refuse(key, `${other} to be set as well`)
+  const given = (Object.keys(settings) as Array<KeyName>).filter((key) => sources[key].kind !== "default" && isSet(key))
+  for (const [prefix, main] of [
+    ["auth.token.", "auth.token.issuer"],
+    ["auth.ldap.", "auth.ldap.urls"]
+  ] as const) {
+    const first = given.find((key) => key.startsWith(prefix))
+    if (first !== undefined && !isSet(main)) refuse(first, `${main} to be set as well`)
+  }
+
+  const hasOwnKeys = isSet("auth.token.jwksUrl") || isSet("auth.token.jwksFile")
+  const discovers =
+    !hasOwnKeys ||
+    isSet("auth.token.dashboard.clientId") ||
+    (isSet("auth.token.introspection.clientId") && !isSet("auth.token.introspection.url"))
+  for (const key of ["auth.token.issuer", "auth.token.jwksUrl", "auth.token.introspection.url"] as const) {
+    const url = settings[key]
+    if (url === undefined || isPrivateUrl(url) || (key === "auth.token.issuer" && !discovers)) continue
+    refuse(key, "an https address, or an http address on this machine")
+  }
+  if (isSet("auth.token.jwksUrl") && isSet("auth.token.jwksFile"))
+    refuse("auth.token.jwksFile", "this or auth.token.jwksUrl, not both")
+  if (!settings["auth.token.dashboard.scope"].split(" ").includes("openid"))
+    refuse("auth.token.dashboard.scope", "openid among the scopes")
+  if (settings["auth.ldap.urls"].some((url) => !/^ldaps?:\/\/[^/@\s]+\/?$/.test(url) || !URL.canParse(url))) {
+    refuse("auth.ldap.urls", "addresses such as ldaps://ldap.example.com")
+  }
+
+  const configured = configuredAuthenticators(settings)
+  const isEmpty = (chain: ReadonlyArray<string>) => !chain.some((name) => configured.includes(name))
+  if (isEmpty(settings["auth.chain"])) refuse("auth.chain", "at least one authenticator that is configured")
+  const listeners = settings["auth.listeners"]
+  if (listeners.some(({ chain }) => isEmpty(chain))) refuse("auth.listeners", "a configured authenticator in every chain")
+  if (new Set(listeners.map(({ listener }) => listener)).size < listeners.length) refuse("auth.listeners", "each listener once")
+}

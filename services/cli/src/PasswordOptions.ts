@@ -1,0 +1,54 @@
+/**
+ * A password from an option, from standard input, or asked for.
+ */
+import process from "node:process"
+import * as Options from "@effect/cli/Options"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
+import { failed, usage } from "./CliFailure.js"
+
+export const passwordOptions = {
+  password: Options.redacted("password").pipe(
+    Options.withDescription("the password; others on this machine may see it: rather use --password-stdin or be asked"),
+    Options.optional
+  ),
+  passwordStdin: Options.boolean("password-stdin").pipe(Options.withDescription("read the password from standard input"))
+}
+
+interface PasswordChoice {
+  readonly password: Option.Option<Redacted.Redacted>
+  readonly passwordStdin: boolean
+}
+
+const readStdin = Effect.tryPromise({
+  try: async () => {
+    const chunks: Array<Buffer> = []
+    for await (const chunk of process.stdin) chunks.push(chunk as Buffer)
+    return Buffer.concat(chunks)
+      .toString("utf8")
+      .replace(/\r?\n$/, "")
+  },
+  catch: (error) => failed(`standard input cannot be read: ${String(error)}`)
+})
+
+const askedFor = (asked: "once" | "twice") =>
+  Effect.gen(function* () {
+    const Prompt = yield* Effect.promise(() => import("@effect/cli/Prompt"))
+    const first = Redacted.value(yield* Prompt.password({ message: "Password" }))
+    if (asked === "once") return first
+    const second = Redacted.value(yield* Prompt.password({ message: "Again" }))
+    return first === second ? first : yield* Effect.fail(usage("the passwords are not the same"))
+  }).pipe(Effect.catchTag("QuitException", () => Effect.fail(failed("given up"))))
+
+/** Before the broker is asked for anything. */
+export const oneAtMost = ({ password, passwordStdin }: PasswordChoice) =>
+  Option.isSome(password) && passwordStdin ? Effect.fail(usage("give --password or --password-stdin, not both")) : Effect.void
+
+export const passwordOf = (choice: PasswordChoice, asked: "once" | "twice" = "twice") =>
+  Effect.gen(function* () {
+    if (Option.isSome(choice.password)) return Redacted.value(choice.password.value)
+    if (choice.passwordStdin) return yield* readStdin
+    if (process.stdin.isTTY === true) return yield* askedFor(asked)
+    return yield* Effect.fail(usage("give the password with --password-stdin or --password"))
+  })

@@ -1,0 +1,67 @@
+/**
+ * `effectmq auth`: why a login is accepted or refused.
+ */
+import { LoginTrial } from "@effectmq/schemas/admin/Logins"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { adminOptions, call } from "../AdminClient.js"
+import { failed } from "../CliFailure.js"
+import { date, json, line, record, table } from "../Output.js"
+import { oneAtMost, passwordOf, passwordOptions } from "../PasswordOptions.js"
+
+const optional = (name: string, description: string) =>
+  Options.text(name).pipe(Options.withDescription(description), Options.optional)
+
+const tryLogin = Command.make(
+  "try",
+  {
+    user: Args.text({ name: "user" }).pipe(Args.withDescription("without a user, the password is a token"), Args.optional),
+    ...passwordOptions,
+    listener: optional("listener", "such as kafka.tls or admin; default mqtt.tcp"),
+    clientId: optional("client-id", "the client's id, for bans"),
+    address: optional("address", "the client's address, for bans"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      yield* oneAtMost(options)
+      const body = {
+        user: Option.getOrUndefined(options.user),
+        password: yield* passwordOf(options, "once"),
+        isToken: Option.isNone(options.user),
+        listener: Option.getOrUndefined(options.listener),
+        clientId: Option.getOrUndefined(options.clientId),
+        address: Option.getOrUndefined(options.address)
+      }
+      const trial = yield* call(options, { method: "POST", path: ["auth", "try"], body, answerMsMax: 120_000 }, LoginTrial)
+      const { principal, refusal, steps } = trial
+      if (options.json) yield* json(trial)
+      else {
+        yield* line(
+          table(
+            ["step", "by", "what"],
+            steps.map(({ by, text }, at) => [at + 1, by, text])
+          )
+        )
+        if (principal !== null) {
+          yield* line("")
+          yield* record(false, principal, [
+            ["user", principal.user ?? "anonymous"],
+            ["tenant", principal.tenant],
+            ["superuser", principal.superuser],
+            ["groups", principal.groups.join(", ") || "none"],
+            ["roles", principal.roles.join(", ") || "none"],
+            ["admin role", principal.adminRole ?? "none"],
+            ["expires", principal.expiresAtMs === null ? "never" : date(principal.expiresAtMs)]
+          ])
+        }
+        if (refusal === null) yield* line("The login is accepted.")
+      }
+      if (refusal !== null) yield* Effect.fail(failed(`the login is refused: ${refusal}`))
+    })
+).pipe(Command.withDescription("explain a login step by step"))
+
+export const auth = Command.make("auth").pipe(Command.withDescription("how clients log in"), Command.withSubcommands([tryLogin]))

@@ -1,0 +1,87 @@
+/**
+ * `effectmq user devices` and `effectmq user hashing`: logins that are fast enough for a whole fleet at once.
+ */
+import process from "node:process"
+import { DeviceReport } from "@effectmq/schemas/admin/Users"
+import { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { adminOptions, call } from "../AdminClient.js"
+import { failed, usage } from "../CliFailure.js"
+import { line, record } from "../Output.js"
+import { textOf } from "../TextFile.js"
+
+/** Printed after each call, so that an interruption loses few secrets. */
+const namesPerCall = 500
+const countMax = 100_000
+
+const csvField = (text: string): string => (/[",]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)
+
+export const devices = Command.make(
+  "devices",
+  {
+    names: Args.text({ name: "name" }).pipe(Args.withDescription("names of the devices"), Args.repeated),
+    file: Options.fileContent("file").pipe(Options.withDescription("a file with a name on each line"), Options.optional),
+    prefix: Options.text("prefix").pipe(
+      Options.withDescription("with --count: names are this and a number"),
+      Options.withDefault("device-")
+    ),
+    count: Options.integer("count").pipe(Options.withDescription("so many devices, numbered from 1"), Options.optional),
+    rotate: Options.boolean("rotate").pipe(Options.withDescription("devices that exist get a new secret")),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const count = Option.getOrElse(options.count, () => 0)
+      if (count < 0 || count > countMax) return yield* Effect.fail(usage(`--count ${count}: expected 1 to ${countMax}`))
+      const lines = Option.isSome(options.file) ? (yield* textOf(...options.file.value)).split(/\r?\n/) : []
+      const numbered = Array.from({ length: count }, (_, at) => `${options.prefix}${at + 1}`)
+      const names = [...new Set([...options.names, ...lines.filter((each) => each !== ""), ...numbered])]
+      if (names.length === 0) return yield* Effect.fail(usage("give names, --file or --count"))
+      let skipped = 0
+      if (!options.json) yield* line("name,secret")
+      for (let at = 0; at < names.length; at += namesPerCall) {
+        const body = { names: names.slice(at, at + namesPerCall), rotate: options.rotate }
+        const report = yield* call(options, { method: "POST", path: ["devices"], body, answerMsMax: 120_000 }, DeviceReport)
+        for (const each of report.devices)
+          yield* line(options.json ? JSON.stringify(each) : `${csvField(each.name)},${each.secret}`)
+        for (const { name, reason } of report.skipped)
+          process.stderr.write(`effectmq: no secret for ${JSON.stringify(name)}: ${reason}\n`)
+        skipped += report.skipped.length
+      }
+      if (skipped > 0) yield* Effect.fail(failed(`${skipped} of ${names.length} devices got no secret`))
+    })
+).pipe(Command.withDescription("add users with generated secrets, printed once as CSV"))
+
+export const hashing = Command.make(
+  "hashing",
+  {
+    cost: Options.text("cost").pipe(Options.withDescription("scrypt's N = 2^cost, from 4 to 16, or standard"), Options.optional),
+    imported: Options.choice("imported", ["keep", "replace"]).pipe(
+      Options.withDescription("what a login does to a hash from another broker"),
+      Options.optional
+    ),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const [cost, imported] = [Option.getOrUndefined(options.cost), Option.getOrUndefined(options.imported)]
+      if (cost !== undefined && !/^(\d+|standard)$/.test(cost))
+        return yield* Effect.fail(usage(`--cost ${cost}: expected 4 to 16, or standard`))
+      const path = ["password-policy"]
+      const before = yield* call(options, { path }, PasswordPolicy)
+      const body = {
+        hashCost: cost === undefined ? before.hashCost : cost === "standard" ? undefined : Number(cost),
+        keepImportedHashes: imported === undefined ? before.keepImportedHashes : imported === "keep"
+      }
+      const policy =
+        (cost ?? imported) === undefined ? before : yield* call(options, { method: "PUT", path, body }, PasswordPolicy)
+      yield* record(options.json, policy, [
+        ["cost", policy.hashCost ?? "standard"],
+        ["imported hashes", policy.keepImportedHashes === true ? "kept" : "replaced at login"]
+      ])
+    })
+).pipe(Command.withDescription("show or set how a tenant's passwords are hashed"))

@@ -1,0 +1,120 @@
+/**
+ * `effectmq role`: named sets of rules, and who holds them.
+ */
+import { AclView } from "@effectmq/schemas/admin/Acl"
+import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
+import { RoleList, RoleSummary } from "@effectmq/schemas/admin/Roles"
+import { AdminRole } from "@effectmq/schemas/metadata/User"
+import { validityText } from "@effectmq/schemas/WeeklyHours"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { adminOptions, call } from "../AdminClient.js"
+import { usage } from "../CliFailure.js"
+import { done, json, line, list, record, table } from "../Output.js"
+import { validityOf, validityOptions } from "../ValidityOptions.js"
+
+const name = Args.text({ name: "role" }).pipe(Args.withDescription("name of the role"))
+
+const granteeOptions = {
+  user: Options.text("user").pipe(Options.withDescription("a user of the broker, of a token or of LDAP"), Options.optional),
+  group: Options.text("group").pipe(Options.withDescription("a group, as tokens or LDAP name it"), Options.optional)
+}
+
+const granteeOf = ({ group, user }: Readonly<Record<"user" | "group", Option.Option<string>>>) =>
+  Option.isSome(user) === Option.isSome(group)
+    ? Effect.fail(usage("give --user or --group"))
+    : Effect.succeed(Option.isSome(user) ? ["user", user.value] : ["group", Option.getOrThrow(group)])
+
+const set = Command.make(
+  "set",
+  {
+    name,
+    adminRole: Options.choice("admin-role", AdminRole.literals).pipe(
+      Options.withDescription("what its holders may do in the dashboard and the admin API"),
+      Options.optional
+    ),
+    ...validityOptions,
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const body = { adminRole: Option.getOrUndefined(options.adminRole), validity: yield* validityOf(options) }
+      const role = yield* call(options, { method: "PUT", path: ["roles", options.name], body }, RoleSummary)
+      const hint = role.ruleIds.length === 0 ? ` Give it rules with effectmq acl add ... --role ${role.name}.` : ""
+      yield* done(
+        options.json,
+        `Role ${role.name} is set (${validityText(role.validity)}; admin role: ${role.adminRole ?? "none"}).${hint}`,
+        role
+      )
+    })
+).pipe(Command.withDescription("create a role, or replace its admin role and times"))
+
+const grant = Command.make("grant", { name, ...granteeOptions, ...validityOptions, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const grantee = yield* granteeOf(options)
+    const validity = yield* validityOf(options)
+    yield* call(
+      options,
+      { method: "PUT", path: ["roles", options.name, "grants", ...grantee], body: { validity } },
+      Schema.Undefined
+    )
+    yield* done(options.json, `The ${grantee.join(" ")} has the role ${options.name} (${validityText(validity)}).`)
+  })
+).pipe(Command.withDescription("give a role to a user or a group"))
+
+const revoke = Command.make("revoke", { name, ...granteeOptions, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const grantee = yield* granteeOf(options)
+    yield* call(options, { method: "DELETE", path: ["roles", options.name, "grants", ...grantee] }, Schema.Undefined)
+    yield* done(options.json, `The role ${options.name} is revoked from the ${grantee.join(" ")}.`)
+  })
+).pipe(Command.withDescription("take a role away"))
+
+const listRoles = Command.make("list", adminOptions, (options) =>
+  Effect.gen(function* () {
+    const roles = yield* call(options, { path: ["roles"] }, RoleList)
+    yield* list(options.json, roles, ["name", "rules", "grants", "admin role", "when", "in force"], (role) => [
+      role.name,
+      role.ruleIds.length,
+      role.grantCount,
+      role.adminRole,
+      validityText(role.validity),
+      role.isInForce
+    ])
+  })
+).pipe(Command.withDescription("list roles"))
+
+const show = Command.make("show", { name, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const role = yield* call(options, { path: ["roles", options.name] }, RoleSummary)
+    if (options.json) return yield* json(role)
+    const { rules } = yield* call(options, { path: ["acl"] }, AclView)
+    yield* record(false, role, [
+      ["name", role.name],
+      ["admin role", role.adminRole],
+      ["when", validityText(role.validity)],
+      ["in force", role.isInForce]
+    ])
+    const own = rules.filter(({ who }) => who.role === role.name)
+    const ruleRows = own.map((rule) => [rule.id, rule.effect, rule.action, aclTarget(rule), validityText(rule.validity)])
+    yield* line(`\n${table(["rule", "effect", "action", "filter", "when"], ruleRows)}`)
+    const grantRows = role.grants.map((each) => [each.kind, each.name, validityText(each.validity), each.isInForce])
+    yield* line(`\n${table(["granted to", "name", "when", "in force"], grantRows)}`)
+  })
+).pipe(Command.withDescription("a role with its rules and grants"))
+
+const deleteRole = Command.make("delete", { name, ...adminOptions }, (options) =>
+  Effect.zipRight(
+    call(options, { method: "DELETE", path: ["roles", options.name] }, Schema.Undefined),
+    done(options.json, `Role ${options.name} is deleted.`)
+  )
+).pipe(Command.withDescription("delete a role that has no rules, with its grants"))
+
+export const role = Command.make("role").pipe(
+  Command.withDescription("named sets of rules for users and groups"),
+  Command.withSubcommands([set, listRoles, show, grant, revoke, deleteRole])
+)

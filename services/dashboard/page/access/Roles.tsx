@@ -1,0 +1,136 @@
+/**
+ * Roles, and whom they are granted to.
+ */
+import type { GrantSummary, RoleSummary } from "@effectmq/schemas/admin/Roles"
+import { validityText } from "@effectmq/schemas/WeeklyHours"
+import { call, tenant } from "../api.js"
+import { Act } from "../ask.js"
+import { useLive } from "../live.js"
+import { short } from "../text.js"
+import { Field, Form, More, Name, Problem, Table } from "../ui.js"
+import { ValidityFields, validityOf } from "./ValidityFields.js"
+
+const whenOf = ({ isInForce, validity }: RoleSummary | GrantSummary) =>
+  `${validityText(validity)}${isInForce ? "" : " (not now)"}`
+
+type Granted = GrantSummary & { readonly role: string }
+
+export const Roles = () => {
+  const roles = useLive<ReadonlyArray<RoleSummary>>(["roles"])
+  const grants = roles.data?.flatMap(({ grants, name }) => grants.map((grant): Granted => ({ ...grant, role: name })))
+  const isCut = roles.data?.some(({ grantCount, grants }) => grantCount > grants.length)
+  return (
+    <section aria-labelledby="roles">
+      <h2 id="roles">Roles</h2>
+      <Problem of={roles} />
+      <Table<RoleSummary>
+        label="Roles"
+        items={roles.data}
+        id={(each) => each.name}
+        none="There are no roles. A role is a set of rules for users and groups."
+        columns={[
+          { head: "Name", cell: (each) => <Name text={each.name} /> },
+          { head: "Rules", cell: (each) => each.ruleIds.length },
+          { head: "Grants", cell: (each) => each.grantCount },
+          { head: "In this page", cell: (each) => each.adminRole ?? "nothing" },
+          { head: "When", cell: whenOf },
+          {
+            head: "Actions",
+            unseen: true,
+            cell: (each) => (
+              <Act
+                label="Delete"
+                question={`Delete the role ${short(each.name)} and its grants?`}
+                act={() => call(["roles", each.name], { method: "DELETE" })}
+                done={roles.reload}
+              />
+            )
+          }
+        ]}
+      />
+      <More label="Set a role">
+        <Form
+          label="Set role"
+          send={async (field) => {
+            const body = { adminRole: field("adminRole") || undefined, validity: validityOf(field) }
+            await call(["roles", field("name")], { method: "PUT", body })
+            roles.reload()
+          }}
+        >
+          <Field label="Role name">
+            <input name="name" required maxLength={256} autocomplete="off" />
+          </Field>
+          {tenant.value !== "default" ? null : (
+            <Field label="Holders in this page">
+              <select name="adminRole">
+                <option value="">nothing</option>
+                <option>viewer</option>
+                <option>operator</option>
+                <option>administrator</option>
+              </select>
+            </Field>
+          )}
+          <ValidityFields />
+        </Form>
+      </More>
+      {(roles.data?.length ?? 0) === 0 ? null : (
+        <>
+          <Table<Granted>
+            label="Grants"
+            items={grants}
+            id={({ kind, name, role }) => JSON.stringify([role, kind, name])}
+            none="No role is granted."
+            columns={[
+              { head: "Role", cell: (each) => <Name text={each.role} /> },
+              { head: "Granted to", cell: (each) => <Name text={`${each.kind} ${each.name}`} /> },
+              { head: "When", cell: whenOf },
+              {
+                head: "Actions",
+                unseen: true,
+                cell: ({ kind, name, role }) => (
+                  <Act
+                    label="Revoke"
+                    question={`Revoke ${short(role)} from the ${kind} ${short(name)}?`}
+                    act={() => call(["roles", role, "grants", kind, name], { method: "DELETE" })}
+                    done={roles.reload}
+                  />
+                )
+              }
+            ]}
+          />
+          {isCut ? <p class="quiet">There are more: effectmq role show lists all grants of a role.</p> : null}
+          <More label="Grant a role">
+            <Form
+              label="Grant"
+              send={async (field) => {
+                const path = ["roles", field("role"), "grants", field("kind"), field("grantee")]
+                await call(path, { method: "PUT", body: { validity: validityOf(field) } })
+                roles.reload()
+              }}
+            >
+              <Field label="Granted role">
+                <select name="role">
+                  {roles.data?.map(({ name }) => (
+                    <option key={name} value={name}>
+                      {short(name)}
+                    </option>
+                  ))}
+                </select>
+              </Field>
+              <Field label="To a">
+                <select name="kind">
+                  <option>user</option>
+                  <option>group</option>
+                </select>
+              </Field>
+              <Field label="Called">
+                <input name="grantee" required maxLength={256} autocomplete="off" />
+              </Field>
+              <ValidityFields />
+            </Form>
+          </More>
+        </>
+      )}
+    </section>
+  )
+}

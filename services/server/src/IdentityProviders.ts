@@ -1,0 +1,130 @@
+/**
+ * Tokens and LDAP around the broker's own users, from the settings. What is not configured is not loaded.
+ */
+import { configuredAuthenticators } from "@effectmq/schemas/config/AuthContradictions"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import { Authenticator } from "@effectmq/security/Authenticator"
+import type { IdentityProvider } from "@effectmq/security/IdentityProvider"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import * as FileSystem from "@effect/platform/FileSystem"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+
+const readText = (path: string) =>
+  Effect.provide(
+    Effect.flatMap(FileSystem.FileSystem, (files) => files.readFileString(path)),
+    NodeFileSystem.layer
+  )
+
+const remote = (settings: Settings) => ({ timeoutMs: settings["auth.timeoutMs"], cacheSeconds: settings["auth.cacheSeconds"] })
+
+const tokens = (settings: Settings, issuer: string): Effect.Effect<IdentityProvider> =>
+  Effect.map(
+    Effect.promise(() => import("@effectmq/security/TokenProvider")),
+    ({ make }) => {
+      const file = settings["auth.token.jwksFile"]
+      const asking = settings["auth.token.introspection.clientId"]
+      const dashboard = settings["auth.token.dashboard.clientId"]
+      return make({
+        ...remote(settings),
+        issuer,
+        audience: settings["auth.token.audience"],
+        algorithms: settings["auth.token.algorithms"],
+        keys:
+          file === undefined ? settings["auth.token.jwksUrl"] : async () => JSON.parse(await Effect.runPromise(readText(file))),
+        userClaim: settings["auth.token.userClaim"],
+        groupsClaim: settings["auth.token.groupsClaim"],
+        rolesClaim: settings["auth.token.rolesClaim"],
+        tenantClaim: settings["auth.token.tenantClaim"],
+        tenant: settings["auth.token.tenant"],
+        introspection:
+          asking === undefined
+            ? undefined
+            : {
+                clientId: asking,
+                clientSecret: settings["auth.token.introspection.clientSecret"],
+                url: settings["auth.token.introspection.url"]
+              },
+        signOn:
+          dashboard === undefined
+            ? undefined
+            : {
+                clientId: dashboard,
+                clientSecret: settings["auth.token.dashboard.clientSecret"],
+                scope: settings["auth.token.dashboard.scope"]
+              }
+      })
+    }
+  )
+
+const ldap = (settings: Settings): Effect.Effect<IdentityProvider> =>
+  Effect.gen(function* () {
+    const { make } = yield* Effect.promise(() => import("@effectmq/security/LdapProvider"))
+    const [caFile, dn] = [settings["auth.ldap.caFile"], settings["auth.ldap.bindDn"]]
+    return make({
+      ...remote(settings),
+      urls: settings["auth.ldap.urls"],
+      // The start has checked that it can be read.
+      authorities: caFile === undefined ? undefined : yield* Effect.orDie(readText(caFile)),
+      account: dn === undefined ? undefined : { dn, password: settings["auth.ldap.bindPassword"] ?? "" },
+      userBase: settings["auth.ldap.userBase"] ?? "",
+      userAttribute: settings["auth.ldap.userAttribute"],
+      userFilter: settings["auth.ldap.userFilter"],
+      groupBase: settings["auth.ldap.groupBase"],
+      groupAttribute: settings["auth.ldap.groupAttribute"],
+      memberAttribute: settings["auth.ldap.memberAttribute"],
+      tenant: settings["auth.ldap.tenant"],
+      loginMinutes: settings["auth.ldap.loginMinutes"]
+    })
+  })
+
+/** What would make a provider useless, for the start and for `effectmq config validate`. No server is asked. */
+export const providerProblems = (settings: Settings): Effect.Effect<ReadonlyArray<string>> =>
+  Effect.gen(function* () {
+    const problems: Array<string> = []
+    const check = (
+      key: "auth.ldap.userFilter" | "auth.ldap.caFile" | "auth.token.jwksFile",
+      expected: string,
+      use: Effect.Effect<unknown, unknown>
+    ) => Effect.catchAllCause(use, () => Effect.succeed(problems.push(`${key} = ${settings[key]}: expected ${expected}`)))
+    if (settings["auth.ldap.urls"].length > 0) {
+      yield* check(
+        "auth.ldap.userFilter",
+        "an LDAP filter such as (objectClass=person)",
+        ldap({ ...settings, "auth.ldap.caFile": undefined })
+      )
+    }
+    const caFile = settings["auth.ldap.caFile"]
+    if (caFile !== undefined) {
+      const hasCertificate = Effect.filterOrFail(readText(caFile), (text) => text.includes("CERTIFICATE-----"))
+      yield* check("auth.ldap.caFile", "a readable file with certificates as PEM", hasCertificate)
+    }
+    const file = settings["auth.token.jwksFile"]
+    if (file !== undefined) {
+      const hasKeys = Effect.filterOrFail(readText(file), (text) => Array.isArray(JSON.parse(text).keys))
+      yield* check("auth.token.jwksFile", 'a readable file with a JWK set, as in {"keys": [...]}', hasKeys)
+    }
+    return problems
+  })
+
+export const hasProviders = (settings: Settings): boolean => configuredAuthenticators(settings).length > 1
+
+/** Around the `Authenticator` beneath it. */
+export const layer = (settings: Settings) =>
+  Layer.unwrapEffect(
+    Effect.gen(function* () {
+      if (!hasProviders(settings)) return Layer.effect(Authenticator, Authenticator)
+      const AuthenticatorChain = yield* Effect.promise(() => import("@effectmq/security/AuthenticatorChain"))
+      const configured = configuredAuthenticators(settings)
+      const linksOf = (chain: ReadonlyArray<string>) => chain.filter((name) => configured.includes(name))
+      const issuer = settings["auth.token.issuer"]
+      return AuthenticatorChain.layer({
+        providers: [
+          ...(issuer === undefined ? [] : [tokens(settings, issuer)]),
+          ...(configured.includes("ldap") ? [ldap(settings)] : [])
+        ],
+        chain: linksOf(settings["auth.chain"]),
+        chainsByListener: Object.fromEntries(settings["auth.listeners"].map(({ chain, listener }) => [listener, linksOf(chain)]))
+      })
+    })
+  )
