@@ -30,8 +30,9 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   amqp: [...waist, "queues", "metadata", "admin"],
   registry: [...waist, "metadata", "admin"],
   export: ["schemas", "storage", "metadata", "messaging", "admin", "registry"],
+  rules: [...waist, "metadata", "admin", "registry", "export"],
   testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster"],
-  server: [...waist, "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp"],
+  server: [...waist, "rules", "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp"],
   cli: ["bytes", "schemas", "server"],
   dashboard: []
 }

@@ -15,6 +15,8 @@ export interface MergedList {
   order?(query: URLSearchParams): ListOrder | undefined
   /** Where the query has none; 100 unless given. */
   readonly limit?: number
+  /** For a resource of which each node has its own figures: makes one of their answers to a GET, also for a single item. */
+  sum?(answers: ReadonlyArray<unknown>): unknown
 }
 
 export const by =

@@ -5,6 +5,7 @@
  * | --- | --- |
  * | lists of sessions, connections, subscriptions, slow subscribers, consumer groups, delayed messages, errors of clients, backlog and changes; whom a rule would shut out | all nodes, and put together |
  * | one session, one connection, one group, one delayed message | this node, then the others until one has it; 503 if a silent one may |
+ * | counters of rules and connectors | all nodes, and summed |
  * | deleting a retained message | all nodes, since each has a copy |
  * | reading retained messages, on a node without a shard group | another node |
  * | shard groups | their owners |
@@ -37,7 +38,7 @@ import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
 import { type Answered, type Asked, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
-import { byClientId, type ListOrder, mergedLists } from "./ListOrder.js"
+import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import type { Resources } from "./Protocol.js"
 import type { Routes } from "./Routes.js"
 
@@ -171,14 +172,14 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       ).pipe(Effect.map((faults) => faults.flat()[0]))
     }
 
-    const listed = (asked: Asked, limit: number, order: ListOrder | boolean) =>
+    const listed = (asked: Asked, limit: number, order: ListOrder | boolean, sum?: MergedList["sum"]) =>
       Effect.gen(function* () {
         const own = yield* answerOf(app, asked)
         if (own.status !== 200) return responseOf(own)
         const answers = yield* Effect.forEach(others(), (target) => ask(target, asked), { concurrency: "unbounded" })
         const good = answers.filter((answer) => answer?.status === 200) as ReadonlyArray<Answered>
         const all = [own, ...good].map(({ body }) => JSON.parse(body) as Listed)
-        return responseOf({ ...own, body: JSON.stringify(together(all, limit, order)) })
+        return responseOf({ ...own, body: JSON.stringify(sum?.(all) ?? together(all, limit, order)) })
       })
 
     /** Each group as its primary reports it. */
@@ -265,6 +266,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       if (retained !== undefined) return responseOf(retained)
       const isTrial = pathname === "/api/v1/acl/try/rule"
       const list = lists.get(resource)
+      if (list?.sum !== undefined) return yield* request.method === "GET" ? listed(read, 0, false, list.sum) : app
       const home = homes?.of(searchParams.get("tenant") ?? defaultTenant)
       const isElsewhere = resources.length === 0 && !served.has(resource) && others().length > 0
       if (!isTrial && list === undefined && home === undefined && !isElsewhere) return yield* app

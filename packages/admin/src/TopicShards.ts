@@ -68,6 +68,13 @@ export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicParti
       }))
   ).pipe(Effect.mapError(refused))
 
+/** The first offset whose record is not older. */
+export const offsetAt = (topic: Topic, partition: number, timeMs: number): Effect.Effect<number, AdminError, ShardEngines> =>
+  Effect.mapError(
+    Effect.flatMap(shardOf(topic, partition), (shard) => shard?.offsetForTimestamp(timeMs) ?? Effect.succeed(0)),
+    refused
+  )
+
 const headersOf = (cursor: RecordCursor) =>
   cursor.headers().flatMap(({ name, value }) => {
     const shown = userHeaderFromStored(name) ?? (name.startsWith("emq-") ? undefined : name)

@@ -1,6 +1,6 @@
 /**
  * How far MQTT subscribers have been given what others appended to bound topics: one position for each partition, kept in the compacted
- * topic `__streams`.
+ * topic `__streams`. Rules and connectors keep theirs likewise in `__effectmq_positions`, with a reader's name after the key.
  *
  * | key                 | value, version 1                     |
  * | ------------------- | ------------------------------------ |
@@ -33,6 +33,9 @@ export const decodeStreamPosition = (value: Uint8Array): number | undefined => {
   const reader = new ByteReader(value)
   return reader.varlong() === version ? reader.varlong() : undefined
 }
+
+const keyOf = (topicId: number, partition: number, reader: string | undefined): string =>
+  reader === undefined ? `${topicId}/${partition}` : `${topicId}/${partition}/${reader}`
 
 interface Write {
   readonly key: string
@@ -75,13 +78,21 @@ export class StreamPositions {
     })
   }
 
-  get(topicId: number, partition: number): number | undefined {
-    return this.positionsByKey.get(`${topicId}/${partition}`)
+  get(topicId: number, partition: number, reader?: string): number | undefined {
+    return this.positionsByKey.get(keyOf(topicId, partition, reader))
   }
 
   /** undefined forgets it. */
-  set(topicId: number, partition: number, position: number | undefined): void {
-    const key = `${topicId}/${partition}`
+  set(topicId: number, partition: number, position: number | undefined, reader?: string): void {
+    this.write(keyOf(topicId, partition, reader), position)
+  }
+
+  /** Forgets all positions of that reader. */
+  forget(reader: string): void {
+    for (const key of [...this.positionsByKey.keys()]) if (key.split("/")[2] === reader) this.write(key, undefined)
+  }
+
+  private write(key: string, position: number | undefined): void {
     if (this.positionsByKey.get(key) === position && !this.unsaved.has(key)) return
     if (position === undefined) this.positionsByKey.delete(key)
     else this.positionsByKey.set(key, position)

@@ -10,10 +10,12 @@ import { backup, restore } from "./commands/Backup.js"
 import { ban } from "./commands/Ban.js"
 import { cluster } from "./commands/Cluster.js"
 import { config } from "./commands/Config.js"
+import { connector } from "./commands/Connector.js"
 import { group } from "./commands/Group.js"
 import { delayed, retained } from "./commands/Message.js"
 import { pub } from "./commands/Pub.js"
 import { role } from "./commands/Role.js"
+import { rule } from "./commands/Rule.js"
 import { session } from "./commands/Session.js"
 import { start } from "./commands/Start.js"
 import { status } from "./commands/Status.js"
@@ -37,6 +39,8 @@ export const commands = [
   binding,
   policy,
   definitions,
+  rule,
+  connector,
   tenant,
   user,
   acl,

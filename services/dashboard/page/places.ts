@@ -18,6 +18,8 @@ import { Nodes } from "./node/Nodes.js"
 import { Overview } from "./node/Overview.js"
 import { Settings } from "./node/Settings.js"
 import { Tenants } from "./node/Tenants.js"
+import { Connectors } from "./rules/Connectors.js"
+import { Rules } from "./rules/Rules.js"
 import { Topics } from "./stored/Topics.js"
 
 export interface Route {
@@ -43,6 +45,8 @@ export const places: ReadonlyArray<{ readonly group: string; readonly places: Re
       { path: "changes", title: "Changes", page: Changes },
       { path: "nodes", title: "Nodes", page: Nodes, changes: "administrator" },
       { path: "topics", title: "Topics", page: Topics },
+      { path: "rules", title: "Rules", page: Rules, changes: "administrator" },
+      { path: "connectors", title: "Connectors", page: Connectors, changes: "administrator" },
       { path: "access", title: "Access", page: Access, changes: "administrator" },
       { path: "tenants", title: "Tenants", page: Tenants, changes: "administrator" },
       { path: "settings", title: "Settings", page: Settings, changes: "administrator" }

@@ -8,6 +8,7 @@ import * as Groups from "./Groups.js"
 import { resolve } from "node:path"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as NodePublisher from "@effectmq/messaging/NodePublisher"
+import * as Rules from "@effectmq/rules/Rules"
 import * as TopicPartitions from "@effectmq/messaging/TopicPartitions"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
@@ -122,9 +123,9 @@ const roles = (
         Security.reported
       )
     ),
-    Layer.provideMerge(NodePublisher.started),
+    Layer.provideMerge(Layer.merge(NodePublisher.started, Rules.admin)),
     Layer.provideMerge(Layer.provide(Protocols.layer(protocols), Machine.network)),
-    Layer.provideMerge(NodePublisher.layer),
+    Layer.provideMerge(Layer.provideMerge(Rules.layer, NodePublisher.layer)),
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
     Layer.provideMerge(TopicPartitions.layer),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { audited, body, decoded, ok, tenant } from "@effectmq/admin/AdminRequest"
+import { importShovels } from "./import/importShovels.js"
 import { importTenants, withQueueTypes } from "./import/importTenants.js"
 import { importTopology } from "./import/importTopology.js"
 import { importUsers } from "./import/importUsers.js"
@@ -29,6 +30,7 @@ export const importDefinitions = Effect.gen(function* () {
   yield* importTenants(given, report, tenantOf)
   yield* importUsers(given, report, tenantOf)
   yield* importTopology(given, report, tenantOf)
+  yield* importShovels(given, report, tenantOf)
   for (const { name } of given.global_parameters) report.list("global_parameters", name, "it has no counterpart here")
   for (const key of unreadKeys(file, read)) report.list("key", key, "it has no counterpart here")
   yield* audited(into, "amqp-definitions-import", String(Object.values(report.imported).reduce((sum, count) => sum + count, 0)))

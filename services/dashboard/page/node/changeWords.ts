@@ -12,6 +12,8 @@ const verbs: Readonly<Record<string, string>> = {
   unset: "unset",
   delete: "deleted",
   purge: "purged",
+  pause: "paused",
+  resume: "resumed",
   clear: "cleared",
   kick: "disconnected",
   end: "disconnected",
@@ -27,6 +29,7 @@ const verbs: Readonly<Record<string, string>> = {
 /** Where the first words of a change do not say it well. */
 const nouns: Readonly<Record<string, string>> = {
   acl: "rule",
+  rule: "SQL rule",
   ban: "ban of",
   config: "setting",
   session: "client",

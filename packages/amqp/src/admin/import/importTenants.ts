@@ -74,7 +74,7 @@ export const importTenants = (given: RabbitDefinitions, report: Report, tenantOf
       yield* report.try("vhosts", name, known.has(tenant) ? Effect.void : submit({ _tag: "CreateTenant", tenant, quota: {} }))
     }
     for (const { component, name, value, vhost } of given.parameters) {
-      if (component === "operator_policy") continue
+      if (component === "operator_policy" || component === "shovel") continue
       if (component === "vhost-limits" && isRecord(value)) addLimits(tenantOf(vhost), value)
       else report.list("parameters", nameIn(name, vhost), `${component || "it"} has no counterpart here`)
     }

@@ -1,0 +1,87 @@
+/**
+ * RabbitMQ's dynamic shovels as connectors. One that touches another broker is imported paused: the old broker's may still be running.
+ */
+import { badRequest, ofMetadata } from "@effectmq/admin/AdminRequest"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
+import { connectors, type OptionsOf } from "@effectmq/schemas/metadata/Connector"
+import * as Effect from "effect/Effect"
+import { nameIn, type Report, type TenantOf } from "./Report.js"
+
+/** `ack-mode` is always `on-confirm`, and the pause before a new connection grows by itself. */
+const understood =
+  /^((src|dest)-(uri|protocol|queue|exchange|exchange-key|predeclared)|(src-)?prefetch-count|ack-mode|reconnect-delay)$/
+
+const isOff = (value: unknown): boolean =>
+  value === false || value === "never" || JSON.stringify(value) === "{}" || JSON.stringify(value) === "[]"
+
+/** Its options and the virtual host of its local ends, or why it cannot run here. */
+const shovelOf = (value: Readonly<Record<string, unknown>>) => {
+  const unknown = Object.keys(value).find((key) => !understood.test(key) && !isOff(value[key]))
+  if (unknown !== undefined) return `${unknown} has no counterpart here`
+  const textAt = (key: string) => [value[key]].flat().find((one) => typeof one === "string") as string | undefined
+  const hosts = new Set<string>()
+  const ends = []
+  for (const side of ["src", "dest"]) {
+    if ((textAt(`${side}-protocol`) ?? "amqp091") !== "amqp091") return "only AMQP 0.9.1 is shovelled"
+    const uri = textAt(`${side}-uri`) ?? ""
+    const local = /^amqp:\/\/(?:[^/@]*@)?(?:\/([^/?]*))?$/.exec(uri)
+    if (local === null && !(/^amqps?:\/\/[^/]/.test(uri) && URL.canParse(uri))) return `${side}-uri is no AMQP URI`
+    if (local !== null) hosts.add(new URLSearchParams(`host=${local[1]?.replaceAll("+", "%2B") || "/"}`).get("host") as string)
+    const queue = textAt(`${side}-queue`)
+    const named =
+      queue === undefined ? { exchange: textAt(`${side}-exchange`), routingKey: textAt(`${side}-exchange-key`) } : { queue }
+    ends.push({ queue, ...named, url: local === null ? uri : undefined })
+  }
+  const [from, to] = ends
+  if (hosts.size > 1) return "a connector stays within one tenant: give one end a URI with host and login"
+  if (from.queue === undefined && (from.url === undefined || !from.exchange))
+    return "its source must be a queue, or an exchange of another broker"
+  const isCircle = to.queue === undefined ? (to.exchange ?? to.routingKey) === undefined : to.queue === from.queue
+  if (from.url === to.url && isCircle) return "it would put messages back where it takes them"
+  const count = value["src-prefetch-count"] ?? value["prefetch-count"]
+  const prefetch = Number.isInteger(count) && Number(count) > 0 ? Math.min(Number(count), 65_535) : undefined
+  const options: OptionsOf<"shovel"> = { type: "shovel", from, to, prefetch, isPaused: (from.url ?? to.url) !== undefined }
+  return { options, host: [...hosts][0] }
+}
+
+export const importShovels = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
+  Effect.gen(function* () {
+    const taken = new Set<string>()
+    for (const { component, name: original, value, vhost } of given.parameters) {
+      if (component !== "shovel") continue
+      const shown = nameIn(original, vhost)
+      const shovel = shovelOf(Object(value))
+      if (typeof shovel === "string") {
+        report.list("shovels", shown, shovel)
+        continue
+      }
+      const tenant = tenantOf(vhost === undefined ? undefined : (shovel.host ?? vhost))
+      const name = original.replace(/[^\w-]/g, "-").slice(0, 100)
+      const before = Definitions.get((yield* Metadata).image(), connectors, tenant, name)?.value
+      const isFree =
+        !taken.has(`${tenant}/${name}`) &&
+        (before === undefined || (before.options.type === "shovel" && before.options.from !== undefined))
+      taken.add(`${tenant}/${name}`)
+      const isPaused = before?.options.isPaused ?? shovel.options.isPaused
+      const stored = {
+        options: { ...shovel.options, isPaused },
+        run: before?.run ?? crypto.randomUUID().slice(-12),
+        startOffsets: {}
+      }
+      const put = Definitions.change(tenant, [Definitions.put(connectors, name, stored)]).pipe(
+        // That message would repeat the URIs.
+        Effect.mapError((error) =>
+          error._tag === "InvalidField" ? badRequest("a name in it is empty or too long") : ofMetadata(error)
+        )
+      )
+      const isDone = yield* report.try(
+        "shovels",
+        shown,
+        isFree ? put : Effect.fail(badRequest(`there is another connector ${name}`))
+      )
+      if (isDone && isPaused === true)
+        report.list("shovels", shown, `it is paused; start it with: effectmq connector resume ${name} --tenant ${tenant}`)
+    }
+  })

@@ -1,0 +1,101 @@
+/**
+ * Rules and connectors on a node. `layer` stands between `NodePublisher.layer` and the protocols, so that rules are in place before the
+ * first message; `admin` stands above the protocols and adds its resources to theirs.
+ *
+ * The engine is loaded with the first definition.
+ */
+import { ServedProtocols } from "@effectmq/admin/Protocol"
+import type { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { register } from "@effectmq/cluster/ShardGroups"
+import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
+import type { Controller } from "@effectmq/metadata/Controller"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { Meters, type MetersService } from "@effectmq/metrics/Meters"
+import { connectors } from "@effectmq/schemas/metadata/Connector"
+import { rules } from "@effectmq/schemas/metadata/Rule"
+import { Authenticator } from "@effectmq/security/Authenticator"
+import { Authorizer } from "@effectmq/security/Authorizer"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Layer from "effect/Layer"
+import * as Runtime from "effect/Runtime"
+import * as Scope from "effect/Scope"
+import { resourcesOf } from "./internal/admin/resources.js"
+import { createTopic } from "./internal/admin/topics.js"
+import type { LoadedEngine } from "./internal/Engine.js"
+import { NodeRules } from "./internal/NodeRules.js"
+import { Tallies } from "./internal/Tallies.js"
+
+const addMeters = (meters: MetersService, tallies: Tallies): void => {
+  const counter = (name: string, help: string, ...figure: Parameters<Tallies["total"]>) =>
+    meters.observableCounter(`effectmq_${name}_total`, help, () => tallies.total(...figure))
+  counter("rule_messages", "Messages given to rules", "rule", "received")
+  counter("rule_outputs", "Outputs of rules that their destination took", "rule", "sent")
+  counter("rule_failures", "Messages that a rule failed on", "rule", "failed")
+  counter("connector_sent", "Messages that connectors delivered", "connector", "sent")
+  counter("connector_dead_letters", "Messages that connectors gave up", "connector", "deadLetters")
+  meters.gauges?.("effectmq_connector_lag", "Offsets that a connector has yet to send", () => tallies.lags("connector"))
+  meters.gauges?.("effectmq_rule_lag", "Offsets of stored topics that a rule has yet to read", () => tallies.lags("rule"))
+}
+
+const make = Effect.gen(function* () {
+  const metadata = yield* Metadata
+  const scope = yield* Effect.scope
+  const runtime = yield* Effect.runtime<Metadata | Controller | ShardEngines | ServerSettings>()
+  const run = yield* FiberSet.makeRuntime<never>()
+  const tallies = new Tallies()
+  addMeters(yield* Meters, tallies)
+  const parts = {
+    publisher: yield* BrokerPublisher,
+    authorizer: yield* Authorizer,
+    authenticator: yield* Authenticator,
+    run,
+    tallies,
+    createTopic: (tenant: string, name: string) => Runtime.runPromise(runtime)(Effect.asVoid(createTopic(tenant, name)))
+  }
+  const loaded = yield* Deferred.make<LoadedEngine>()
+  const load = yield* Effect.promise(() => import("./internal/Engine.js")).pipe(
+    Effect.flatMap(({ start }) => Scope.extend(start(parts, metadata), scope)),
+    Effect.tap((engine) => Deferred.succeed(loaded, engine)),
+    Effect.cached,
+    Effect.map(Effect.uninterruptible)
+  )
+  let isWanted = false
+  const stops = (
+    [
+      ["rule", rules],
+      ["connector", connectors]
+    ] as const
+  ).map(([kind, definitions]) =>
+    Definitions.follow(metadata, definitions as typeof rules, (changes) => {
+      for (const { after, name, tenant } of changes) if (after === undefined) tallies.remove(kind, tenant, name)
+      if (changes.length === 0 || isWanted) return
+      isWanted = true
+      run(load)
+    })
+  )
+  yield* Effect.addFinalizer(() => Effect.sync(() => stops.map((stop) => stop())))
+  yield* register((group) =>
+    Effect.suspend(() => {
+      const serve = Effect.flatMap(Deferred.await(loaded), (engine) => engine.serve(group))
+      return isWanted ? serve : Effect.asVoid(Effect.forkScoped(Effect.interruptible(serve)))
+    })
+  )
+  return { load, tallies }
+})
+
+export const layer = Layer.scoped(NodeRules, make)
+
+/** A node without protocols passes such requests on to a broker. */
+export const admin = Layer.effect(
+  ServedProtocols,
+  Effect.gen(function* () {
+    const served = yield* ServedProtocols
+    if (served.size === 0) return served
+    const context = yield* Effect.context<NodeRules | ShardEngines | Authenticator>()
+    return new Map([...served, ["rules", { resources: resourcesOf(context) }]])
+  })
+)

@@ -1,0 +1,120 @@
+/**
+ * A rule's action, compiled: it turns an output into a message and its destination.
+ *
+ * Invariant: unless the rule has a user whose rights are checked, a message cannot choose where the output goes, only a place below
+ * a fixed beginning.
+ */
+import type { Content, Destination } from "@effectmq/messaging/BrokerPublisher"
+import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
+import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
+import { headerName, isReservedHeader, userHeaderToStored } from "@effectmq/schemas/record/Headers"
+import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import type { Frame } from "./Frame.js"
+import { marksHeader } from "./Inputs.js"
+import { Template } from "./Template.js"
+import { fail, parseJson, toBytes, toJson } from "./Values.js"
+
+export interface Outgoing {
+  readonly destination: Destination
+  readonly content: Content
+  /** The destination is the same for all messages. */
+  readonly isFixed: boolean
+}
+
+const properties: ReadonlySet<string> = new Set([
+  headerName.contentType,
+  headerName.replyTo,
+  headerName.correlationId,
+  headerName.messageId
+])
+const json: RecordHeader = { name: headerName.contentType, value: "application/json" }
+
+type Address = { readonly isFixed: boolean; readonly of: (frame: Frame) => Destination }
+
+const compileAddress = (action: RuleAction, hasUser: boolean): Address => {
+  const confined = (source: string, what: string) => {
+    const template = new Template(source)
+    if (!template.isFixed && template.literals[0] === "" && !hasUser) {
+      fail(`the ${what} begins with a placeholder, so messages could go anywhere: give it a fixed beginning, or the rule a user`)
+    }
+    return template
+  }
+  switch (action.to) {
+    case "mqtt": {
+      const topic = confined(action.topic, "topic")
+      return { isFixed: topic.isFixed, of: (frame) => ({ to: "mqtt", topic: topic.text(frame), retain: action.retain }) }
+    }
+    case "queue": {
+      const queue = confined(action.queue, "queue")
+      return { isFixed: queue.isFixed, of: (frame) => ({ to: "exchange", exchange: "", routingKey: queue.text(frame) }) }
+    }
+    case "exchange": {
+      const [exchange, key] = [confined(action.exchange, "exchange"), confined(action.routingKey ?? "", "routing key")]
+      return {
+        isFixed: exchange.isFixed,
+        of: (frame) => ({ to: "exchange", exchange: exchange.text(frame), routingKey: key.text(frame) })
+      }
+    }
+    default: {
+      const topic = confined(action.to === "topic" ? action.topic : ownTopicOf(action.connector), "topic")
+      const key = action.key === undefined ? undefined : new Template(action.key)
+      const keyOf = (frame: Frame) => {
+        if (key !== undefined) return action.key === "" ? undefined : key.bytes(frame)
+        const given = frame.input.field(frame.input.field("offset") === undefined ? "topic" : "key")
+        return given === undefined ? undefined : toBytes(given, frame)
+      }
+      return { isFixed: topic.isFixed, of: (frame) => ({ to: "topic", topic: topic.text(frame), key: keyOf(frame) }) }
+    }
+  }
+}
+
+export class Action {
+  private readonly address: Address
+  private readonly payload: Template | undefined
+  private readonly headers: ReadonlyArray<readonly [name: string, value: Template]>
+  private readonly fixedHeaders: ReadonlyArray<RecordHeader>
+
+  /** @throws RuleError */
+  constructor(
+    private readonly action: RuleAction,
+    hasUser: boolean
+  ) {
+    this.address = compileAddress(action, hasUser)
+    this.payload = action.payload === undefined ? undefined : new Template(action.payload)
+    this.headers = Object.entries(action.headers ?? {}).map(([name, value]) => {
+      if (name === marksHeader || (isReservedHeader(name) && !properties.has(name)))
+        fail(`only the broker sets the header ${name}`)
+      return [properties.has(name) ? name : userHeaderToStored(name), new Template(value)]
+    })
+    const isJson = action.payload === undefined && action.schema === undefined
+    this.fixedHeaders = isJson && action.headers?.[json.name] === undefined ? [json] : []
+  }
+
+  /** For `frame.output`. @throws RuleError */
+  render(frame: Frame, marks: RecordHeader): Outgoing {
+    const { action, address } = this
+    const headers = [...this.fixedHeaders, marks]
+    for (const [name, value] of this.headers) headers.push({ name, value: value.bytes(frame) })
+    const isDurable = action.to !== "mqtt" || (action.qos ?? frame.input.field("qos")) !== 0
+    return {
+      destination: address.of(frame),
+      content: { payload: this.payloadOf(frame), headers, isDurable },
+      isFixed: address.isFixed
+    }
+  }
+
+  private payloadOf(frame: Frame): Buffer {
+    const { schema: subject } = this.action
+    if (subject === undefined) return this.payload?.bytes(frame) ?? Buffer.from(toJson(frame.output, frame))
+    // Bounds size and depth.
+    if (this.payload === undefined) toJson(frame.output, frame)
+    const value = this.payload === undefined ? frame.output : parseJson(this.payload.bytes(frame).toString(), "the payload")
+    return frame.environment.encode(value, { subject })
+  }
+}
+
+export const destinationInWords = (destination: Destination): string => {
+  if (destination.to !== "exchange") return `${destination.to} ${destination.topic}`
+  const { exchange, routingKey } = destination
+  return exchange === "" ? `queue ${routingKey}` : `exchange ${exchange}, key ${routingKey}`
+}

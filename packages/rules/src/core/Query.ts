@@ -1,0 +1,159 @@
+/**
+ * A rule's SQL, compiled to closures.
+ *
+ * A selected field is computed when it is first needed, so WHERE may use its name, and a message that WHERE rejects costs no more.
+ */
+import { compileExpression, compileRoot, type Names, opened } from "./compileExpression.js"
+import type { Evaluate, Frame } from "./Frame.js"
+import { fieldNames } from "./Inputs.js"
+import { type Expression, parseStatement, type Selected } from "./parse.js"
+import { parseSource, type Source } from "./Source.js"
+import { asArray, type Fields, fail, getField, limits, setField, shown, withPath } from "./Values.js"
+
+/** The fields of the input, and the aliases so far. */
+class Scope implements Names {
+  private readonly aliases = new Map<string, Evaluate>()
+  slotCount = 0
+
+  constructor(readonly sql: string) {}
+
+  value(name: string): Evaluate | undefined {
+    return this.aliases.get(name) ?? (fieldNames.has(name) ? (frame) => frame.input.field(name) : undefined)
+  }
+
+  root(name: string): Evaluate | undefined {
+    return name === "payload" && !this.aliases.has(name) ? (frame) => frame.input.json() : undefined
+  }
+
+  /** Answers the same value, computed once. */
+  define([name, ...path]: ReadonlyArray<string>, compute: Evaluate): Evaluate {
+    const slot = this.slotCount++
+    const value: Evaluate = (frame) => {
+      const slots = (frame.slots ??= [])
+      if (!(slot in slots)) slots[slot] = compute(frame)
+      return slots[slot]
+    }
+    const before = this.root(name) ?? this.value(name)
+    this.aliases.set(
+      name,
+      path.length === 0 ? value : (frame) => withPath(opened(before?.(frame), frame), path, value(frame), frame)
+    )
+    return value
+  }
+}
+
+const pathOf = (expression: Expression): ReadonlyArray<string> | undefined => {
+  if (expression.is === "name") return [expression.name]
+  const above = expression.is === "field" ? pathOf(expression.of) : undefined
+  return above && [...above, (expression as { readonly name: string }).name]
+}
+
+type Put = (frame: Frame, output: Fields) => void
+
+const putAll: Put = (frame, output) => void Object.assign(output, frame.input.all())
+
+/** Without an alias, a path keeps its place in the output, and anything else is named by its text. */
+const compileField = (field: Selected, scope: Scope): Put => {
+  if (field === "*") return putAll
+  const { alias, expression } = field
+  const compute = compileExpression(expression, scope)
+  const value = alias === undefined ? compute : scope.define(alias, compute)
+  const [name, ...path] = alias ?? pathOf(expression) ?? [scope.sql.slice(expression.start, expression.end)]
+  if (path.length === 0) return (frame, output) => setField(output, name, value(frame))
+  return (frame, output) => setField(output, name, withPath(opened(getField(output, name), frame), path, value(frame), frame))
+}
+
+interface Condition {
+  readonly holds: Evaluate
+  /** Why it does not hold. */
+  explain(frame: Frame): string
+}
+
+const compileCondition = (expression: Expression, scope: Scope): Condition => {
+  const textOf = ({ end, start }: Expression) => scope.sql.slice(start, end)
+  const parts = (expression.is === "and" ? expression.items : [expression]).map((part) => {
+    const operands = part.is === "binary" ? [part.left, part.right].filter(({ is }) => is !== "constant") : []
+    const values = operands.map((operand) => [textOf(operand), compileExpression(operand, scope)] as const)
+    return { text: textOf(part), holds: compileExpression(part, scope), values }
+  })
+  return {
+    holds: compileExpression(expression, scope),
+    explain: (frame) => {
+      const { text, values } = parts.find(({ holds }) => holds(frame) !== true) ?? parts[0]
+      const found = values.map(([name, value]) => `${name} is ${shown(value(frame))}`).join(", ")
+      return `${text} does not hold${found === "" ? "" : `: ${found}`}`
+    }
+  }
+}
+
+const none: ReadonlyArray<Fields> = []
+
+export class Query {
+  readonly sources: ReadonlyArray<Source>
+  private readonly fields: ReadonlyArray<Put>
+  private readonly where: Condition | undefined
+  private readonly incase: Condition | undefined
+  private readonly items: Evaluate | undefined
+  /** The slots from here on belong to one element. */
+  private readonly sharedSlots: number = 0
+  private readonly stepsPerItem: number
+
+  /** @throws RuleError */
+  constructor(sql: string) {
+    const { each, fields, incase, sources, where } = parseStatement(sql)
+    const scope = new Scope(sql)
+    this.sources = [...new Set(sources)].map(parseSource)
+    this.stepsPerItem = 1 + (sql.length >> 3)
+    const compileFields = (all: ReadonlyArray<Selected>) => all.map((field) => compileField(field, scope))
+    if (each === undefined) {
+      this.fields = compileFields(fields ?? [])
+      this.where = where && compileCondition(where, scope)
+      return
+    }
+    const last = each.at(-1) as Selected
+    if (last === "*") throw fail("FOREACH needs an array, not *")
+    const before = compileFields(each.slice(0, -1))
+    this.where = where && compileCondition(where, scope)
+    this.items = compileRoot(last.expression, scope)
+    this.sharedSlots = scope.slotCount
+    const itemName = last.alias ?? ["item"]
+    scope.define(itemName, (frame) => frame.item)
+    const putItem: Put = (frame, output) => setField(output, itemName[0], withPath({}, itemName.slice(1), frame.item, frame))
+    this.fields = fields === undefined ? [putAll, ...before, putItem] : compileFields(fields)
+    this.incase = incase && compileCondition(incase, scope)
+  }
+
+  /** @throws RuleError */
+  run(frame: Frame): ReadonlyArray<Fields> {
+    if (this.where !== undefined && this.where.holds(frame) !== true) return none
+    if (this.items === undefined) return [this.select(frame)]
+    const outputs: Array<Fields> = []
+    for (const item of asArray(this.items(frame) ?? none)) {
+      this.enter(frame, item)
+      if (this.incase !== undefined && this.incase.holds(frame) !== true) continue
+      if (outputs.push(this.select(frame)) > limits.outputsMax) fail(`FOREACH gives more than ${limits.outputsMax} outputs`)
+    }
+    return outputs
+  }
+
+  /** For a message that `run` has no output for. */
+  explain(frame: Frame): string {
+    if (this.where !== undefined && this.where.holds(frame) !== true) return `WHERE ${this.where.explain(frame)}`
+    const items = this.items?.(frame)
+    if (!Array.isArray(items) || items.length === 0) return `the array of FOREACH is ${items === undefined ? "missing" : "empty"}`
+    this.enter(frame, items[0])
+    return `INCASE rejects every element. For the first, ${this.incase?.explain(frame)}`
+  }
+
+  private enter(frame: Frame, item: unknown): void {
+    frame.charge(this.stepsPerItem)
+    frame.item = item
+    if (frame.slots !== undefined && frame.slots.length > this.sharedSlots) frame.slots.length = this.sharedSlots
+  }
+
+  private select(frame: Frame): Fields {
+    const output: Fields = {}
+    for (const put of this.fields) put(frame, output)
+    return output
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * The counters and last errors of a rule or connector on one node, and their sum over nodes.
+ */
+import type { JobStatus } from "@effectmq/schemas/admin/Rules"
+
+const errorsMax = 10
+const messageLengthMax = 500
+
+export class Tally {
+  received = 0
+  filtered = 0
+  sent = 0
+  failed = 0
+  deadLetters = 0
+  skipped = 0
+  /** One for each partition that is read. */
+  readonly lags = new Set<() => number>()
+  /** By the part that is retrying. */
+  readonly problems = new Map<object, string>()
+  private errors: JobStatus["errors"] = []
+
+  get lag(): number {
+    return [...this.lags].reduce((sum, lag) => sum + lag(), 0)
+  }
+
+  note(given: string, atMs: number): void {
+    const message = given.slice(0, messageLengthMax)
+    const count = 1 + (this.errors.find((error) => error.message === message)?.count ?? 0)
+    this.errors = [{ atMs, message, count }, ...this.errors.filter((error) => error.message !== message)].slice(0, errorsMax)
+  }
+
+  status(): JobStatus {
+    const { deadLetters, errors, failed, filtered, lag, received, sent, skipped } = this
+    const [problem] = this.problems.values()
+    return { received, filtered, sent, failed, deadLetters, skipped, lag, problem, errors }
+  }
+}
+
+export const sumStatus = (all: ReadonlyArray<JobStatus>): JobStatus => {
+  const sum = (name: keyof Omit<JobStatus, "problem" | "errors">) => all.reduce((total, one) => total + one[name], 0)
+  return {
+    received: sum("received"),
+    filtered: sum("filtered"),
+    sent: sum("sent"),
+    failed: sum("failed"),
+    deadLetters: sum("deadLetters"),
+    skipped: sum("skipped"),
+    lag: sum("lag"),
+    problem: all.find(({ problem }) => problem !== undefined)?.problem,
+    errors: all
+      .flatMap(({ errors }) => errors)
+      .sort((left, right) => right.atMs - left.atMs)
+      .slice(0, errorsMax)
+  }
+}

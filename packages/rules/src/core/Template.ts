@@ -1,0 +1,87 @@
+/**
+ * Text with `${path}` in it, filled from a rule's output, or else from its input. `${.}` is the whole output.
+ *
+ * Invariant: a value stays a value. It cannot add a field to JSON, and the caller says how it is encoded in a URL.
+ */
+import { compileExpression, type Names } from "./compileExpression.js"
+import type { Evaluate, Frame } from "./Frame.js"
+import { parseExpression } from "./parse.js"
+import { fail, RuleError, toBytes, toJson, toText } from "./Values.js"
+
+interface Placeholder {
+  readonly text: string
+  readonly value: Evaluate
+  /** Between the quotes of a JSON string. */
+  readonly isInString: boolean
+}
+
+const namesOf = (sql: string): Names => ({
+  sql,
+  value: (name) => (frame) => (Object.hasOwn(frame.output ?? {}, name) ? frame.output?.[name] : frame.input.field(name)),
+  root: () => undefined
+})
+
+const compile = (text: string): Evaluate => {
+  if (text.trim() === ".") return (frame) => frame.output ?? frame.input.all()
+  try {
+    const path = text.replace(/^\./, "")
+    return compileExpression(parseExpression(path), namesOf(path))
+  } catch (error) {
+    throw error instanceof RuleError ? new RuleError(`\${${text}}: ${error.message}`) : error
+  }
+}
+
+export class Template {
+  /** One more than there are placeholders. */
+  readonly literals: ReadonlyArray<string>
+  private readonly placeholders: ReadonlyArray<Placeholder>
+  private readonly isJson: boolean
+
+  /** @throws RuleError */
+  constructor(source: string) {
+    const parts = source.split(/\$\{([^}]*)\}/)
+    this.literals = parts.filter((_, at) => at % 2 === 0)
+    if (this.literals.some((literal) => literal.includes("${"))) fail("a placeholder is not closed")
+    let quotes = 0
+    this.placeholders = this.literals.slice(0, -1).map((literal, at) => {
+      quotes += literal.replace(/\\./g, "").split('"').length - 1
+      const text = parts[2 * at + 1]
+      return { text, value: compile(text), isInString: quotes % 2 === 1 }
+    })
+    this.isJson = /^\s*[[{]/.test(source)
+  }
+
+  get isFixed(): boolean {
+    return this.placeholders.length === 0
+  }
+
+  /** `encode`: what a value becomes. @throws RuleError where one is missing */
+  text(frame: Frame, encode: (value: string) => string = (value) => value): string {
+    return this.fill(frame, (value, { text }) => encode(toText(value ?? fail(`\${${text}} is missing`), frame)))
+  }
+
+  /** A placeholder alone gives its value as it is, bytes too. In a template that begins like JSON, values are written as JSON. */
+  bytes(frame: Frame): Buffer {
+    const [only] = this.placeholders
+    if (this.placeholders.length === 1 && this.literals.join("") === "") {
+      const value = only.value(frame)
+      return toBytes(value === undefined ? fail(`\${${only.text}} is missing`) : value, frame)
+    }
+    if (!this.isJson) return Buffer.from(this.text(frame))
+    return Buffer.from(
+      this.fill(frame, (value, { isInString }) =>
+        isInString ? JSON.stringify(toText(value ?? "", frame)).slice(1, -1) : toJson(value, frame)
+      )
+    )
+  }
+
+  private fill(frame: Frame, write: (value: unknown, placeholder: Placeholder) => string): string {
+    let text = this.literals[0]
+    for (const [at, placeholder] of this.placeholders.entries()) {
+      const written = write(placeholder.value(frame), placeholder)
+      frame.chargeFor(written)
+      text += written + this.literals[at + 1]
+    }
+    return text
+  }
+}

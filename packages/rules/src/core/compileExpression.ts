@@ -1,0 +1,198 @@
+/**
+ * Turns an expression into a closure. Names and functions are looked up once, here.
+ */
+import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
+import type { Builtin, Evaluate, Frame } from "./Frame.js"
+import { collectionFunctions } from "./functions/collections.js"
+import { encodingFunctions } from "./functions/encodings.js"
+import { numberFunctions } from "./functions/numbers.js"
+import { textFunctions } from "./functions/texts.js"
+import { timeFunctions } from "./functions/times.js"
+import type { Expression } from "./parse.js"
+import { failAt } from "./tokenize.js"
+import {
+  asArray,
+  asInteger,
+  asNumber,
+  asText,
+  compare,
+  equals,
+  fail,
+  finite,
+  getField,
+  parseJson,
+  RuleError,
+  shown,
+  toText
+} from "./Values.js"
+
+export const builtins: ReadonlyMap<string, Builtin> = new Map(
+  [numberFunctions, textFunctions, collectionFunctions, encodingFunctions, timeFunctions].flatMap(Object.entries)
+)
+
+export interface Names {
+  readonly sql: string
+  /** undefined: there is no such name. */
+  value(name: string): Evaluate | undefined
+  /** The same as the beginning of a path: text is read as JSON. */
+  root(name: string): Evaluate | undefined
+}
+
+/** JSON text that a path leads into is decoded. */
+export const opened = (value: unknown, frame: Frame): unknown => {
+  if (typeof value !== "string" || !/^\s*[[{]/.test(value)) return value
+  frame.chargeFor(value)
+  return parseJson(value)
+}
+
+const divisor = (value: number): number => (value === 0 ? fail("division by zero") : value)
+
+type Operator = (left: unknown, right: unknown, frame: Frame) => unknown
+
+/** With a value that is missing or null, it is false. */
+const ordered =
+  (holds: (order: number) => boolean): Operator =>
+  (left, right) => {
+    if (typeof left === "number" && typeof right === "number") return holds(left - right)
+    if (left === undefined || left === null || right === undefined || right === null) return false
+    const order = compare(left, right)
+    return Number.isNaN(order) ? fail(`cannot compare ${shown(left)} with ${shown(right)}`) : holds(order)
+  }
+
+const operators: Readonly<Record<string, Operator>> = {
+  "=": equals,
+  "!=": (left, right, frame) => !equals(left, right, frame),
+  "<>": (left, right, frame) => !equals(left, right, frame),
+  "<": ordered((order) => order < 0),
+  "<=": ordered((order) => order <= 0),
+  ">": ordered((order) => order > 0),
+  ">=": ordered((order) => order >= 0),
+  "=~": (topic, filter, frame) => {
+    frame.chargeFor(topic)
+    return topic !== undefined && matchesFilter(asText(filter), asText(topic))
+  },
+  "+": (left, right, frame) => {
+    if (typeof left !== "string" && typeof right !== "string") return finite(asNumber(left) + asNumber(right))
+    const text = toText(left, frame) + toText(right, frame)
+    frame.chargeFor(text)
+    return text
+  },
+  "-": (left, right) => finite(asNumber(left) - asNumber(right)),
+  "*": (left, right) => finite(asNumber(left) * asNumber(right)),
+  "/": (left, right) => finite(asNumber(left) / divisor(asNumber(right))),
+  div: (left, right) => Math.trunc(asInteger(left) / divisor(asInteger(right))),
+  mod: (left, right) => asInteger(left) % divisor(asInteger(right))
+}
+
+/** Positions begin at 1; negative ones count from the end. */
+const placeOf = (position: unknown, { length }: ReadonlyArray<unknown>): number => {
+  const at = asInteger(position)
+  return at < 0 ? length + at : at - 1
+}
+
+const compileCall = ({ items, name, start }: Extract<Expression, { is: "call" }>, names: Names): Evaluate => {
+  const called = builtins.get(name)
+  if (called === undefined) return failAt(names.sql, start, `there is no function ${name}`)
+  const [least, most] = called.arity
+  if (items.length < least || items.length > most) {
+    failAt(names.sql, start, `${name} takes ${least === most ? least : `${least} to ${most}`} arguments, not ${items.length}`)
+  }
+  const parts = items.map((item) => compileExpression(item, names))
+  return (frame) => {
+    const values = parts.map((part) => part(frame))
+    try {
+      for (const value of values) frame.chargeFor(value)
+      const result = called.call(values, frame)
+      frame.chargeFor(result)
+      return result
+    } catch (error) {
+      return fail(`${name}: ${error instanceof RuleError || error instanceof Error ? error.message : String(error)}`)
+    }
+  }
+}
+
+/** As the beginning of a path. */
+export const compileRoot = (expression: Expression, names: Names): Evaluate => {
+  const root = expression.is === "name" ? names.root(expression.name) : undefined
+  if (root !== undefined) return root
+  const value = compileExpression(expression, names)
+  return (frame) => opened(value(frame), frame)
+}
+
+export const compileExpression = (expression: Expression, names: Names): Evaluate => {
+  const compile = (inner: Expression) => compileExpression(inner, names)
+  switch (expression.is) {
+    case "constant": {
+      const { value } = expression
+      return () => value
+    }
+    case "name": {
+      const { isQuoted, name, start } = expression
+      const hint = `there is no field ${name}; a field of the payload is payload.${name}`
+      return names.value(name) ?? (isQuoted ? () => name : failAt(names.sql, start, hint))
+    }
+    case "field": {
+      const { name } = expression
+      const of = compileRoot(expression.of, names)
+      return (frame) => getField(of(frame), name)
+    }
+    case "index": {
+      const [of, from, to] = [
+        compileRoot(expression.of, names),
+        compile(expression.from),
+        expression.to && compile(expression.to)
+      ]
+      return (frame) => {
+        const given = of(frame)
+        if (to === undefined) return Array.isArray(given) ? given[placeOf(from(frame), given)] : undefined
+        const items = asArray(given)
+        frame.chargeFor(items)
+        return items.slice(Math.max(0, placeOf(from(frame), items)), Math.max(0, placeOf(to(frame), items) + 1))
+      }
+    }
+    case "array": {
+      const items = expression.items.map(compile)
+      return (frame) => items.map((item) => item(frame))
+    }
+    case "call":
+      return compileCall(expression, names)
+    case "not": {
+      const of = compile(expression.of)
+      return (frame) => of(frame) === false
+    }
+    case "and":
+    case "or": {
+      const items = expression.items.map(compile)
+      const decides = expression.is === "or"
+      return (frame) => {
+        for (let at = 0; at < items.length; at++) if ((items[at](frame) === true) === decides) return decides
+        return !decides
+      }
+    }
+    case "binary": {
+      const [left, right, operate] = [compile(expression.left), compile(expression.right), operators[expression.operator]]
+      const text = names.sql.slice(expression.start, Math.min(expression.end, expression.start + 80))
+      return (frame) => {
+        const one = left(frame)
+        const other = right(frame)
+        try {
+          return operate(one, other, frame)
+        } catch (error) {
+          throw error instanceof RuleError ? new RuleError(`${text}: ${error.message}`) : error
+        }
+      }
+    }
+    case "case": {
+      const subject = expression.subject && compile(expression.subject)
+      const branches = expression.branches.map(([when, then]) => [compile(when), compile(then)])
+      const otherwise = expression.otherwise && compile(expression.otherwise)
+      return (frame) => {
+        const value = subject?.(frame)
+        for (const [when, then] of branches) {
+          if (subject === undefined ? when(frame) === true : equals(value, when(frame), frame)) return then(frame)
+        }
+        return otherwise?.(frame)
+      }
+    }
+  }
+}

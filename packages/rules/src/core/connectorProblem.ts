@@ -1,0 +1,96 @@
+/**
+ * Why a connector's options cannot work. No answer repeats a secret.
+ */
+import { isAbsolute } from "node:path"
+import { hasWildcard } from "@effectmq/messaging/core/TopicFilter"
+import type { ConnectorOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import { keyProblem } from "@effectmq/storage/ObjectStore"
+import { filterProblem } from "./Source.js"
+import { hidden } from "./secrets.js"
+import { Template } from "./Template.js"
+import { fail, RuleError } from "./Values.js"
+
+const checkUrl = (url: string, schemes: ReadonlyArray<string>): void => {
+  const parsed = URL.canParse(url) ? new URL(url) : undefined
+  if (parsed === undefined || parsed.hostname === "" || !schemes.includes(parsed.protocol.slice(0, -1))) {
+    fail(`the URL must name a host after ${schemes.map((scheme) => `${scheme}://`).join(" or ")}`)
+  }
+  try {
+    decodeURIComponent(`${parsed?.username}:${parsed?.password}`)
+  } catch {
+    fail("the user and password in the URL must be percent-encoded")
+  }
+}
+
+const checkFilter = (filter: string): void => {
+  const problem = filterProblem(filter)
+  if (problem !== undefined) fail(`"${filter}" is no topic filter: ${problem}`)
+}
+
+const checkWebhook = ({ body, headers = {}, url }: OptionsOf<"webhook">): void => {
+  const { isFixed, literals } = new Template(url)
+  if (!isFixed && !/^https?:\/\/[^/?#\\]+[/?]/i.test(literals[0]))
+    fail("placeholders may stand only in the path and query of the URL")
+  checkUrl(literals.join("x"), ["http", "https"])
+  if (body !== undefined) new Template(body)
+  for (const [name, value] of Object.entries(headers)) {
+    const isOwn = /^(host|connection|content-length|transfer-encoding|upgrade|keep-alive|expect)$/i.test(name)
+    if (isOwn || !/^[\w!#$%&'*+.^`|~-]+$/.test(name)) fail(`the header ${name} cannot be set`)
+    if (/[^\t -~]/.test(new Template(value).literals.join(""))) fail(`the header ${name} must be printable ASCII`)
+  }
+}
+
+const checkBridge = ({ localPrefix = "", remotePrefix = "", subscribe = [], topic, url }: OptionsOf<"mqtt">): void => {
+  checkUrl(url, ["mqtt", "mqtts", "ws", "wss"])
+  for (const filter of subscribe) checkFilter(filter)
+  if (hasWildcard(localPrefix + remotePrefix)) fail("a prefix has no wildcards")
+  if (subscribe.length > 0 && topic !== undefined) fail("a bridge that subscribes sends a filter, not a topic")
+}
+
+const checkEnd = ({ exchange, queue, routingKey, url }: ShovelEnd): void => {
+  if (url !== undefined) checkUrl(url, ["amqp", "amqps"])
+  if (queue !== undefined && (exchange ?? routingKey) !== undefined)
+    fail("an end of a shovel has a queue or an exchange, not both")
+}
+
+const checkShovel = ({ filter, from, to, topic }: OptionsOf<"shovel">): void => {
+  checkEnd(to)
+  if (from === undefined) {
+    if ((to.queue ?? to.exchange) === undefined) fail("the shovel needs a queue or an exchange to publish to")
+    if (to.url === undefined) fail("a rule takes a topic to this broker's queues; a shovel needs a URL for that")
+    return
+  }
+  checkEnd(from)
+  if ((topic ?? filter) !== undefined) fail("a shovel has one source")
+  if (from.queue === undefined && (from.url === undefined || !from.exchange)) {
+    fail("the source of a shovel is a queue, or an exchange of another broker")
+  }
+  const isSame = to.queue === undefined ? (to.exchange ?? to.routingKey) === undefined : to.queue === from.queue
+  if (from.url === to.url && isSame) fail("the shovel would put messages back where it takes them")
+}
+
+const checkParquet = ({ folder, s3 }: OptionsOf<"parquet">): void => {
+  if ((folder === undefined) === (s3 === undefined)) fail("Parquet goes to either a folder or S3")
+  if (folder !== undefined && !isAbsolute(folder)) fail("the folder must be an absolute path")
+  if (s3 === undefined) return
+  checkUrl(s3.endpoint, ["http", "https"])
+  if (/[@?]/.test(s3.endpoint)) fail("the endpoint has neither a login nor a query")
+  const problem = keyProblem([s3.bucket, ...(s3.prefix?.split("/").filter(Boolean) ?? [])].join("/"))
+  if (problem !== undefined) fail(`bucket and prefix: ${problem}`)
+}
+
+export const connectorProblem = (options: ConnectorOptions): string | undefined => {
+  try {
+    if (JSON.stringify(options).includes(hidden)) fail(`${hidden} stands for a secret that is not shown: give it again`)
+    if (options.topic !== undefined && options.filter !== undefined) fail("a connector sends a topic or a filter, not both")
+    if (options.filter !== undefined) checkFilter(options.filter)
+    if (options.type === "webhook") checkWebhook(options)
+    else if (options.type === "mqtt") checkBridge(options)
+    else if (options.type === "shovel") checkShovel(options)
+    else checkParquet(options)
+    return undefined
+  } catch (error) {
+    if (error instanceof RuleError) return error.message
+    throw error
+  }
+}

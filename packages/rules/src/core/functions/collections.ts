@@ -1,0 +1,36 @@
+/**
+ * Functions of arrays and maps. Positions begin at 1; a key with dots is a path.
+ */
+import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
+import { asArray, asInteger, asMap, asText, equals, getField, withPath } from "../Values.js"
+
+const entriesOf = (map: unknown, frame: Frame) => {
+  const entries = Object.entries(asMap(map))
+  frame.charge(entries.length)
+  return entries
+}
+
+export const collectionFunctions: Builtins = {
+  nth: builtin(2, 2, ([position, items]) => asArray(items)[asInteger(position) - 1]),
+  length: unary((items) => asArray(items).length),
+  first: unary((items) => asArray(items)[0]),
+  last: unary((items) => asArray(items).at(-1)),
+  sublist: builtin(2, 3, (values) => {
+    const [start, length, items] = values.length === 2 ? [1, ...values] : values
+    const from = Math.max(0, asInteger(start) - 1)
+    return asArray(items).slice(from, from + Math.max(0, asInteger(length)))
+  }),
+  contains: builtin(2, 2, ([value, items], frame) => asArray(items).some((item) => equals(value, item, frame))),
+  is_empty: unary((value, frame) => (Array.isArray(value) || value === "" ? value : entriesOf(value, frame)).length === 0),
+  map: unary(asMap),
+  map_new: builtin(0, 0, () => ({})),
+  map_get: builtin(2, 3, ([key, map, otherwise]) => {
+    const found = asText(key).split(".").reduce<unknown>(getField, asMap(map))
+    return found === undefined ? otherwise : found
+  }),
+  map_put: builtin(3, 3, ([key, value, map], frame) => withPath(asMap(map), asText(key).split("."), value, frame)),
+  map_keys: unary((map, frame) => entriesOf(map, frame).map(([key]) => key)),
+  map_values: unary((map, frame) => entriesOf(map, frame).map(([, value]) => value)),
+  map_size: unary((map, frame) => entriesOf(map, frame).length),
+  map_to_entries: unary((map, frame) => entriesOf(map, frame).map(([key, value]) => ({ key, value })))
+}

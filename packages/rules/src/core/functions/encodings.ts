@@ -1,0 +1,71 @@
+/**
+ * Functions that hash, compress, encode and decode, also by a schema of the registry.
+ */
+import { createHash } from "node:crypto"
+import * as zlib from "node:zlib"
+import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
+import { asInteger, asText, fail, parseJson, textOrBytes, toBytes, toJson } from "../Values.js"
+
+const unpackedBytesMax = 4 * 1024 * 1024
+
+const ofBytes = (change: (bytes: Buffer, frame: Frame) => unknown) =>
+  unary((value, frame) => change(toBytes(value, frame), frame))
+const hash = (algorithm: string) => ofBytes((bytes) => createHash(algorithm).update(bytes).digest("hex"))
+const packing = (pack: (bytes: Buffer, options: zlib.ZlibOptions) => Buffer) =>
+  ofBytes((bytes, frame) => {
+    frame.charge(1000 + (bytes.length >> 1))
+    return textOrBytes(pack(bytes, { maxOutputLength: unpackedBytesMax }))
+  })
+
+const uuid = ({ environment }: Frame): string =>
+  "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx".replace(/[xy]/g, (letter) => {
+    const digit = Math.floor(environment.random() * 16)
+    return (letter === "x" ? digit : 8 + (digit & 3)).toString(16)
+  })
+
+/** After subject and value: a version, and `'bare'` for a payload without the schema's id. */
+const useOf = (subject: unknown, options: ReadonlyArray<unknown>) => {
+  const version = options.find((option) => option !== "bare")
+  return {
+    subject: asText(subject),
+    ...(version !== undefined && { version: asInteger(version) }),
+    ...(options.includes("bare") && { framing: "bare" as const })
+  }
+}
+
+export const encodingFunctions: Builtins = {
+  md5: hash("md5"),
+  sha: hash("sha1"),
+  sha256: hash("sha256"),
+  base64_encode: ofBytes((bytes) => bytes.toString("base64")),
+  base64_decode: unary((text) =>
+    /^[\w+/-]*={0,2}$/.test(asText(text)) ? textOrBytes(Buffer.from(asText(text), "base64")) : fail("the text is not Base64")
+  ),
+  bin2hexstr: ofBytes((bytes) => bytes.toString("hex").toUpperCase()),
+  hexstr2bin: unary((text) => {
+    const bytes = Buffer.from(asText(text), "hex")
+    return bytes.length * 2 === asText(text).length ? textOrBytes(bytes) : fail("the text is not hexadecimal")
+  }),
+  bytesize: ofBytes((bytes) => bytes.length),
+  json_encode: unary(toJson),
+  json_decode: unary((text) => parseJson(asText(text))),
+  gzip: packing(zlib.gzipSync),
+  gunzip: packing(zlib.gunzipSync),
+  zip: packing(zlib.deflateRawSync),
+  unzip: packing(zlib.inflateRawSync),
+  zip_compress: packing(zlib.deflateSync),
+  zip_uncompress: packing(zlib.inflateSync),
+  uuid_v4: builtin(0, 0, (_, frame) => uuid(frame)),
+  uuid_v4_no_hyphen: builtin(0, 0, (_, frame) => uuid(frame).replaceAll("-", "")),
+  schema_decode: builtin(1, 4, (values, frame) => {
+    const [subject, given, ...options] = values.length === 1 ? [undefined, ...values] : values
+    const { headers = [] } = given === frame.input.field("payload") ? frame.input : {}
+    return frame.environment.decode(toBytes(given, frame), values.length === 1 ? {} : useOf(subject, options), headers)
+  }),
+  schema_encode: builtin(2, 4, ([subject, given, ...options], frame) => {
+    const value = typeof given === "string" && /^\s*[[{]/.test(given) ? parseJson(given) : given
+    // Bounds size and depth.
+    toJson(value, frame)
+    return frame.environment.encode(value, useOf(subject, options))
+  })
+}

@@ -1,0 +1,85 @@
+/**
+ * Functions of mathematics and bits, and those that test or convert a type.
+ */
+import { type Builtins, builtin, unary } from "../Frame.js"
+import { asInteger, asNumber, asText, fail, finite, isMap, numberOfText, shown, toBytes, toText } from "../Values.js"
+
+const plain = "abs acos acosh asin asinh atan atanh ceil cos cosh exp floor log log10 log2 sin sinh sqrt tan tanh".split(" ")
+
+const toNumber = (value: unknown): number => {
+  const number = typeof value === "string" ? numberOfText(value) : typeof value === "boolean" ? Number(value) : asNumber(value)
+  return Number.isFinite(number) ? number : fail(`${shown(value)} is no number`)
+}
+
+/** A number where that is exact. */
+const narrowed = (value: bigint): number | bigint => (Number.isSafeInteger(Number(value)) ? Number(value) : value)
+const wide = (value: unknown): bigint => (typeof value === "bigint" ? value : BigInt(asInteger(value)))
+const bitwise = (operate: (left: bigint, right: bigint) => bigint) =>
+  builtin(2, 2, ([left, right]) => narrowed(operate(wide(left), wide(right))))
+const shift = (bits: bigint): bigint => (bits < 0n || bits > 64n ? fail("a shift is of 0 to 64 bits") : bits)
+
+/** (bytes, length) or (bytes, first bit from 1, length, type, signedness, endianness). */
+const subbits = builtin(2, 6, ([given, ...rest], frame) => {
+  const [first, length, type = "integer", sign = "unsigned", order = "big"] = rest.length === 1 ? [1, ...rest] : rest
+  const [bytes, start, bits] = [toBytes(given, frame), asInteger(first) - 1, asInteger(length)]
+  if (bits < 1 || bits > 64) fail("the length is 1 to 64 bits")
+  if (start < 0 || start + bits > bytes.length * 8) return undefined
+  const end = Math.ceil((start + bits) / 8)
+  const all = BigInt(`0x${bytes.toString("hex", start >> 3, end)}`)
+  const value = BigInt.asUintN(bits, all >> BigInt(end * 8 - start - bits))
+  if (bits % 8 !== 0 && (type !== "integer" || order === "little")) fail("that needs whole bytes")
+  const cut = Buffer.from(value.toString(16).padStart(2 * Math.ceil(bits / 8), "0"), "hex")
+  if (asText(order) === "little") cut.reverse()
+  if (type === "bits") return cut
+  if (type === "float")
+    return finite(bits === 32 ? cut.readFloatBE() : bits === 64 ? cut.readDoubleBE() : fail("a float has 32 or 64 bits"))
+  if (type !== "integer") fail("the type is integer, float or bits")
+  const whole = BigInt(`0x${cut.toString("hex")}`)
+  return narrowed(sign === "signed" ? BigInt.asIntN(bits, whole) : whole)
+})
+
+const isInteger = (value: unknown): boolean => Number.isInteger(value) || typeof value === "bigint"
+
+export const numberFunctions: Builtins = {
+  ...Object.fromEntries(plain.map((name) => [name, unary((value) => finite(Math[name as "abs"](asNumber(value))))])),
+  round: unary((value) => Math.sign(asNumber(value)) * Math.round(Math.abs(asNumber(value))) + 0),
+  power: builtin(2, 2, ([base, exponent]) => finite(asNumber(base) ** asNumber(exponent))),
+  fmod: builtin(2, 2, ([left, right]) => finite(asNumber(left) % asNumber(right))),
+  random: builtin(0, 0, (_, { environment }) => environment.random()),
+  bitand: bitwise((left, right) => left & right),
+  bitor: bitwise((left, right) => left | right),
+  bitxor: bitwise((left, right) => left ^ right),
+  bitsl: bitwise((left, right) => left << shift(right)),
+  bitsr: bitwise((left, right) => left >> shift(right)),
+  bitnot: unary((value) => narrowed(~wide(value))),
+  subbits,
+  is_null: unary((value) => value === undefined),
+  is_not_null: unary((value) => value !== undefined),
+  is_null_var: unary((value) => value === undefined || value === null),
+  is_not_null_var: unary((value) => value !== undefined && value !== null),
+  is_str: unary((value) => typeof value === "string" || Buffer.isBuffer(value)),
+  is_bool: unary((value) => typeof value === "boolean"),
+  is_int: unary(isInteger),
+  is_float: unary((value) => typeof value === "number" && !isInteger(value)),
+  is_num: unary((value) => typeof value === "number" || typeof value === "bigint"),
+  is_map: unary(isMap),
+  is_array: unary(Array.isArray),
+  str: unary(toText),
+  str_utf8: unary(toText),
+  int: unary((value) => (typeof value === "bigint" ? value : Math.floor(toNumber(value)))),
+  float: builtin(1, 2, ([value, digits]) =>
+    digits === undefined ? toNumber(value) : Number(toNumber(value).toFixed(asInteger(digits)))
+  ),
+  float2str: builtin(2, 2, ([value, digits]) =>
+    asNumber(value)
+      .toFixed(asInteger(digits))
+      .replace(/(\.\d+?)0+$/, "$1")
+  ),
+  bool: unary((value) => {
+    if (value === true || value === "true" || value === 1) return true
+    return value === false || value === "false" || value === 0 ? false : fail(`${shown(value)} is no boolean`)
+  }),
+  coalesce: builtin(1, 64, (values) =>
+    (values.length === 1 && Array.isArray(values[0]) ? values[0] : values).find((value) => value !== undefined && value !== null)
+  )
+}

@@ -1,0 +1,128 @@
+/**
+ * Functions of text. Regular expressions are RE2's, which match in linear time.
+ */
+import { RE2JS } from "re2js"
+import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
+import { asArray, asInteger, asText, fail, toText } from "../Values.js"
+
+const patternsBySource = new Map<string, RE2JS>()
+const patternsMax = 256
+const patternLengthMax = 1024
+
+const matcherOf = (pattern: unknown, text: string, frame: Frame) => {
+  const source = asText(pattern)
+  let compiled = patternsBySource.get(source)
+  if (compiled === undefined) {
+    if (source.length > patternLengthMax) fail(`a pattern has at most ${patternLengthMax} characters`)
+    frame.charge(10_000)
+    if (patternsBySource.size >= patternsMax) patternsBySource.clear()
+    compiled = RE2JS.compile(source)
+    patternsBySource.set(source, compiled)
+  }
+  frame.charge(text.length * (4 + (source.length >> 4)))
+  return compiled.matcher(text)
+}
+
+/** In the replacement, `&` is the match and `\1` a group. */
+const regexReplace = builtin(3, 3, ([given, pattern, replacement], frame) => {
+  const text = asText(given)
+  const matcher = matcherOf(pattern, text, frame)
+  const group = (found: string) =>
+    found === "&" ? matcher.group(0) : /\d/.test(found) ? matcher.group(Number(found[1])) : found[1]
+  let [result, at] = ["", 0]
+  while (matcher.find()) {
+    const inserted = asText(replacement).replace(/&|\\[\d&\\]/g, (found) => group(found) ?? "")
+    // Each search may read to the end.
+    frame.charge(16 + ((text.length - at + inserted.length) >> 4))
+    result += text.slice(at, matcher.start()) + inserted
+    at = matcher.end()
+  }
+  return result + text.slice(at)
+})
+
+/** `where`: all, leading or trailing. */
+const cut = (text: string, separator: string, where: unknown, frame: Frame): Array<string> => {
+  if (separator === "") return [text]
+  if (where === "all") {
+    frame.charge(text.length >> 2)
+    return text.split(separator)
+  }
+  if (where !== "leading" && where !== "trailing") fail("the option is all, leading or trailing")
+  const at = where === "leading" ? text.indexOf(separator) : text.lastIndexOf(separator)
+  return at < 0 ? [text] : [text.slice(0, at), text.slice(at + separator.length)]
+}
+
+const charactersOf = (value: unknown, frame: Frame): Array<string> => {
+  frame.charge(asText(value).length >> 2)
+  return [...asText(value)]
+}
+
+const joined = (parts: ReadonlyArray<string>, separator: string, frame: Frame): string => {
+  frame.charge(Math.floor((parts.length * separator.length) / 16))
+  for (const part of parts) frame.chargeFor(part)
+  return parts.join(separator)
+}
+
+const ofText = (change: (text: string) => unknown) => unary((value) => change(asText(value)))
+
+export const textFunctions: Builtins = {
+  lower: ofText((text) => text.toLowerCase()),
+  upper: ofText((text) => text.toUpperCase()),
+  trim: ofText((text) => text.trim()),
+  ltrim: ofText((text) => text.trimStart()),
+  rtrim: ofText((text) => text.trimEnd()),
+  ascii: ofText((text) => text.codePointAt(0)),
+  reverse: unary((value, frame) => charactersOf(value, frame).reverse().join("")),
+  strlen: unary((value, frame) => charactersOf(value, frame).length),
+  substr: builtin(2, 3, ([value, start, length], frame) =>
+    charactersOf(value, frame)
+      .slice(asInteger(start))
+      .slice(0, length === undefined ? undefined : asInteger(length))
+      .join("")
+  ),
+  concat: builtin(1, 64, (values, frame) => {
+    const parts = values.length === 1 ? asArray(values[0]) : values
+    return joined(
+      parts.map((part) => toText(part, frame)),
+      "",
+      frame
+    )
+  }),
+  join_to_string: builtin(1, 2, (values, frame) => {
+    const parts = asArray(values.at(-1)).map((part) => toText(part, frame))
+    return joined(parts, values.length === 1 ? ", " : asText(values[0]), frame)
+  }),
+  split: builtin(2, 3, ([text, separator, option = "all"], frame) => {
+    const where = asText(option).replace(/_?notrim$/, "")
+    const parts = cut(asText(text), asText(separator), where || "all", frame)
+    return where === option ? parts.filter((part) => part !== "") : parts
+  }),
+  tokens: builtin(2, 2, ([text, separators], frame) => {
+    const marks = new Set(asText(separators))
+    const [first = ""] = marks
+    const uniform = charactersOf(text, frame).map((character) => (marks.has(character) ? first : character))
+    return cut(uniform.join(""), first, "all", frame).filter((part) => part !== "")
+  }),
+  replace: builtin(3, 4, ([text, found, replacement, where = "all"], frame) =>
+    joined(cut(asText(text), asText(found), where, frame), asText(replacement), frame)
+  ),
+  find: builtin(2, 3, ([text, found, where = "leading"], frame) => {
+    const [, rest] = cut(asText(text), asText(found), where === "trailing" ? where : "leading", frame)
+    return rest === undefined ? "" : asText(found) + rest
+  }),
+  rm_prefix: builtin(2, 2, ([text, prefix]) =>
+    asText(text).slice(asText(text).startsWith(asText(prefix)) ? asText(prefix).length : 0)
+  ),
+  pad: builtin(2, 4, ([value, length, where = "trailing", filler = " "], frame) => {
+    const missing = Math.max(0, asInteger(length) - charactersOf(value, frame).length)
+    frame.charge(missing * asText(filler).length)
+    const before = where === "leading" ? missing : where === "both" ? missing >> 1 : 0
+    return asText(filler).repeat(before) + asText(value) + asText(filler).repeat(missing - before)
+  }),
+  regex_match: builtin(2, 2, ([text, pattern], frame) => matcherOf(pattern, asText(text), frame).find()),
+  regex_extract: builtin(2, 2, ([text, pattern], frame) => {
+    const matcher = matcherOf(pattern, asText(text), frame)
+    return matcher.find() ? Array.from({ length: matcher.groupCount() }, (_, at) => matcher.group(at + 1) ?? "") : []
+  }),
+  regex_replace: regexReplace
+}

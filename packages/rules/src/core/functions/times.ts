@@ -1,0 +1,101 @@
+/**
+ * Functions of time. The broker's own zone is UTC.
+ */
+import { type Builtins, builtin } from "../Frame.js"
+import { asInteger, asNumber, asText, fail, shown } from "../Values.js"
+
+const perSecondByUnit = new Map<unknown, number>([
+  ["second", 1],
+  ["millisecond", 1e3],
+  ["microsecond", 1e6],
+  ["nanosecond", 1e9]
+])
+
+const perSecond = (unit: unknown): number =>
+  perSecondByUnit.get(unit) ?? fail(`the unit is ${[...perSecondByUnit.keys()].join(", ")}, not ${shown(unit)}`)
+
+const inUnit = (ms: number, unit: unknown): number => Math.floor((ms * perSecond(unit)) / 1000)
+const digits = (value: number, length: number): string => String(value).padStart(length, "0")
+
+const offsetSeconds = (offset: unknown): number => {
+  if (typeof offset === "number") return asInteger(offset)
+  if (/^(z|local)$/i.test(asText(offset))) return 0
+  const [, sign, hours, minutes, seconds = "0"] =
+    /^([+-])(\d\d):?(\d\d)(?::(\d\d))?$/.exec(asText(offset)) ?? fail(`${shown(offset)} is no offset from UTC`)
+  return (sign === "-" ? -1 : 1) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds))
+}
+
+const directive = /%(?:[YmdHMS]|[36]?N|:{0,2}z)/g
+const places: Readonly<Record<string, readonly [number, number]>> = {
+  "%Y": [0, 4],
+  "%m": [5, 7],
+  "%d": [8, 10],
+  "%H": [11, 13],
+  "%M": [14, 16],
+  "%S": [17, 19]
+}
+
+const format = (time: number, unit: unknown, offset: number, form: string): string => {
+  const seconds = Math.floor(time / perSecond(unit))
+  const nanoseconds = digits(Math.floor((time - seconds * perSecond(unit)) * (1e9 / perSecond(unit))), 9)
+  const text = new Date((seconds + offset) * 1000).toISOString()
+  if (text.length !== 24) fail("the year is not between 0 and 9999")
+  const zone = new Date(Math.abs(offset) * 1000).toISOString().slice(11, 19)
+  return form.replace(directive, (found) => {
+    if (found.endsWith("N")) return nanoseconds.slice(0, Number(found[1]) || 9)
+    if (!found.endsWith("z")) return text.slice(...places[found])
+    return (
+      (offset < 0 ? "-" : "+") +
+      (found === "%::z" ? zone : found === "%:z" ? zone.slice(0, 5) : zone.slice(0, 5).replace(":", ""))
+    )
+  })
+}
+
+const rfc3339 = (time: number, unit: unknown): string => {
+  const fraction = ["", ".%3N", ".%6N", ".%N"][Math.round(Math.log10(perSecond(unit)) / 3)]
+  return format(time, unit, 0, `%Y-%m-%dT%H:%M:%S${fraction}%:z`)
+}
+
+/** Milliseconds since 1970. */
+const read = (text: string, form: string, given: number | undefined): number => {
+  const mismatch = () => fail(`${shown(text)} does not have the form ${shown(form)}`)
+  const literals = form.split(directive)
+  let [iso, at, ms, offset] = ["1970-01-01T00:00:00Z", 0, 0, 0]
+  for (const [index, found] of [...(form.match(directive) ?? []), undefined].entries()) {
+    if (!text.startsWith(literals[index], at)) mismatch()
+    at += literals[index].length
+    if (found === undefined) break
+    const pattern = found.endsWith("z")
+      ? /^(Z|[+-]\d\d:?\d\d(:\d\d)?)/i
+      : found.endsWith("N")
+        ? /^\d{1,9}/
+        : found === "%Y"
+          ? /^\d{4}/
+          : /^\d\d/
+    const [value] = pattern.exec(text.slice(at, at + 9)) ?? mismatch()
+    at += value.length
+    if (found.endsWith("z")) offset = offsetSeconds(value)
+    else if (found.endsWith("N")) ms = Number(value.padEnd(9, "0")) / 1e6
+    else iso = iso.slice(0, places[found][0]) + value + iso.slice(places[found][1])
+  }
+  const whole = Date.parse(iso)
+  return at < text.length || Number.isNaN(whole) ? mismatch() : whole + ms - (given ?? offset) * 1000
+}
+
+export const timeFunctions: Builtins = {
+  now_timestamp: builtin(0, 1, ([unit = "second"], { environment }) => inUnit(environment.nowMs(), unit)),
+  now_rfc3339: builtin(0, 1, ([unit = "second"], { environment }) => rfc3339(inUnit(environment.nowMs(), unit), unit)),
+  unix_ts_to_rfc3339: builtin(1, 2, ([time, unit = "second"]) => rfc3339(asNumber(time), unit)),
+  rfc3339_to_unix_ts: builtin(1, 2, ([given, unit = "second"]) => {
+    const text = asText(given).replace(" ", "T")
+    return inUnit(read(text, `%Y-%m-%dT%H:%M:%S${text.includes(".") ? ".%N" : ""}%:z`, undefined), unit)
+  }),
+  timezone_to_offset_seconds: builtin(1, 1, ([offset]) => offsetSeconds(offset)),
+  format_date: builtin(3, 4, ([unit, offset, form, time], { environment }) =>
+    format(time === undefined ? inUnit(environment.nowMs(), unit) : asNumber(time), unit, offsetSeconds(offset), asText(form))
+  ),
+  date_to_unix_ts: builtin(3, 4, (values) => {
+    const offset = values.length === 4 ? offsetSeconds(values[1]) : undefined
+    return inUnit(read(asText(values.at(-1)), asText(values.at(-2)), offset), values[0])
+  })
+}

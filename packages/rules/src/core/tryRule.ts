@@ -1,0 +1,44 @@
+/**
+ * What a rule would make of a sample, or why nothing. Nothing is published.
+ */
+import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
+import type { RuleTrial, TryRuleBody } from "@effectmq/schemas/admin/Rules"
+import { destinationInWords } from "./Action.js"
+import { type CompiledRule, messageOf } from "./CompiledRule.js"
+import { type Environment, Frame, type Input } from "./Frame.js"
+import { eventInput, StoredInput } from "./Inputs.js"
+import type { Source } from "./Source.js"
+import { fail, parseJson, toJson } from "./Values.js"
+
+const inputOf = (sources: ReadonlyArray<Source>, sample: TryRuleBody, timestamp: number): Input => {
+  const { clientId: clientid, headers = {}, payloadBase64, topic: given, username } = sample
+  const payload = payloadBase64 === undefined ? Buffer.from(sample.payload ?? "{}") : Buffer.from(payloadBase64, "base64")
+  const matches = (source: Source) =>
+    given === undefined || source.is !== "filter" || source.event !== undefined || matchesFilter(source.filter, given)
+  const source =
+    sources.find(({ text }) => text === given) ?? sources.find(matches) ?? fail(`FROM does not match the topic ${given}`)
+  if (source.is === "filter" && source.event !== undefined) {
+    const report = parseJson(payload.toString(), "the event")
+    return eventInput(source.event, Object.assign({ clientid, username }, report), timestamp)
+  }
+  const topic = given ?? (source.is === "filter" ? source.filter.replace(/[+#]/g, "1") : source.name)
+  const stored = Object.entries(headers).map(([name, value]) => ({ name, value }))
+  const place = source.is === "topic" ? { partition: 0, offset: 0 } : {}
+  return new StoredInput(payload, stored, { topic, clientid, username, timestamp, ...place })
+}
+
+export const tryRule = (rule: CompiledRule, sample: TryRuleBody, environment: Environment): RuleTrial => {
+  try {
+    const frame = new Frame(inputOf(rule.query.sources, sample, environment.nowMs()), environment)
+    const outputs = rule.query.run(frame).map((output) => ({
+      json: toJson(output, frame),
+      messages: rule.render(frame, [output], undefined).map(({ content, destination }) => ({
+        destination: destinationInWords(destination),
+        payloadBase64: content.payload?.toString("base64") ?? ""
+      }))
+    }))
+    return outputs.length > 0 ? { outputs } : { outputs, reason: rule.query.explain(new Frame(frame.input, environment)) }
+  } catch (error) {
+    return { outputs: [], reason: messageOf(error) }
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * Follows the definitions of rules and connectors on one node. It is loaded with the first of them.
+ */
+import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { withHeaderFrame } from "@effectmq/registry/Frame"
+import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
+import type { TryRuleBody } from "@effectmq/schemas/admin/Rules"
+import {
+  type Connector as Stored,
+  type ConnectorOptions,
+  connectors,
+  ownTopicOf,
+  sentTopicOf
+} from "@effectmq/schemas/metadata/Connector"
+import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import { CompiledRule, messageOf } from "../core/CompiledRule.js"
+import { connectorProblem } from "../core/connectorProblem.js"
+import { RuleError } from "../core/Values.js"
+import { tryRule } from "../core/tryRule.js"
+import { attempt } from "./Connector.js"
+import { Job, type JobHost } from "./Job.js"
+import { RunningRule } from "./RunningRule.js"
+import { type Placement, serveGroup, type Work, type WorkList } from "./serveGroup.js"
+import type { JobKind } from "./Tallies.js"
+
+const workOfRule = (host: JobHost, { name, tenant, value }: Definitions.Defined<Rule>): Work => {
+  const rule = new RunningRule(new Job(host, "rule", tenant, name, value), new CompiledRule(value))
+  const named = (is: string) =>
+    rule.compiled.query.sources.flatMap((source) => (source.is === is && "name" in source ? [source.name] : []))
+  const queues = named("queue")
+  return {
+    job: rule.job,
+    rule,
+    topics: named("topic"),
+    feed: queues.length > 0 ? "of-queue" : undefined,
+    open: ({ isLeft }) => Effect.sync(() => rule.connector(queues, isLeft))
+  }
+}
+
+/** Each adapter is loaded, with its client library, when it is first used. */
+const open = (job: Job, options: ConnectorOptions, placement: Placement): ReturnType<Work["open"]> => {
+  switch (options.type) {
+    case "webhook":
+      return Effect.map(
+        attempt(() => import("./connectors/webhook.js")),
+        ({ webhook }) => webhook(job, options)
+      )
+    case "mqtt":
+      return Effect.flatMap(
+        attempt(() => import("./connectors/mqttBridge.js")),
+        ({ mqttBridge }) => mqttBridge(job, options, placement)
+      )
+    case "shovel":
+      return Effect.flatMap(
+        attempt(() => import("./connectors/shovel.js")),
+        ({ shovel }) => shovel(job, options)
+      )
+    case "parquet":
+      return attempt(() => Promise.reject("this build cannot write Parquet"))
+  }
+}
+
+const feedOf = (options: ConnectorOptions): Work["feed"] => {
+  if (options.type === "mqtt") return (options.subscribe ?? []).length > 0 ? "remote" : undefined
+  if (options.type !== "shovel" || options.from === undefined) return undefined
+  return options.from.url === undefined || options.to.url === undefined ? "of-queue" : "remote"
+}
+
+const workOfConnector = (
+  host: JobHost,
+  { name, tenant, value: { options, run, startOffsets } }: Definitions.Defined<Stored>
+): Work => {
+  const { deadLetterTopic = `${ownTopicOf(name)}.dead`, isPaused, user } = options
+  const job = new Job(host, "connector", tenant, name, { run, startOffsets, deadLetterTopic, isPaused, user })
+  const topic = sentTopicOf(name, options)
+  return {
+    job,
+    topics: topic === undefined ? [] : [topic],
+    feed: feedOf(options),
+    open: (placement) => open(job, options, placement)
+  }
+}
+
+const compile = (...rule: ConstructorParameters<typeof CompiledRule>): Either.Either<CompiledRule, string> =>
+  Either.try({
+    try: () => new CompiledRule(...rule),
+    catch: (error) => (error instanceof RuleError ? error.message : "the rule is too complex")
+  })
+
+export const start = (parts: Omit<JobHost, "environmentOf">, metadata: MetadataService) =>
+  Effect.gen(function* () {
+    const codecs = SchemaCodecs.of(metadata)
+    const host: JobHost = {
+      ...parts,
+      environmentOf: (tenant) => ({
+        nowMs: Date.now,
+        random: Math.random,
+        decode: (payload, use, headers) => codecs.decode(tenant, withHeaderFrame(payload, headers), use),
+        encode: (value, use) => codecs.encode(tenant, value, use)
+      })
+    }
+    const byKey = new Map<string, Work>()
+    const listeners = new Set<Parameters<WorkList["onChange"]>[0]>()
+    const follower =
+      <A>(kind: JobKind, workOf: (host: JobHost, defined: Definitions.Defined<A>) => Work) =>
+      (changes: ReadonlyArray<Definitions.Changed<A>>) => {
+        for (const { after, name, tenant } of changes) {
+          const key = `${kind}/${tenant}/${name}`
+          const before = byKey.get(key)
+          if (before !== undefined) before.job.isStopped = true
+          byKey.delete(key)
+          try {
+            if (after !== undefined) byKey.set(key, workOf(host, after))
+          } catch (error) {
+            // A later release may have written it.
+            host.tallies.of(kind, tenant, name).note(`this node cannot run it: ${messageOf(error)}`, Date.now())
+          }
+          for (const listener of listeners) listener(key, before)
+        }
+      }
+    const stops = [
+      Definitions.follow(metadata, rules, follower("rule", workOfRule)),
+      Definitions.follow(metadata, connectors, follower("connector", workOfConnector))
+    ]
+    yield* Effect.addFinalizer(() => Effect.sync(() => stops.map((stop) => stop())))
+    const works: WorkList = {
+      byKey,
+      onChange: (listener) => {
+        listeners.add(listener)
+        return () => void listeners.delete(listener)
+      }
+    }
+    return {
+      serve: (group: ActiveGroup) => serveGroup(group, works),
+      compile,
+      connectorProblem,
+      hasSubject: (tenant: string, subject: string) => codecs.has(tenant, subject),
+      tryRule: (tenant: string, rule: CompiledRule, sample: TryRuleBody) => tryRule(rule, sample, host.environmentOf(tenant))
+    }
+  })
+
+export type LoadedEngine = Effect.Effect.Success<ReturnType<typeof start>>

@@ -1,0 +1,133 @@
+/**
+ * What a running rule and a running connector share: who they publish as, their counters, their log lines and their dead letters.
+ */
+import type { BrokerPublisherService, Content, Destination, PublishFailure, Sender } from "@effectmq/messaging/BrokerPublisher"
+import { senderOf } from "@effectmq/messaging/senderOf"
+import { mayReadTopic } from "@effectmq/messaging/TopicRights"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { AuthenticatorService } from "@effectmq/security/Authenticator"
+import type { AuthorizerService, Permissions } from "@effectmq/security/Authorizer"
+import * as Effect from "effect/Effect"
+import type { Environment } from "../core/Frame.js"
+import type { Tally } from "../core/Tally.js"
+import { type Letter, Outage } from "./Connector.js"
+import type { JobKind, Tallies } from "./Tallies.js"
+
+export interface JobHost {
+  readonly publisher: BrokerPublisherService
+  readonly authorizer: AuthorizerService
+  readonly authenticator: AuthenticatorService
+  readonly run: (effect: Effect.Effect<void>) => void
+  readonly tallies: Tallies
+  environmentOf(tenant: string): Environment
+  /** Unless it exists. */
+  createTopic(tenant: string, name: string): Promise<void>
+}
+
+export interface JobSettings {
+  readonly run: string
+  readonly startOffsets: Readonly<Record<string, ReadonlyArray<number>>>
+  readonly user?: string | undefined
+  readonly deadLetterTopic?: string | undefined
+  readonly isPaused?: boolean | undefined
+}
+
+const warningEveryMs = 10_000
+const pauseMsMax = 30_000
+
+/** Doubles from 100 ms, with jitter. */
+export const pauseMs = (failures: number): number => Math.min(pauseMsMax, 100 * 2 ** failures) * (0.75 + Math.random() / 4)
+
+export class Job {
+  readonly sender: Sender
+  readonly tally: Tally
+  readonly environment: Environment
+  /** Its definition has changed or is gone. */
+  isStopped = false
+  private warnedAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(
+    readonly host: JobHost,
+    readonly kind: JobKind,
+    readonly tenant: string,
+    readonly name: string,
+    readonly settings: JobSettings
+  ) {
+    this.sender = senderOf(host.authorizer, tenant, `$${kind}/${name}`, settings.user)
+    this.tally = host.tallies.of(kind, tenant, name)
+    this.environment = host.environmentOf(tenant)
+  }
+
+  /** Why its user may not read this now. */
+  refusalToRead(what: string, may: (permissions: Permissions) => boolean): string | undefined {
+    const { permissions, tenant, user } = this.sender
+    if (permissions === undefined) return undefined
+    if (this.host.authenticator.holds?.({ tenant, user, superuser: false }) === false) return `there is no user ${user}`
+    return may(permissions) ? undefined : `user ${user} may not read ${what}`
+  }
+
+  refusalOfTopic(topic: Topic): string | undefined {
+    return this.refusalToRead(`the topic ${topic.name}`, (permissions) => mayReadTopic(permissions, topic))
+  }
+
+  refusalOfQueue(queue: string): string | undefined {
+    return this.refusalToRead(`the queue ${queue}`, (permissions) => permissions.name?.("subscribe", queue) !== false)
+  }
+
+  /** Keeps an error, and logs one every few seconds. */
+  note(error: string): void {
+    const nowMs = Date.now()
+    this.tally.note(error, nowMs)
+    if (Math.abs(nowMs - this.warnedAtMs) < warningEveryMs) return
+    this.warnedAtMs = nowMs
+    const { kind, name, tenant } = this
+    this.host.run(Effect.annotateLogs(Effect.logWarning(`a ${kind} has an error`), { tenant, name, error: error.slice(0, 500) }))
+  }
+
+  publish(destination: Destination, content: Content, sender = this.sender): Promise<PublishFailure | undefined> {
+    return new Promise((resolve) => this.host.publisher.publish(sender, destination, content, resolve))
+  }
+
+  /** Counts a message that is given up, and stores it as a dead letter if there is a topic for them. Rejects with an `Outage`. */
+  async reject({ headers, key, value }: Letter, source: string, reason: string): Promise<void> {
+    const { deadLetterTopic: topic } = this.settings
+    const { clientId, tenant } = this.sender
+    this.note(reason)
+    if (topic !== undefined) {
+      await this.host.createTopic(tenant, topic)
+      const why = Object.entries({ by: `${this.kind} ${this.name}`, source, reason: reason.slice(0, 1000) })
+      const all = [...headers, ...why.map(([name, value]) => ({ name: `dead-letter-${name}`, value }))]
+      const content = { payload: value, headers: all, isDurable: true }
+      const failure = await this.publish({ to: "topic", topic, key }, content, { tenant, clientId, skipsInterceptors: true })
+      if (failure !== undefined) throw new Outage(`a dead letter cannot be stored: ${failure.reason}`)
+      this.tally.deadLetters++
+    }
+    this.tally.failed++
+  }
+
+  /** Runs it until it succeeds, with growing pauses. It calls `working` to say that the outage is over. */
+  retried<A, R>(effect: (working: () => void) => Effect.Effect<A, Outage, R>): Effect.Effect<A, never, R> {
+    return Effect.suspend(() => {
+      let failures = 0
+      let workingSinceMs = Number.POSITIVE_INFINITY
+      const working = () => {
+        workingSinceMs = Math.min(workingSinceMs, performance.now())
+        this.tally.problems.delete(working)
+      }
+      const pause = (outage: Outage) => {
+        // A link that breaks as soon as it is up is one outage.
+        if (performance.now() - workingSinceMs > 5000) failures = 0
+        workingSinceMs = Number.POSITIVE_INFINITY
+        if (this.host.publisher.isStarted) this.note(outage.message)
+        this.tally.problems.set(working, outage.message)
+        return Effect.sleep(Math.max(outage.pauseMs, pauseMs(failures++)))
+      }
+      return Effect.suspend(() => effect(working)).pipe(
+        Effect.catchAllDefect((defect) => Effect.fail(new Outage(String(defect)))),
+        Effect.tapError(pause),
+        Effect.eventually,
+        Effect.ensuring(Effect.sync(working))
+      )
+    })
+  }
+}

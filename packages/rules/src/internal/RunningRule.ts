@@ -1,0 +1,170 @@
+/**
+ * A rule at work on one node.
+ *
+ * Invariants
+ * - A message is answered only when all its outputs are stored, or are given up for good and counted.
+ * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
+ */
+import type { PublishFailure } from "@effectmq/messaging/BrokerPublisher"
+import * as Effect from "effect/Effect"
+import { destinationInWords, type Outgoing } from "../core/Action.js"
+import { type CompiledRule, messageOf } from "../core/CompiledRule.js"
+import { Frame, type Input } from "../core/Frame.js"
+import { marksHeader, StoredInput } from "../core/Inputs.js"
+import type { Fields } from "../core/Values.js"
+import { attempt, type Connector, fieldsOf, type Letter, Outage } from "./Connector.js"
+import { consumeQueue } from "./consumeQueue.js"
+import type { Job } from "./Job.js"
+
+/** What is known of a message once the rule has something to do with it. */
+export interface Origin {
+  readonly letter: Letter
+  /** For its dead letter. */
+  readonly source: string
+  readonly marks: string | undefined
+  /** It is stored, and nobody can be refused any more. */
+  readonly isAccepted: boolean
+  /** The node has stopped reading there: nobody waits. */
+  isAbandoned(): boolean
+}
+
+/** The outputs, or why the message cannot be handled. */
+export type Evaluated = ReadonlyArray<Fields> | string
+
+const publisherWaitMsMax = 5000
+const waitingBytesMax = 64 * 1024 * 1024
+const outputOverheadBytes = 1024
+/** Of the event loop, for records in a row. */
+const turnMsMax = 10
+
+export class RunningRule {
+  private waitingBytes = 0
+
+  constructor(
+    readonly job: Job,
+    readonly compiled: CompiledRule
+  ) {}
+
+  isCongested(): boolean {
+    return this.waitingBytes > waitingBytesMax / 4
+  }
+
+  /** undefined: there is nothing more to do. */
+  evaluate(frame: Frame): Evaluated | undefined {
+    const { tally } = this.job
+    tally.received++
+    try {
+      const outputs = this.compiled.query.run(frame)
+      if (outputs.length > 0) return outputs
+      tally.filtered++
+      return undefined
+    } catch (error) {
+      return messageOf(error)
+    }
+  }
+
+  /** Rejects with an `Outage` where the message has to be given again. */
+  async act(frame: Frame, evaluated: Evaluated, origin: Origin): Promise<void> {
+    const { job } = this
+    const rendered = typeof evaluated === "string" ? evaluated : this.render(frame, evaluated, origin.marks)
+    const outgoing = typeof rendered === "string" ? [] : rendered
+    const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
+    const bytes = outgoing.reduce((sum, { content }) => sum + (content.payload?.length ?? 0) + outputOverheadBytes, first)
+    if (this.waitingBytes > waitingBytesMax) throw new Outage("too many outputs wait for their destinations")
+    this.waitingBytes += bytes
+    try {
+      const refusals =
+        typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one) => this.send(one, origin)))
+      const refusal = refusals.find((one) => one !== undefined)
+      if (refusal === undefined) return
+      // A dead letter that the rule reads and rejects again must not go round.
+      const { headers } = origin.letter
+      const isOwn = headers.some(({ name, value }) => name === "dead-letter-by" && String(value) === `rule ${job.name}`)
+      if (!isOwn) return await job.reject(origin.letter, origin.source, refusal)
+      job.tally.failed++
+      job.note(refusal)
+    } finally {
+      this.waitingBytes -= bytes
+    }
+  }
+
+  /** For its stored topics, and for its queues. */
+  connector(queues: ReadonlyArray<string>, isAbandoned: () => boolean): Connector {
+    const take = (letter: Letter, fields: Fields, source: string): Promise<void> | undefined => {
+      const input = new StoredInput(letter.value, letter.headers, fields)
+      const frame = this.frameOf(input)
+      const evaluated = this.evaluate(frame)
+      if (evaluated === undefined) return undefined
+      return this.act(frame, evaluated, { letter, source, marks: input.header(marksHeader), isAccepted: true, isAbandoned })
+    }
+    const consume = (queue: string) =>
+      consumeQueue(this.job, queue, 256, async ({ content: { headers, payload }, exchange, routingKey }) => {
+        const fields = { topic: queue, exchange, routing_key: routingKey, timestamp: Date.now() }
+        await take({ key: Buffer.from(routingKey), value: payload, headers }, fields, `queue ${queue}`)
+      })
+    return {
+      sink: {
+        recordsMax: 1000,
+        bytesMax: 1024 * 1024,
+        send: ({ name, records }) =>
+          attempt(async (signal) => {
+            let open: Array<Promise<void>> = []
+            let sinceMs = performance.now()
+            for (const record of records) {
+              const taken = take(record, fieldsOf(record), `${name}/${record.partition}/${record.offset}`)
+              if (taken !== undefined) open.push(taken)
+              if (!this.isCongested() && performance.now() - sinceMs < turnMsMax) continue
+              await Promise.all([...open, new Promise((resolve) => setImmediate(resolve))])
+              signal.throwIfAborted()
+              open = []
+              sinceMs = performance.now()
+            }
+            await Promise.all(open)
+            return []
+          })
+      },
+      feed:
+        queues.length === 0
+          ? undefined
+          : (working) =>
+              Effect.zipRight(
+                Effect.sync(working),
+                queues.map(consume).reduce((all, one) => Effect.raceFirst(all, one))
+              )
+    }
+  }
+
+  frameOf(input: Input): Frame {
+    return new Frame(input, this.job.environment)
+  }
+
+  private render(frame: Frame, outputs: ReadonlyArray<Fields>, marks: string | undefined): ReadonlyArray<Outgoing> | string {
+    try {
+      return this.compiled.render(frame, outputs, marks)
+    } catch (error) {
+      return messageOf(error)
+    }
+  }
+
+  /** Answers why the destination will never take it. */
+  private async send(outgoing: Outgoing, origin: Origin): Promise<string | undefined> {
+    const { job } = this
+    const { content, destination, isFixed } = outgoing
+    const mayPass = ({ code }: PublishFailure) => code === "unavailable" || (code === "missing" && isFixed && origin.isAccepted)
+    for (let [failures, waitedMs] = [0, 0]; ; failures++) {
+      const failure = await job.publish(destination, content)
+      if (failures > 0) job.tally.problems.delete(outgoing)
+      if (failure === undefined) return void job.tally.sent++
+      const reason = `${destinationInWords(destination)}: ${failure.reason}`
+      if (!mayPass(failure)) return reason
+      const isTooLate = !origin.isAccepted && waitedMs >= publisherWaitMsMax
+      if (isTooLate || job.isStopped || origin.isAbandoned()) throw new Outage(reason)
+      if (job.host.publisher.isStarted) job.note(reason)
+      job.tally.problems.set(outgoing, reason)
+      // Outputs that failed together are sent again in their order, so there is no jitter.
+      const ms = Math.min(100 * 2 ** failures, 2000)
+      waitedMs += ms
+      await new Promise((resolve) => setTimeout(resolve, ms).unref())
+    }
+  }
+}

@@ -1,0 +1,156 @@
+/**
+ * `/connectors`. A connector that names no topic gets `connector.<name>`, which is deleted with it.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/AdminRequest"
+import * as TopicShards from "@effectmq/admin/TopicShards"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { topicOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { type ConnectorView, PutConnectorBody } from "@effectmq/schemas/admin/Rules"
+import {
+  type Connector,
+  type ConnectorOptions,
+  connectors,
+  ownTopicOf,
+  type ShovelEnd,
+  sentTopicOf
+} from "@effectmq/schemas/metadata/Connector"
+import { rules } from "@effectmq/schemas/metadata/Rule"
+import * as Effect from "effect/Effect"
+import * as ParseResult from "effect/ParseResult"
+import * as Schema from "effect/Schema"
+import { withoutSecrets } from "../../core/secrets.js"
+import { NodeRules } from "../NodeRules.js"
+import { checkUser, found, named, target, write } from "./jobs.js"
+import { createTopic, existingTopic, runOf } from "./topics.js"
+
+const ownerSetting = "effectmq.connector"
+
+const endInWords = ({ exchange, queue, url }: ShovelEnd): string =>
+  `${queue === undefined ? `exchange ${exchange ?? "of the message"}` : `queue ${queue}`}${url === undefined ? "" : ` at ${url}`}`
+
+const inWords = (options: ConnectorOptions): Pick<ConnectorView, "source" | "target"> => {
+  const source = options.topic !== undefined ? `topic ${options.topic}` : (options.filter ?? "rules")
+  switch (options.type) {
+    case "webhook":
+      return { source, target: options.url }
+    case "parquet":
+      return { source, target: options.folder ?? `s3://${options.s3?.bucket}/${options.s3?.prefix ?? ""}` }
+    case "shovel":
+      return { source: options.from === undefined ? source : endInWords(options.from), target: endInWords(options.to) }
+    case "mqtt": {
+      const remote = (options.subscribe ?? []).map((filter) => `remote ${filter}`)
+      return {
+        source: [...(remote.length === 0 || options.filter !== undefined ? [source] : []), ...remote].join(", "),
+        target: options.url
+      }
+    }
+  }
+}
+
+const viewOf = ({ name, tenant, value }: Definitions.Defined<Connector>) =>
+  Effect.map(NodeRules, ({ tallies }): ConnectorView => {
+    const options = withoutSecrets(value.options)
+    return { name, ...inWords(options), options, status: tallies.of("connector", tenant, name).status() }
+  })
+
+const conflict = (message: string) => Effect.fail(new AdminError({ status: 409, error: "Conflict", message }))
+const hasOwnTopic = (name: string, options: ConnectorOptions) => sentTopicOf(name, options) === ownTopicOf(name)
+
+const refuseIfUsed = (tenantId: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const user = Definitions.list(metadata.image(), rules, tenantId).find(({ value }) =>
+      value.actions.some((action) => action.to === "connector" && action.connector === name)
+    )
+    return user === undefined ? Effect.void : conflict(`the rule ${user.name} sends to the connector ${name}`)
+  })
+
+const provideOwnTopic = (tenantId: string, name: string, { filter }: ConnectorOptions, isNew: boolean) =>
+  Effect.gen(function* () {
+    const own = ownTopicOf(name)
+    if (filter !== undefined) yield* refuseIfUsed(tenantId, name)
+    yield* createTopic(tenantId, own, { mqttFilter: filter, settings: [{ key: ownerSetting, value: name }] })
+    const { mqttFilter, settings = [] } = yield* existingTopic(tenantId, own)
+    if (isNew && !settings.some(({ key }) => key === ownerSetting))
+      return yield* conflict(`the topic ${own} exists and is not a connector's`)
+    if (mqttFilter === filter) return
+    const command = {
+      _tag: "ConfigureTopic",
+      ...(yield* stamp),
+      tenant: tenantId,
+      name: own,
+      mqttFilter: filter ?? null
+    } as const
+    yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  })
+
+/** Schema's own messages repeat the values, which may be secrets. */
+const decodeBody = (given: unknown) =>
+  Effect.mapError(Schema.decodeUnknown(PutConnectorBody, { onExcessProperty: "error", errors: "all" })(given), (error) => {
+    const paths = new Set(ParseResult.ArrayFormatter.formatErrorSync(error).map(({ path }) => path.join(".") || "the body"))
+    return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
+  })
+
+const putConnector = Effect.gen(function* () {
+  const { before, name, tenantId } = yield* target(connectors)
+  const { start, ...options } = yield* decodeBody(yield* body(Schema.Unknown))
+  const engine = yield* (yield* NodeRules).load
+  const problem = engine.connectorProblem(options)
+  if (problem !== undefined) return yield* Effect.fail(badRequest(problem))
+  yield* checkUser(tenantId, options.user)
+  if (options.type === "parquet" && options.schema !== undefined && !engine.hasSubject(tenantId, options.schema)) {
+    return yield* Effect.fail(badRequest(`the registry has no subject ${options.schema}`))
+  }
+  const { deadLetterTopic = `${ownTopicOf(name)}.dead`, topic } = options
+  if (topic === ownTopicOf(name) || deadLetterTopic === sentTopicOf(name, options)) {
+    return yield* Effect.fail(badRequest("the topic that is sent cannot be the connector's own, or that of its dead letters"))
+  }
+  const hadOwnTopic = before !== undefined && hasOwnTopic(name, before.value.options)
+  if (hadOwnTopic && !hasOwnTopic(name, options)) {
+    return yield* conflict(`messages may wait in ${ownTopicOf(name)}: to give the connector another source, delete it first`)
+  }
+  const topics = topic === undefined ? [] : [yield* existingTopic(tenantId, topic)]
+  const run = yield* runOf(topics, start, options.type === "parquet" ? "earliest" : "latest", before?.value)
+  if (options.deadLetterTopic !== undefined) yield* createTopic(tenantId, options.deadLetterTopic)
+  if (hasOwnTopic(name, options)) yield* provideOwnTopic(tenantId, name, options, !hadOwnTopic)
+  yield* write(tenantId, Definitions.put(connectors, name, { options, ...run }, before?.revision ?? 0))
+  const view = yield* viewOf(yield* found(connectors, tenantId, name))
+  yield* audited(tenantId, "connector-put", name, view.target)
+  return ok(view)
+})
+
+const pause = (isPaused: boolean) =>
+  Effect.gen(function* () {
+    const { name, revision, tenant: tenantId, value } = yield* named(connectors)
+    yield* write(tenantId, Definitions.put(connectors, name, { ...value, options: { ...value.options, isPaused } }, revision))
+    yield* audited(tenantId, isPaused ? "connector-pause" : "connector-resume", name)
+    return done
+  })
+
+const deleteConnector = Effect.gen(function* () {
+  const { name, revision, tenant: tenantId, value } = yield* named(connectors)
+  yield* refuseIfUsed(tenantId, name)
+  yield* write(tenantId, Definitions.remove(connectors, name, revision))
+  yield* audited(tenantId, "connector-delete", name)
+  const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
+  if (own === undefined || !hasOwnTopic(name, value.options)) return done
+  const command = { _tag: "DeleteTopic", ...(yield* stamp), tenant: tenantId, name: own.name } as const
+  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  yield* TopicShards.remove(own)
+  return done
+})
+
+const listConnectors = Effect.gen(function* () {
+  return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), connectors, yield* tenant), viewOf))
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/connectors", listConnectors),
+  HttpRouter.get("/connectors/:name", Effect.map(Effect.flatMap(named(connectors), viewOf), ok)),
+  HttpRouter.put("/connectors/:name", putConnector),
+  HttpRouter.del("/connectors/:name", deleteConnector),
+  HttpRouter.post("/connectors/:name/pause", pause(true)),
+  HttpRouter.post("/connectors/:name/resume", pause(false))
+)

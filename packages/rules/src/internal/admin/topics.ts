@@ -1,0 +1,60 @@
+/**
+ * The stored topics that rules and connectors need: created if missing, and where they are first read.
+ */
+import { type AdminError, badRequest, ofMetadata } from "@effectmq/admin/AdminRequest"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import * as TopicShards from "@effectmq/admin/TopicShards"
+import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { topicOf } from "@effectmq/metadata/core/Image"
+import { isInternalTopic } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { StartAt } from "@effectmq/schemas/admin/Rules"
+import type { Rule } from "@effectmq/schemas/metadata/Rule"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Effect from "effect/Effect"
+
+export const createTopic = (tenant: string, name: string, more: Pick<Topic, "mqttFilter" | "settings"> = {}) =>
+  Effect.gen(function* () {
+    if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is the broker's own`))
+    const image = (yield* Metadata).image()
+    if (topicOf(image, tenant, name) !== undefined) return
+    const engine = (yield* ServerSettings).live.current["storage.engine"]
+    const storage = yield* Effect.mapError(storageOfTopic(image, yield* ShardEngines, { engine }), ofMetadata)
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant, name, ...storage, ...more }).pipe(
+      Effect.catchTag("TopicExists", () => Effect.void),
+      Effect.mapError(ofMetadata)
+    )
+  })
+
+export const existingTopic = (tenant: string, name: string): Effect.Effect<Topic, AdminError, Metadata> =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const topic = isInternalTopic(name) || isReservedTopic(name) ? undefined : topicOf(metadata.image(), tenant, name)
+    return topic === undefined ? Effect.fail(badRequest(`there is no topic ${name} in tenant ${tenant}`)) : Effect.succeed(topic)
+  })
+
+const offsetsOf = (topic: Topic, start: StartAt) =>
+  Effect.flatMap(TopicShards.partitions(topic), (partitions) =>
+    Effect.forEach(partitions, ({ endOffset, partition, startOffset }) => {
+      if (typeof start === "string") return Effect.succeed(start === "latest" ? endOffset : startOffset)
+      if ("timeMs" in start) return TopicShards.offsetAt(topic, partition, start.timeMs)
+      return Effect.succeed(Math.min(Math.max(start.offset, startOffset), endOffset))
+    })
+  )
+
+type Run = Pick<Rule, "run" | "startOffsets">
+
+/** What was read before goes on where it is, unless `start` is given. */
+export const runOf = (topics: ReadonlyArray<Topic>, start: StartAt | undefined, usual: StartAt, before: Run | undefined) =>
+  Effect.gen(function* () {
+    if (start !== undefined && topics.length === 0) return yield* Effect.fail(badRequest("only a stored topic has a start"))
+    const kept = start === undefined ? before : undefined
+    const startOffsets: Record<string, ReadonlyArray<number>> = {}
+    for (const topic of topics) {
+      startOffsets[topic.topicId] = kept?.startOffsets[topic.topicId] ?? (yield* offsetsOf(topic, start ?? usual))
+    }
+    const run: Run = { run: kept?.run ?? crypto.randomUUID().slice(-12), startOffsets }
+    return run
+  })

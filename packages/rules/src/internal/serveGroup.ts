@@ -1,0 +1,175 @@
+/**
+ * The controller of rules and connectors in one shard group: binds rules to the group's spaces, reads its partitions, and runs the
+ * feeds whose home it is.
+ *
+ * A feed's home is the group of its virtual host if it consumes a local queue, else that of its topic's first partition, else the
+ * group that runs the cluster's single jobs.
+ */
+import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import { Messaging } from "@effectmq/messaging/Messaging"
+import { StreamPositions } from "@effectmq/messaging/StreamPositions"
+import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { systemTime } from "@effectmq/messaging/Time"
+import { haveGroupsChanged, runsSingleJobs } from "@effectmq/metadata/core/Groups"
+import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Queue from "effect/Queue"
+import * as Schedule from "effect/Schedule"
+import type { Scope } from "effect/Scope"
+import { type Connector, type Outage, outageOf } from "./Connector.js"
+import { FilterTaker } from "./FilterTaker.js"
+import { followPartition } from "./followPartition.js"
+import type { Job } from "./Job.js"
+import type { RunningRule } from "./RunningRule.js"
+
+export interface Placement {
+  readonly groupId: number
+  readonly isHome: boolean
+  isLeft(): boolean
+}
+
+/** A rule or a connector as it is defined now. */
+export interface Work {
+  readonly job: Job
+  readonly rule?: RunningRule
+  /** The stored topics that it reads. */
+  readonly topics: ReadonlyArray<string>
+  readonly feed: "of-queue" | "remote" | undefined
+  open(placement: Placement): Effect.Effect<Connector, Outage, Scope | Metadata>
+}
+
+export interface WorkList {
+  readonly byKey: ReadonlyMap<string, Work>
+  onChange(listener: (key: string, before: Work | undefined) => void): () => void
+}
+
+const positionsTopic = "__effectmq_positions"
+
+const bindRules = (works: WorkList) =>
+  Effect.gen(function* () {
+    const messaging = yield* Messaging
+    const takersBySpace = new Map<TenantSpace, Map<string, ReadonlyArray<FilterTaker>>>()
+    const bind = (space: TenantSpace, key: string) => {
+      const takersByKey = takersBySpace.get(space) ?? new Map<string, ReadonlyArray<FilterTaker>>()
+      takersBySpace.set(space, takersByKey)
+      for (const { binding } of takersByKey.get(key) ?? []) space.routes.unbindStream(binding)
+      takersByKey.delete(key)
+      const rule = works.byKey.get(key)?.rule
+      if (rule?.job.tenant !== space.tenant || rule.job.settings.isPaused === true) return
+      const takers = FilterTaker.allOf(rule, space, () => takersByKey.get(key) ?? [])
+      takersByKey.set(key, takers)
+      for (const { binding } of takers) space.routes.bindStream(binding)
+    }
+    const bindAll = (space: TenantSpace) => {
+      for (const key of works.byKey.keys()) bind(space, key)
+    }
+    for (const space of messaging.spaces()) bindAll(space)
+    const stops = [
+      messaging.onOpen?.(bindAll),
+      works.onChange((key) => {
+        for (const space of messaging.spaces()) bind(space, key)
+      })
+    ]
+    yield* Effect.addFinalizer(() => Effect.sync(() => stops.map((stop) => stop?.())))
+  })
+
+interface Share {
+  readonly partitions: ReadonlyArray<readonly [Topic, number]>
+  readonly isHome: boolean
+}
+
+const shareOf = (image: Image, groupId: number, { feed, job, topics }: Work): Share => {
+  const partitions = topics.flatMap((name) => {
+    const topic = topicOf(image, job.tenant, name)
+    if (topic === undefined) return []
+    return Array.from({ length: topic.partitions }, (_, at) => [topic, at] as const).filter(([, at]) =>
+      has(image, groupId, topic, at)
+    )
+  })
+  const isHome = () => {
+    if (!sharesPartitions(image)) return true
+    if (feed === "of-queue") return hostGroupOf(image, job.tenant) === groupId
+    return topics.length > 0 ? partitions.some(([, at]) => at === 0) : runsSingleJobs(image, groupId)
+  }
+  return { partitions, isHome: feed !== undefined && isHome() }
+}
+
+const openPositions = Effect.gen(function* () {
+  const { all } = yield* ShardEngines
+  const engine = all.find(({ name }) => name === "file") ?? all[0]
+  const id = { tenant: defaultTenant, topic: positionsTopic, partition: 0 }
+  return yield* StreamPositions.open(yield* engine.open(id, { durability: "fsync", cleanup: "compact" }), systemTime)
+}).pipe(Effect.mapError(outageOf))
+
+const runShares = (group: ActiveGroup, works: WorkList) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const opening = yield* Effect.makeSemaphore(1)
+    let positions: StreamPositions | undefined
+    const stored = opening.withPermits(1)(
+      Effect.suspend(() =>
+        positions === undefined ? Effect.map(openPositions, (opened) => (positions = opened)) : Effect.succeed(positions)
+      )
+    )
+    yield* Effect.addFinalizer(() => Effect.sync(() => positions?.flush()))
+
+    const run = (work: Work, { isHome, partitions }: Share) => {
+      const { job } = work
+      const started = Effect.repeat(Effect.void, { until: () => job.host.publisher.isStarted, schedule: Schedule.spaced(50) })
+      return job.retried((working) =>
+        Effect.gen(function* () {
+          let isLeft = false
+          yield* Effect.addFinalizer(() => Effect.sync(() => (isLeft = true)))
+          yield* started
+          const { feed, sink } = yield* work.open({ groupId: group.groupId, isHome, isLeft: () => isLeft })
+          const kept = partitions.length === 0 ? undefined : yield* stored
+          working()
+          const readers = sink && kept ? partitions.map(([topic, at]) => followPartition(job, sink, topic, at, kept)) : []
+          const feeds = feed !== undefined && isHome && job.settings.isPaused !== true ? [job.retried(feed)] : []
+          yield* Effect.all([...readers, ...feeds], { concurrency: "unbounded", discard: true })
+        }).pipe(Effect.scoped)
+      )
+    }
+
+    const running = new Map<string, { readonly work: Work; readonly signature: string; readonly fiber: Fiber.Fiber<void> }>()
+    const endedRuns: Array<string> = []
+    const reconcile = Effect.gen(function* () {
+      for (const key of new Set([...running.keys(), ...works.byKey.keys()])) {
+        const [work, before] = [works.byKey.get(key), running.get(key)]
+        const share = work && shareOf(metadata.image(), group.groupId, work)
+        const signature = `${share?.isHome} ${share?.partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)}`
+        if (before !== undefined && before.work === work && before.signature === signature) continue
+        if (before !== undefined) yield* Fiber.interrupt(before.fiber)
+        running.delete(key)
+        if (work === undefined || share === undefined || (!share.isHome && share.partitions.length === 0)) continue
+        running.set(key, { work, signature, fiber: yield* Effect.fork(run(work, share)) })
+      }
+      const used = new Set([...running.values()].map(({ work }) => work.job.settings.run))
+      for (const ended of endedRuns.splice(0)) {
+        if (used.has(ended)) endedRuns.push(ended)
+        else positions?.forget(ended)
+      }
+    })
+
+    const wakeups = yield* Queue.sliding<void>(1)
+    const stops = [
+      works.onChange((key, before) => {
+        const ended = before?.job.settings.run
+        if (ended !== undefined && ended !== works.byKey.get(key)?.job.settings.run) endedRuns.push(ended)
+        Queue.unsafeOffer(wakeups, undefined)
+      }),
+      metadata.onChange(({ after, before }) => {
+        if (after.topicsByName !== before.topicsByName || haveGroupsChanged(before, after)) Queue.unsafeOffer(wakeups, undefined)
+      })
+    ]
+    yield* Effect.addFinalizer(() => Effect.sync(() => stops.map((stop) => stop())))
+    yield* Effect.forkScoped(Effect.interruptible(Effect.forever(Effect.zipRight(reconcile, Queue.take(wakeups)))))
+  })
+
+export const serveGroup = (group: ActiveGroup, works: WorkList) => Effect.zipRight(bindRules(works), runShares(group, works))

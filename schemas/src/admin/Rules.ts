@@ -1,0 +1,101 @@
+/**
+ * `/api/v1/rules` and `/api/v1/connectors`.
+ */
+import * as Schema from "effect/Schema"
+import { ConnectorOptions, connectorTypes } from "../metadata/Connector.js"
+import { type RuleAction, ruleFields } from "../metadata/Rule.js"
+
+const count = Schema.Int.pipe(Schema.nonNegative())
+
+/** Where the partitions of a stored topic are first read. Given for one that exists, it starts anew there. */
+export const StartAt = Schema.Union(
+  Schema.Literal("earliest", "latest"),
+  Schema.Struct({ offset: count }),
+  Schema.Struct({ timeMs: count })
+)
+export type StartAt = typeof StartAt.Type
+
+const start = Schema.optional(StartAt)
+
+/** Counted since each node started, and summed over the nodes that answer. */
+export const JobStatus = Schema.Struct({
+  /** Messages that it was given. */
+  received: Schema.Int,
+  /** Those that a rule had no output for. */
+  filtered: Schema.Int,
+  /** Messages that a destination has taken. */
+  sent: Schema.Int,
+  failed: Schema.Int,
+  deadLetters: Schema.Int,
+  /** Offsets that retention removed before they were read. */
+  skipped: Schema.Int,
+  /** Offsets that are still to be read. */
+  lag: Schema.Int,
+  /** Why it is retrying now. */
+  problem: Schema.optional(Schema.String),
+  /** Newest first. */
+  errors: Schema.Array(Schema.Struct({ atMs: Schema.Int, message: Schema.String, count: Schema.Int }))
+})
+export type JobStatus = typeof JobStatus.Type
+
+export const PutRuleBody = Schema.Struct({ ...ruleFields, start })
+export type PutRuleBody = typeof PutRuleBody.Type
+
+export const RuleView = Schema.Struct({ name: Schema.String, ...ruleFields, status: JobStatus })
+export type RuleView = typeof RuleView.Type
+
+export const PutConnectorBody = Schema.Union(
+  ...connectorTypes.map((type) => Schema.Struct({ ...type.fields, start }))
+) as unknown as Schema.Schema<ConnectorOptions & { readonly start?: StartAt | undefined }>
+
+/** Secrets in `options` are replaced by `***`. */
+export const ConnectorView = Schema.Struct({
+  name: Schema.String,
+  /** In words. */
+  source: Schema.String,
+  target: Schema.String,
+  options: ConnectorOptions,
+  status: JobStatus
+})
+export type ConnectorView = typeof ConnectorView.Type
+
+export const TryRuleBody = Schema.Struct({
+  /** A stored rule, or else `sql` and `actions`. */
+  rule: Schema.optional(Schema.String),
+  sql: Schema.optional(Schema.String),
+  actions: Schema.optional(ruleFields.actions),
+  /** Absent: one that FROM matches. */
+  topic: Schema.optional(Schema.String),
+  /** Of an event: its fields as JSON. */
+  payload: Schema.optional(Schema.String),
+  payloadBase64: Schema.optional(Schema.String),
+  clientId: Schema.optional(Schema.String),
+  username: Schema.optional(Schema.String),
+  headers: Schema.optional(Schema.Record({ key: Schema.String, value: Schema.String }))
+})
+export type TryRuleBody = typeof TryRuleBody.Type
+
+export const RuleTrial = Schema.Struct({
+  outputs: Schema.Array(
+    Schema.Struct({
+      /** The selected fields as JSON. */
+      json: Schema.String,
+      messages: Schema.Array(Schema.Struct({ destination: Schema.String, payloadBase64: Schema.String }))
+    })
+  ),
+  /** Why there is no output. */
+  reason: Schema.optional(Schema.String)
+})
+export type RuleTrial = typeof RuleTrial.Type
+
+export const actionInWords = (action: RuleAction): string => {
+  const name =
+    "topic" in action
+      ? action.topic
+      : "queue" in action
+        ? action.queue
+        : "exchange" in action
+          ? action.exchange
+          : action.connector
+  return `${action.to} ${name}`
+}

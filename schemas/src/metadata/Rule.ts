@@ -1,0 +1,68 @@
+/**
+ * A rule: SQL over messages, and where its outputs go. Text with `${path}` in it is a template.
+ */
+import * as Schema from "effect/Schema"
+import { TopicName } from "../Ids.js"
+import { definitionKind } from "./Definition.js"
+
+export const text = (lengthMax: number) => Schema.String.pipe(Schema.maxLength(lengthMax))
+export const filled = (lengthMax: number) => text(lengthMax).pipe(Schema.minLength(1))
+export const storedTopicName: Schema.Schema<string> = TopicName.from
+export const headerTemplates = Schema.Record({ key: Schema.String, value: text(8192) })
+
+/** Of rules and connectors. */
+export const jobNamePattern = /^[A-Za-z0-9_-]{1,100}$/
+
+const content = {
+  /** Absent: the output as JSON. */
+  payload: Schema.optional(text(16_384)),
+  /** A subject of the registry: the payload is encoded by its latest version. */
+  schema: Schema.optional(filled(1024)),
+  headers: Schema.optional(headerTemplates)
+}
+/** Absent: the key of a record, else the topic. */
+const key = Schema.optional(text(1024))
+
+export const RuleAction = Schema.Union(
+  Schema.Struct({
+    to: Schema.Literal("mqtt"),
+    topic: filled(1024),
+    /** Absent: that of the message, at most 1. */
+    qos: Schema.optional(Schema.Literal(0, 1)),
+    retain: Schema.optional(Schema.Boolean),
+    ...content
+  }),
+  Schema.Struct({ to: Schema.Literal("topic"), topic: filled(1024), key, ...content }),
+  Schema.Struct({ to: Schema.Literal("exchange"), exchange: filled(1024), routingKey: Schema.optional(text(1024)), ...content }),
+  Schema.Struct({ to: Schema.Literal("queue"), queue: filled(1024), ...content }),
+  Schema.Struct({
+    to: Schema.Literal("connector"),
+    connector: Schema.String.pipe(Schema.pattern(jobNamePattern)),
+    key,
+    ...content
+  })
+)
+export type RuleAction = typeof RuleAction.Type
+
+/** What rules and connectors both have. */
+export const jobFields = {
+  /** It reads and publishes with this user's rights. Absent: with all rights in its tenant. */
+  user: Schema.optional(filled(1024)),
+  deadLetterTopic: Schema.optional(storedTopicName),
+  isPaused: Schema.optional(Schema.Boolean)
+}
+
+/** Set by the broker. */
+export const runFields = {
+  /** Random; positions are stored under it. It changes when reading starts anew. */
+  run: Schema.String,
+  /** By topic id: where each partition is first read. Absent: at its beginning. */
+  startOffsets: Schema.Record({ key: Schema.String, value: Schema.Array(Schema.Int) })
+}
+
+export const ruleFields = { sql: filled(16_384), actions: Schema.Array(RuleAction).pipe(Schema.maxItems(16)), ...jobFields }
+
+export const Rule = Schema.Struct({ ...ruleFields, ...runFields })
+export type Rule = typeof Rule.Type
+
+export const rules = definitionKind("rule", Rule, { countMax: 10_000, valueLengthMax: 256 * 1024 })

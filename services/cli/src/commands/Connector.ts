@@ -1,0 +1,150 @@
+/**
+ * `effectmq connector`: webhooks, MQTT bridges, shovels and Parquet files.
+ */
+import { resolve } from "node:path"
+import process from "node:process"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import { ConnectorView } from "@effectmq/schemas/admin/Rules"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { adminOptions, call } from "../AdminClient.js"
+import { usage } from "../CliFailure.js"
+import { done, list, record } from "../Output.js"
+import { choice, controls, headersOf, integer, jobOptions, name, startOf, stateOf, statusFields, text, texts } from "./Jobs.js"
+
+const common = {
+  topic: text("topic", "send this stored topic"),
+  filter: text("filter", "send what is published to this MQTT filter; with neither, rules feed it"),
+  ...jobOptions
+}
+
+const put = (options: Command.Command.ParseConfig<typeof common> & { readonly name: string }, own: object) =>
+  Effect.gen(function* () {
+    const { deadLetterTopic, filter, topic, user } = options
+    const body = { ...own, topic, filter, user, deadLetterTopic, start: yield* startOf(options.start) }
+    const wish = { method: "PUT", path: ["connectors", options.name], body, mustBeNew: !options.replace } as const
+    const view = yield* call(options, wish, ConnectorView)
+    yield* done(options.json, `The connector ${view.name} joins ${view.source} to ${view.target}.`, view)
+  })
+
+const webhook = Command.make(
+  "webhook",
+  {
+    name,
+    url: Args.text({ name: "url" }).pipe(Args.withDescription("its path and query may be a template")),
+    method: choice("method", ["POST", "PUT", "PATCH"], "default: POST"),
+    headers: texts("header", "NAME=TEMPLATE"),
+    body: text("body", "a template; default: the payload"),
+    timeoutSeconds: integer("timeout", "seconds for an answer; default: 15"),
+    attemptsMax: integer("attempts", "give a message up after so many answers with an error; default: never"),
+    ...common
+  },
+  ({ attemptsMax, body, method, timeoutSeconds, url, ...options }) =>
+    Effect.flatMap(headersOf(options.headers), (headers) =>
+      put(options, { type: "webhook", url, method, headers, body, timeoutSeconds, attemptsMax })
+    )
+).pipe(Command.withDescription("send each message in an HTTP request"))
+
+const mqtt = Command.make(
+  "mqtt",
+  {
+    name,
+    url: Args.text({ name: "url" }).pipe(
+      Args.withDescription("mqtt://, mqtts://, ws:// or wss://, with user:password@ if needed")
+    ),
+    subscribe: texts("subscribe", "bring in this filter of the other broker"),
+    localPrefix: text("local-prefix", "before the topics that come in"),
+    remotePrefix: text("remote-prefix", "before the topics that go out"),
+    clientId: text("client-id", "at the other broker"),
+    version: choice("mqtt-version", ["5", "3.1.1"], "default: 5"),
+    ...common
+  },
+  ({ clientId, localPrefix, remotePrefix, subscribe, url, version, ...options }) =>
+    put(options, { type: "mqtt", url, subscribe, localPrefix, remotePrefix, clientId, version })
+).pipe(Command.withDescription("bridge to another MQTT broker, one way or both"))
+
+const shovel = Command.make(
+  "shovel",
+  {
+    name,
+    fromUrl: text("from-url", "amqp:// or amqps:// of the source; default: this broker"),
+    fromQueue: text("from-queue", "the queue to empty"),
+    fromExchange: text("from-exchange", "or an exchange of the other broker"),
+    fromKey: text("from-key", "the binding key for --from-exchange"),
+    toUrl: text("to-url", "of the destination; default: this broker"),
+    toQueue: text("to-queue", "the queue to fill"),
+    toExchange: text("to-exchange", "or an exchange; default: that of the message"),
+    toKey: text("to-key", "the routing key; default: that of the message"),
+    prefetch: integer("prefetch", "messages under way at most; default: 200"),
+    ...common
+  },
+  (options) => {
+    const from = { url: options.fromUrl, queue: options.fromQueue, exchange: options.fromExchange, routingKey: options.fromKey }
+    const to = { url: options.toUrl, queue: options.toQueue, exchange: options.toExchange, routingKey: options.toKey }
+    const hasSource = Object.values(from).some((value) => value !== undefined)
+    return put(options, { type: "shovel", ...(hasSource && { from }), to, prefetch: options.prefetch })
+  }
+).pipe(Command.withDescription("move AMQP messages to or from another broker"))
+
+const parquet = Command.make(
+  "parquet",
+  {
+    name,
+    target: Args.text({ name: "folder|s3://bucket/prefix" }).pipe(
+      Args.withDescription("the keys for S3 are those in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+    ),
+    endpoint: text("endpoint", "of S3; default: AWS in the region"),
+    region: text("region", "of S3; default: us-east-1"),
+    schema: text("schema", "the subject that gives the columns; default: that of the topic"),
+    partitionBy: choice("partition-by", ["hour", "day"], "default: hour"),
+    flushSeconds: integer("flush", "seconds that records gather for one file; default: 60"),
+    ...common
+  },
+  ({ flushSeconds, partitionBy, region = "us-east-1", schema, target, ...options }) => {
+    const own = { type: "parquet", schema, partitionBy, flushSeconds }
+    const [, bucket, prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
+    if (bucket === undefined) return put(options, { ...own, folder: resolve(target) })
+    const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = process.env
+    if (!accessKeyId || !secretAccessKey) return Effect.fail(usage("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"))
+    const { endpoint = `https://s3.${region}.amazonaws.com` } = options
+    return put(options, { ...own, s3: { endpoint, region, bucket, prefix, accessKeyId, secretAccessKey } })
+  }
+).pipe(Command.withDescription("write a topic as Parquet files, each record once"))
+
+const listConnectors = Command.make("list", adminOptions, (options) =>
+  Effect.flatMap(call(options, { path: ["connectors"] }, Schema.Array(ConnectorView)), (connectors) =>
+    list(
+      options.json,
+      connectors,
+      ["name", "type", "state", "sent", "failed", "lag", "source", "target"],
+      ({ status, ...one }) => [
+        one.name,
+        one.options.type,
+        stateOf(one.options.isPaused, status),
+        status.sent,
+        status.failed,
+        status.lag,
+        one.source,
+        one.target
+      ]
+    )
+  )
+).pipe(Command.withDescription("list connectors with their lag"))
+
+const show = Command.make("show", { name, ...adminOptions }, (options) =>
+  Effect.flatMap(call(options, { path: ["connectors", options.name] }, ConnectorView), (view) =>
+    record(options.json, view, [
+      ["source", view.source],
+      ["target", view.target],
+      ["options", JSON.stringify(view.options)],
+      ["state", stateOf(view.options.isPaused, view.status)],
+      ...statusFields(view.status)
+    ])
+  )
+).pipe(Command.withDescription("show a connector with its last errors"))
+
+export const connector = Command.make("connector").pipe(
+  Command.withDescription("webhooks, MQTT bridges, shovels and Parquet files"),
+  Command.withSubcommands([webhook, mqtt, shovel, parquet, listConnectors, show, ...controls("connector")])
+)

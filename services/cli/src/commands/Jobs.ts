@@ -1,0 +1,79 @@
+/**
+ * What `effectmq rule` and `effectmq connector` have in common.
+ */
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import type { JobStatus, StartAt } from "@effectmq/schemas/admin/Rules"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { adminOptions, call } from "../AdminClient.js"
+import { type CliFailure, usage } from "../CliFailure.js"
+import { type Cell, date, done } from "../Output.js"
+
+export const name = Args.text({ name: "name" })
+
+const absent = <A>(option: Options.Options<A>, description: string) =>
+  option.pipe(Options.withDescription(description), Options.optional, Options.map(Option.getOrUndefined))
+
+export const text = (flag: string, description: string) => absent(Options.text(flag), description)
+export const integer = (flag: string, description: string) => absent(Options.integer(flag), description)
+export const choice = <const A extends ReadonlyArray<string>>(flag: string, choices: A, description: string) =>
+  absent(Options.choice(flag, choices), description)
+export const texts = (flag: string, description: string) =>
+  Options.text(flag).pipe(Options.withDescription(description), Options.repeated)
+
+export const jobOptions = {
+  start: text("start", "where a stored topic is first read: earliest, latest, an offset, or a time such as 2026-01-31T09:00Z"),
+  user: text("user", "act with this user's rights; default: all rights in the tenant"),
+  deadLetterTopic: text("dead-letter", "the topic for messages that are given up"),
+  replace: Options.boolean("replace").pipe(Options.withDescription("replace one of that name")),
+  ...adminOptions
+}
+
+export const startOf = (given: string | undefined): Effect.Effect<StartAt | undefined, CliFailure> => {
+  if (given === undefined || given === "earliest" || given === "latest") return Effect.succeed(given)
+  if (/^\d+$/.test(given)) return Effect.succeed({ offset: Number(given) })
+  const timeMs = /^\d{4}-\d\d-\d\d/.test(given) ? Date.parse(given) : Number.NaN
+  return timeMs >= 0
+    ? Effect.succeed({ timeMs })
+    : Effect.fail(usage(`--start ${given}: expected earliest, latest, an offset or a time`))
+}
+
+export const headersOf = (given: ReadonlyArray<string>): Effect.Effect<Record<string, string> | undefined, CliFailure> => {
+  if (given.some((header) => header.indexOf("=") < 1)) return Effect.fail(usage("--header: expected NAME=VALUE"))
+  const pairs = given.map((header) => [header.slice(0, header.indexOf("=")), header.slice(header.indexOf("=") + 1)])
+  return Effect.succeed(given.length === 0 ? undefined : Object.fromEntries(pairs))
+}
+
+export const stateOf = (isPaused: boolean | undefined, { problem }: JobStatus): string =>
+  isPaused === true ? "paused" : problem === undefined ? "running" : "retrying"
+
+export const statusFields = (status: JobStatus): ReadonlyArray<readonly [string, Cell]> => [
+  ["problem", status.problem],
+  ["received", status.received],
+  ["sent", status.sent],
+  ["failed", status.failed],
+  ["dead letters", status.deadLetters],
+  ["lag", status.lag],
+  ["skipped", status.skipped],
+  ...status.errors.map(
+    ({ atMs, count, message }) => ["error", `${date(atMs)}  ${message}${count > 1 ? ` (${count} times)` : ""}`] as const
+  )
+]
+
+/** `pause`, `resume` and `delete`. */
+export const controls = (noun: "rule" | "connector") => {
+  const control = (verb: "pause" | "resume" | "delete") =>
+    Command.make(verb, { name, ...adminOptions }, (options) => {
+      const path = [`${noun}s`, options.name]
+      const wish =
+        verb === "delete" ? ({ method: "DELETE", path } as const) : ({ method: "POST", path: [...path, verb] } as const)
+      return Effect.zipRight(
+        call(options, wish, Schema.Undefined),
+        done(options.json, `The ${noun} ${options.name} is ${verb}d.`)
+      )
+    }).pipe(Command.withDescription(`${verb} a ${noun}`))
+  return [control("pause"), control("resume"), control("delete")] as const
+}

@@ -1,0 +1,110 @@
+/**
+ * Connectors with their lag; one of them with its options and errors.
+ */
+import type { ConnectorView } from "@effectmq/schemas/admin/Rules"
+import { useState } from "preact/hooks"
+import { call } from "../api.js"
+import { useLive } from "../live.js"
+import { visibleLines } from "../text.js"
+import { Field, Form, ItemHead, More, Name, NameLink, Problem, Table } from "../ui.js"
+import { Errors, figure, jobColumns } from "./status.js"
+
+type Input = readonly [path: string, label: string, placeholder?: string]
+
+const source: ReadonlyArray<Input> = [
+  ["topic", "Stored topic"],
+  ["filter", "or MQTT filter", "neither: rules feed it"]
+]
+
+const inputsByType: Readonly<Record<string, ReadonlyArray<Input>>> = {
+  webhook: [["url", "URL", "https://"], ...source],
+  mqtt: [
+    ["url", "URL", "mqtt://user:password@host"],
+    ["filter", "Filter to send"],
+    ["subscribe", "Filter to bring in"]
+  ],
+  shovel: [
+    ["from.url", "From URL", "this broker"],
+    ["from.queue", "From queue"],
+    ["to.url", "To URL", "this broker"],
+    ["to.queue", "To queue"]
+  ],
+  parquet: [["folder", "Folder", "/var/lib/history"], ...source]
+}
+
+const Add = ({ done }: { readonly done: () => void }) => {
+  const [type, setType] = useState("webhook")
+  const inputs = inputsByType[type] ?? []
+  const send = async (field: (name: string) => string) => {
+    const body: Record<string, unknown> = { type }
+    for (const [path] of inputs) {
+      const [name = "", below] = path.split(".")
+      const value = field(path)
+      if (value !== "")
+        body[name] = below !== undefined ? { ...(body[name] as object), [below]: value } : name === "subscribe" ? [value] : value
+    }
+    await call(["connectors", field("name")], { method: "PUT", body, mustBeNew: true })
+    setType("webhook")
+    done()
+  }
+  return (
+    <More label="Add a connector">
+      <Form label="Add" send={send}>
+        <Field label="Name">
+          <input name="name" required autocomplete="off" />
+        </Field>
+        <Field label="Type">
+          <select value={type} onChange={({ currentTarget }) => setType(currentTarget.value)}>
+            {Object.keys(inputsByType).map((one) => (
+              <option key={one}>{one}</option>
+            ))}
+          </select>
+        </Field>
+        {inputs.map(([path, label, placeholder]) => (
+          <Field key={path} label={label}>
+            <input name={path} placeholder={placeholder} autocomplete="off" />
+          </Field>
+        ))}
+      </Form>
+    </More>
+  )
+}
+
+export const Connectors = ({ item }: { readonly item: string }) => {
+  const connectors = useLive<ReadonlyArray<ConnectorView>>(["connectors"])
+  const shown = connectors.data?.filter(({ name }) => item === "" || name === item)
+  const one = item === "" ? undefined : shown?.[0]
+  const { buttons, state } = jobColumns<ConnectorView>("connector", ({ options }) => options.isPaused === true, connectors.reload)
+  return (
+    <>
+      {item === "" ? null : <ItemHead place="connectors" all="All connectors" name={item} />}
+      <Problem of={connectors} />
+      <Table<ConnectorView>
+        label="Connectors"
+        items={shown}
+        id={({ name }) => name}
+        none={
+          item === "" ? "There are no connectors to webhooks, other brokers or Parquet files." : "There is no such connector."
+        }
+        columns={[
+          { head: "Name", cell: ({ name }) => <NameLink place="connectors" name={name} /> },
+          { head: "Type", cell: ({ options }) => options.type },
+          state,
+          { head: "Source", cell: ({ source }) => <Name text={source} /> },
+          { head: "Target", cell: ({ target }) => <Name text={target} /> },
+          figure("Sent", "sent"),
+          figure("Failed", "failed"),
+          figure("Lag", "lag"),
+          buttons
+        ]}
+      />
+      {item === "" ? <Add done={connectors.reload} /> : null}
+      {one === undefined ? null : (
+        <>
+          <pre>{visibleLines(JSON.stringify(one.options, undefined, 2))}</pre>
+          <Errors status={one.status} />
+        </>
+      )}
+    </>
+  )
+}

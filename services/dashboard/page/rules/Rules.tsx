@@ -1,0 +1,156 @@
+/**
+ * Rules with their counters; one of them with its errors; and a place to try SQL on a sample.
+ */
+import type { RuleTrial, RuleView } from "@effectmq/schemas/admin/Rules"
+import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
+import { useState } from "preact/hooks"
+import { call } from "../api.js"
+import { useLive } from "../live.js"
+import { Needs } from "../rights.js"
+import { visibleLines } from "../text.js"
+import { Field, Form, ItemHead, More, Name, NameLink, PayloadLine, Problem, Table } from "../ui.js"
+import { Errors, figure, jobColumns } from "./status.js"
+
+const example = 'SELECT payload.temp AS temp FROM "sensors/#" WHERE temp > 30'
+
+const inWords = (action: RuleAction): string =>
+  `${action.to} ${"topic" in action ? action.topic : "queue" in action ? action.queue : "exchange" in action ? action.exchange : action.connector}`
+
+/** Of a stored rule, or of SQL that is typed here. */
+const Trial = ({ rule }: { readonly rule?: string }) => {
+  const [sample, setSample] = useState({ sql: example, topic: "", payload: '{"temp": 35}' })
+  const [trial, setTrial] = useState<RuleTrial>()
+  const bound = (name: keyof typeof sample) => ({
+    defaultValue: sample[name],
+    spellcheck: false,
+    onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
+      setSample({ ...sample, [name]: currentTarget.value })
+  })
+  const send = async () => {
+    const { payload, sql, topic } = sample
+    setTrial(undefined)
+    const body = { ...(rule === undefined ? { sql } : { rule }), payload, topic: topic || undefined }
+    setTrial(await call<RuleTrial>(["rules", "try"], { method: "POST", body }))
+  }
+  return (
+    <Needs by="operator">
+      <More label="Try a sample">
+        <Form label="Try" send={send}>
+          {rule === undefined ? (
+            <Field label="SQL to try">
+              <textarea rows={3} cols={50} {...bound("sql")} />
+            </Field>
+          ) : null}
+          <Field label="Payload">
+            <textarea rows={3} cols={30} {...bound("payload")} />
+          </Field>
+          <Field label="Topic">
+            <input placeholder="one that matches" autocomplete="off" {...bound("topic")} />
+          </Field>
+        </Form>
+        <div role="status">
+          {trial?.reason === undefined ? null : <p>No output: {visibleLines(trial.reason)}</p>}
+          {trial?.outputs.slice(0, 100).map(({ json, messages }, at) => (
+            <div key={at}>
+              <pre>{visibleLines(json)}</pre>
+              {messages.map(({ destination, payloadBase64 }, at) => (
+                <p key={at}>
+                  To <Name text={destination} />: <PayloadLine of={payloadBase64} />
+                </p>
+              ))}
+            </div>
+          ))}
+        </div>
+      </More>
+    </Needs>
+  )
+}
+
+const Add = ({ done }: { readonly done: () => void }) => (
+  <More label="Add a rule">
+    <Form
+      label="Add"
+      send={async (field) => {
+        const to = field("to")
+        const action = {
+          to,
+          [to === "mqtt" ? "topic" : to]: field("destination"),
+          payload: field("payload") || undefined,
+          schema: field("schema") || undefined
+        }
+        await call(["rules", field("name")], { method: "PUT", body: { sql: field("sql"), actions: [action] }, mustBeNew: true })
+        done()
+      }}
+    >
+      <Field label="Name">
+        <input name="name" required autocomplete="off" />
+      </Field>
+      <Field label="SQL">
+        <textarea name="sql" required rows={3} cols={50} placeholder={example} spellcheck={false} />
+      </Field>
+      <Field label="Send to">
+        <select name="to">
+          <option value="mqtt">MQTT topic</option>
+          <option value="topic">stored topic</option>
+          <option value="queue">queue</option>
+          <option value="exchange">exchange</option>
+          <option value="connector">connector</option>
+        </select>
+      </Field>
+      <Field label="Destination">
+        <input name="destination" required autocomplete="off" />
+      </Field>
+      <Field label="Payload template">
+        <input name="payload" placeholder="the output as JSON" autocomplete="off" />
+      </Field>
+      <Field label="Encode by subject">
+        <input name="schema" autocomplete="off" />
+      </Field>
+    </Form>
+  </More>
+)
+
+export const Rules = ({ item }: { readonly item: string }) => {
+  const rules = useLive<ReadonlyArray<RuleView>>(["rules"])
+  const shown = rules.data?.filter(({ name }) => item === "" || name === item)
+  const one = item === "" ? undefined : shown?.[0]
+  const { buttons, state } = jobColumns<RuleView>("rule", ({ isPaused }) => isPaused === true, rules.reload)
+  return (
+    <>
+      {item === "" ? null : <ItemHead place="rules" all="All rules" name={item} />}
+      <Problem of={rules} />
+      <Table<RuleView>
+        label="Rules"
+        items={shown}
+        id={({ name }) => name}
+        none={
+          item === "" ? "There are no rules. A rule filters, changes and forwards messages by SQL." : "There is no such rule."
+        }
+        columns={[
+          { head: "Name", cell: ({ name }) => <NameLink place="rules" name={name} /> },
+          state,
+          { head: "Sends to", cell: ({ actions }) => <Name text={actions.map(inWords).join(", ")} /> },
+          figure("Received", "received"),
+          figure("Filtered", "filtered"),
+          figure("Sent", "sent"),
+          figure("Failed", "failed"),
+          figure("Lag", "lag"),
+          buttons
+        ]}
+      />
+      {item === "" ? (
+        <>
+          <Trial />
+          <Add done={rules.reload} />
+        </>
+      ) : null}
+      {one === undefined ? null : (
+        <>
+          <pre>{visibleLines(one.sql)}</pre>
+          <Trial rule={one.name} />
+          <Errors status={one.status} />
+        </>
+      )}
+    </>
+  )
+}

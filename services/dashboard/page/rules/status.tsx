@@ -1,0 +1,72 @@
+/**
+ * What the pages of rules and of connectors have in common: state, counters, last errors and the buttons.
+ */
+import type { JobStatus } from "@effectmq/schemas/admin/Rules"
+import { call } from "../api.js"
+import { Act } from "../ask.js"
+import { Needs } from "../rights.js"
+import { number } from "../text.js"
+import { Ago, type Column, Problem, Table, TextLine } from "../ui.js"
+
+export interface Job {
+  readonly name: string
+  readonly status: JobStatus
+}
+
+export const figure = (head: string, name: "received" | "filtered" | "sent" | "failed" | "lag"): Column<Job> => ({
+  head,
+  right: true,
+  cell: ({ status }) => number(status[name])
+})
+
+export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: (job: A) => boolean, reload: () => void) => {
+  const state: Column<A> = {
+    head: "State",
+    cell: (job) => (isPaused(job) ? "paused" : job.status.problem === undefined ? "running" : <strong>retrying</strong>)
+  }
+  const buttons: Column<A> = {
+    head: "Actions",
+    unseen: true,
+    cell: (job) => {
+      const [label, verb] = isPaused(job) ? ["Resume", "resume"] : ["Pause", "pause"]
+      const missed = noun === "rule" && !isPaused(job) ? " It misses what is published to its filters meanwhile." : ""
+      return (
+        <>
+          <Needs by="operator">
+            <Act
+              label={label}
+              question={`${label} the ${noun} ${job.name}?${missed}`}
+              act={() => call([`${noun}s`, job.name, verb], { method: "POST" })}
+              done={reload}
+            />
+          </Needs>{" "}
+          <Act
+            label="Delete"
+            question={`Delete the ${noun} ${job.name}${noun === "rule" ? "" : ", and what waits in its own topic"}?`}
+            act={() => call([`${noun}s`, job.name], { method: "DELETE" })}
+            done={reload}
+          />
+        </>
+      )
+    }
+  }
+  return { state, buttons }
+}
+
+export const Errors = ({ status }: { readonly status: JobStatus }) => (
+  <section aria-labelledby="errors">
+    <h2 id="errors">Last errors</h2>
+    <Problem of={status.problem && `Retrying: ${status.problem}`} />
+    <Table<JobStatus["errors"][number]>
+      label="Last errors"
+      items={status.errors}
+      id={({ atMs, message }) => `${atMs} ${message}`}
+      none="There has been none since the nodes started."
+      columns={[
+        { head: "Last", cell: ({ atMs }) => <Ago ms={atMs} /> },
+        { head: "Times", right: true, cell: ({ count }) => number(count) },
+        { head: "Error", cell: ({ message }) => <TextLine text={message} /> }
+      ]}
+    />
+  </section>
+)

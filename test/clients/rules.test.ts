@@ -1,0 +1,253 @@
+/**
+ * Rules and connectors in the real process, between stock clients of all protocols.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
+import { adminOf, amqpAt, mqttAt, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
+import { needs, Tool } from "../support/Tool.js"
+import { until } from "../support/Until.js"
+
+let broker: BrokerProcess
+let admin: ReturnType<typeof adminOf>
+
+beforeAll(async () => {
+  broker = await BrokerProcess.start({ hasAllProtocols: true, settings: { "auth.allowAnonymous": true } })
+  admin = adminOf(broker)
+})
+afterAll(() => broker?.remove())
+
+describe("a rule", () => {
+  it("takes messages of every protocol, once, to every protocol's destination", async () => {
+    const { channel, consume } = await amqpAt(broker.amqpPort)
+    const queued = await consume("hot")
+    const { got, send } = await mqttAt(broker.port, { clientId: "device" }, "hot/#")
+    await admin.put("topics/bound", { mqttFilter: "in/#" })
+    const sql = 'SELECT payload.t AS t, clientid FROM "in/#", "in/+" WHERE t > 30'
+    const added = await broker.command("rule", "add", "hot", sql, "--mqtt", "hot/${t}", "--topic", "hot", "--queue", "hot")
+    expect(added).toMatchObject({ code: 0, stdout: "The rule hot sends to mqtt hot/${t}, topic hot, queue hot.\n" })
+    await send("in/a", { t: 20 })
+    await send("in/a", "no JSON")
+    await send("in/a", { t: 31 })
+    // The publisher was acknowledged only now.
+    expect(await admin.records("hot")).toEqual(['{"t":31,"clientid":"device"}'])
+    channel.publish("amq.topic", "in.b", Buffer.from('{"t":32}'), { persistent: true })
+    await channel.waitForConfirms()
+    await (await producerAt(broker.kafkaPort)).send({ topic: "bound", messages: [{ key: "c", value: '{"t":33}' }] })
+    const status = await admin.status("rules/hot", ({ sent }) => sent === 9)
+    expect(status).toMatchObject({ received: 5, filtered: 1, failed: 1, errors: [{ message: "the payload is not JSON" }] })
+    await Promise.all([reaches(got, 3), reaches(queued, 3)])
+    expect(got).toEqual(['hot/31 {"t":31,"clientid":"device"}', 'hot/32 {"t":32}', 'hot/33 {"t":33}'])
+    expect(queued[0].properties).toMatchObject({ deliveryMode: 2, contentType: "application/json" })
+    const tried = await broker.command("rule", "try", "hot", '{"t":5}')
+    expect([tried.code, tried.stderr]).toEqual([1, expect.stringContaining("WHERE t > 30 does not hold: t is 5")])
+  })
+
+  it("reads a topic from an offset or a time, and only what is committed", async () => {
+    await admin.put("topics/log")
+    const producer = await producerAt(broker.kafkaPort, { transactionalId: "t", idempotent: true })
+    // Later than the markers, which have the time of the broker.
+    const baseMs = Date.now() + 600_000
+    const begin = async (value: string, afterMs: number) => {
+      const transaction = await producer.transaction()
+      await transaction.send({ topic: "log", messages: [{ value, timestamp: String(baseMs + afterMs) }] })
+      return transaction
+    }
+    await (await begin("first", 1000)).commit()
+    await (await begin("second", 2000)).commit()
+    await (await begin("aborted", 3000)).abort()
+    const open = await begin("open", 4000)
+    const starts = { earliest: "earliest", offset: { offset: 1 }, time: { timeMs: baseMs + 3500 } }
+    for (const [name, start] of Object.entries(starts)) {
+      await admin.put(`rules/${name}`, {
+        sql: 'SELECT * FROM "$topics/log"',
+        actions: [{ to: "topic", topic: name, payload: "${payload}" }],
+        start
+      })
+    }
+    await admin.status("rules/earliest", ({ lag, sent }) => sent === 2 && lag === 1)
+    expect(await admin.records("earliest")).toEqual(["first", "second"])
+    await open.commit()
+    for (const [name, payloads] of Object.entries({
+      earliest: ["first", "second", "open"],
+      offset: ["second", "open"],
+      time: ["open"]
+    })) {
+      await admin.status(`rules/${name}`, ({ lag, sent }) => sent === payloads.length && lag === 0)
+      expect(await admin.records(name)).toEqual(payloads)
+    }
+  })
+
+  it("consumes a queue, waits for a destination, and keeps what it gives up", async () => {
+    const { channel, consume } = await amqpAt(broker.amqpPort)
+    await channel.assertQueue("jobs")
+    await admin.put("rules/jobs", {
+      sql: 'SELECT payload.n * 2 AS n, headers.by AS by FROM "$queues/jobs"',
+      actions: [{ to: "queue", queue: "later" }],
+      deadLetterTopic: "jobs-dead"
+    })
+    for (const body of ['{"n":2}', "poison"]) channel.sendToQueue("jobs", Buffer.from(body), { headers: { by: "me" } })
+    await admin.status("rules/jobs", ({ deadLetters, problem }) => deadLetters === 1 && /no queue 'later'/.test(problem ?? ""))
+    const got = await consume("later")
+    await reaches(got, 1)
+    expect([String(got[0].content), await admin.records("jobs-dead")]).toEqual(['{"n":4,"by":"me"}', ["poison"]])
+  })
+
+  it("sees events, and stops loops through topics and queues", async () => {
+    const { got, send } = await mqttAt(broker.port, {}, "seen", "ring/#")
+    const sql = "SELECT clientid FROM \"$events/client_connected\" WHERE clientid = 'new'"
+    await admin.put("rules/seen", { sql, actions: [{ to: "mqtt", topic: "seen" }] })
+    await admin.put("rules/ring1", { sql: 'SELECT 1 AS n FROM "ring/#"', actions: [{ to: "topic", topic: "ring" }] })
+    const back = { to: "exchange", exchange: "amq.topic", routingKey: "ring.again" }
+    await admin.put("rules/ring2", { sql: 'SELECT 2 AS n FROM "$topics/ring"', actions: [back] })
+    await send("ring/start", "")
+    const { errors } = await admin.status("rules/ring1", ({ failed }) => failed === 1)
+    expect(errors[0].message).toContain("a loop is stopped")
+    await mqttAt(broker.port, { clientId: "new" })
+    await reaches(got, 3)
+    expect(got).toEqual(["ring/start ", 'ring/again {"n":2}', 'seen {"clientid":"new"}'])
+  })
+})
+
+describe("a webhook", () => {
+  it("loses nothing in an outage, sets poison aside, and keeps text as text", async () => {
+    let answer = 307
+    const { host, taken } = await webhookServer(({ body }) => (body.includes("poison") ? 422 : answer))
+    const options = {
+      type: "webhook",
+      url: `http://u:SECRET@${host}/d/\${payload.id}?k=SECRET`,
+      headers: { "x-id": "${payload.id}" },
+      filter: "hook/#"
+    }
+    await admin.put("connectors/hook", options)
+    const { send } = await mqttAt(broker.port)
+    for (const id of ["a/../b?c#d\r\nx: y", "poison", "..", "last"]) await send("hook/1", { id })
+    await admin.status("connectors/hook", ({ lag, problem }) => lag === 4 && problem === "the server answered 307")
+    answer = 200
+    expect(await admin.status("connectors/hook", ({ lag }) => lag === 0)).toMatchObject({ sent: 2, deadLetters: 2 })
+    expect(taken.map(({ headers, url }) => [url, headers["x-id"], headers.authorization])).toEqual([
+      ["/d/a%2F..%2Fb%3Fc%23d%0D%0Ax%3A%20y?k=SECRET", "a/../b?c#d%0D%0Ax: y", `Basic ${btoa("u:SECRET")}`],
+      ["/d/last?k=SECRET", "last", `Basic ${btoa("u:SECRET")}`]
+    ])
+    expect(await admin.records("connector.hook.dead")).toEqual(['{"id":"poison"}', '{"id":".."}'])
+    const shown = [
+      await admin.ask("GET", "connectors"),
+      await admin.ask("GET", "changes"),
+      await admin.ask("PUT", "connectors/x", { ...options, type: 1 })
+    ]
+    expect(shown.map(({ text }) => text).join() + broker.output).not.toContain("SECRET")
+  })
+
+  it("is fed by rules, and is not deleted under them", async () => {
+    const { host, taken } = await webhookServer()
+    await admin.put("connectors/fed", { type: "webhook", url: `http://${host}` })
+    await admin.put("rules/feeds", { sql: 'SELECT topic FROM "fed/#"', actions: [{ to: "connector", connector: "fed" }] })
+    await admin.call("POST", "connectors/fed/pause")
+    await (await mqttAt(broker.port)).send("fed/1", "")
+    expect(await admin.status("connectors/fed", ({ lag }) => lag === 1)).toMatchObject({ sent: 0 })
+    await admin.call("POST", "connectors/fed/resume")
+    await reaches(taken, 1)
+    expect(taken[0]).toMatchObject({ body: '{"topic":"fed/1"}', headers: { "content-type": "application/json" } })
+    expect((await admin.ask("DELETE", "connectors/fed")).status).toBe(409)
+    for (const path of ["rules/feeds", "connectors/fed"]) await admin.call("DELETE", path)
+    expect((await admin.ask("GET", "topics/connector.fed")).status).toBe(404)
+  })
+})
+
+it("imports RabbitMQ's shovels, and pauses those that reach another broker", async () => {
+  const shovel = (name: string, more: object) => ({
+    component: "shovel",
+    vhost: "/",
+    name,
+    value: {
+      "src-uri": "amqp://",
+      "src-queue": "old",
+      "dest-uri": ["amqp:///%2F"],
+      "dest-queue": "new",
+      "ack-mode": "on-confirm",
+      ...more
+    }
+  })
+  const parameters = [
+    shovel("move on", {}),
+    shovel("far", { "src-uri": "amqp://u:SECRET@127.0.0.1:1" }),
+    shovel("across", { "dest-uri": "amqp:///other" })
+  ]
+  const report = await admin.call("POST", "amqp/definitions", { parameters })
+  expect(report).toEqual({
+    imported: { shovels: 2 },
+    skipped: [expect.stringContaining("resume far"), expect.stringContaining("one tenant")]
+  })
+  const { channel, consume } = await amqpAt(broker.amqpPort)
+  await channel.assertQueue("old")
+  const properties = { priority: 3, messageId: "m", headers: { n: 1, bytes: Buffer.of(0, 255), table: { list: [true, 1.5] } } }
+  channel.sendToQueue("old", Buffer.from("x"), properties)
+  const got = await consume("new")
+  await reaches(got, 1)
+  expect(got[0].properties).toMatchObject(properties)
+})
+
+describe.runIf(needs("the bridge to Mosquitto", "mosquitto"))("a bridge to Mosquitto", () => {
+  it.each(["5", "3.1.1"])("of MQTT %s carries both ways, through an outage of either side", async (version) => {
+    const [port, folder, name] = [await freePort(), mkdtempSync(join(tmpdir(), "effectmq-bridge-")), `b${version[0]}`]
+    writeFileSync(join(folder, "conf"), `listener ${port} 127.0.0.1\nallow_anonymous true\n`)
+    const here = await mqttAt(broker.port, {}, `${name}/#`)
+    // Only MQTT 5 keeps the bridge's own messages from coming back.
+    const subscribe = [version === "5" ? `${name}/#` : `${name}/in`]
+    await admin.put(`connectors/${name}`, {
+      type: "mqtt",
+      url: `mqtt://127.0.0.1:${port}`,
+      version,
+      filter: `${name}/#`,
+      subscribe
+    })
+    await here.client.publishAsync(`${name}/out`, "early", { qos: 1, retain: true })
+    await admin.status(`connectors/${name}`, ({ lag, problem }) => lag === 1 && /ECONNREFUSED/.test(problem ?? ""))
+    const mosquitto = new Tool("mosquitto", ["-c", join(folder, "conf"), "-v"])
+    onTestFinished(async () => {
+      await admin.call("DELETE", `connectors/${name}`)
+      mosquitto.kill("SIGKILL")
+      rmSync(folder, { recursive: true })
+    })
+    await mosquitto.says(/SUBACK/)
+    await admin.status(`connectors/${name}`, ({ lag }) => lag === 0)
+    const there = await mqttAt(port, {}, `${name}/#`)
+    await admin.call("POST", `connectors/${name}/pause`)
+    await mosquitto.says(/effectmq-\S+ (closed its connection|disconnected)/)
+    await there.send(`${name}/in`, "meanwhile")
+    await admin.call("POST", `connectors/${name}/resume`)
+    await until(() => here.got.includes(`${name}/in meanwhile`), "the message comes in")
+    await here.send(`${name}/out`, "last")
+    await until(() => there.got.includes(`${name}/out last`), "the message goes out")
+    const all = [`${name}/out early`, `${name}/in meanwhile`, `${name}/out last`]
+    expect([here.got, there.got]).toEqual([all, all])
+  })
+})
+
+// Last: from here on the broker has users.
+it("a rule stays within its tenant and its user's rights", async () => {
+  await admin.put("tenants/other")
+  await admin.put("users/eve?tenant=other", { password: "a long password" })
+  await admin.call("POST", "acl/rules?tenant=other", { effect: "deny", who: { user: "eve" }, action: "all", filter: "secret/#" })
+  const actions = [{ to: "mqtt", topic: "${payload}", payload: "by ${username}" }]
+  await admin.put("rules/relay?tenant=other", { sql: 'SELECT * FROM "ask", "secret/#"', actions, user: "eve" })
+  await admin.put("users/root?tenant=other", { password: "a long password", superuser: true })
+  const outside = await mqttAt(broker.port, {}, "open", "secret/#")
+  const inside = await mqttAt(broker.port, { username: "other:root", password: "a long password" }, "open", "secret/out")
+  await outside.send("ask", "open")
+  await inside.send("ask", "secret/out")
+  await inside.send("secret/in", "open")
+  await inside.send("ask", "open")
+  await reaches(inside.got, 1)
+  await admin.call("DELETE", "users/eve?tenant=other")
+  await inside.send("ask", "open")
+  const { errors, sent } = await admin.status("rules/relay?tenant=other", ({ failed }) => failed === 3)
+  expect([sent, inside.got, outside.got]).toEqual([1, ["open by root"], []])
+  expect(errors.map(({ message }) => message)).toEqual([
+    "there is no user eve",
+    'user eve may not read "secret/#"',
+    "mqtt secret/out: no right to publish to secret/out"
+  ])
+})

@@ -1,0 +1,125 @@
+/**
+ * What tests of rules and connectors share: the admin API, clients that are closed with the suite, and a server for webhooks.
+ */
+import { once } from "node:events"
+import { createServer, type IncomingHttpHeaders } from "node:http"
+import type { AddressInfo } from "node:net"
+import type { JobStatus } from "@effectmq/schemas/admin/Rules"
+import amqp from "amqplib"
+import { Kafka, logLevel, Partitioners, type ProducerConfig } from "kafkajs"
+import mqtt, { type IClientOptions } from "mqtt"
+import { onTestFinished } from "vitest"
+import type { BrokerProcess } from "./BrokerProcess.js"
+import { until } from "./Until.js"
+
+export const adminOf = (broker: BrokerProcess) => {
+  const ask = async (method: string, path: string, body?: unknown) => {
+    const answer = await fetch(`${broker.adminUrl}/api/v1/${path}`, {
+      method,
+      ...(body !== undefined && { body: JSON.stringify(body), headers: { "content-type": "application/json" } })
+    })
+    const text = await answer.text()
+    return { status: answer.status, text, body: text === "" ? undefined : JSON.parse(text) }
+  }
+  const call = async (method: string, path: string, body?: unknown) => {
+    const answer = await ask(method, path, body)
+    if (answer.status >= 300) throw new Error(`${method} ${path}: ${answer.status} ${answer.text}`)
+    return answer.body
+  }
+  return {
+    ask,
+    call,
+    put: (path: string, body: unknown = {}) => call("PUT", path, body),
+    /** Waits until the status of `rules/<name>` or `connectors/<name>` is so. */
+    status: async (path: string, holds: (status: JobStatus) => boolean, limitMs?: number): Promise<JobStatus> => {
+      let status: JobStatus | undefined
+      const isSo = async () => {
+        status = (await ask("GET", path)).body?.status
+        return status !== undefined && holds(status)
+      }
+      await until(isSo, () => `${path} is ${holds}; it is ${JSON.stringify(status)}`, limitMs)
+      return status as JobStatus
+    },
+    /** The payloads of a topic, partition by partition. */
+    records: async (topic: string): Promise<Array<string>> => {
+      const payloads: Array<string> = []
+      for (const { endOffset, partition } of await call("GET", `topics/${topic}/partitions`)) {
+        for (let from = 0; from < endOffset; ) {
+          const { nextOffset, records } = await call(
+            "GET",
+            `topics/${topic}/records?partition=${partition}&from=${from}&limit=1000`
+          )
+          for (const { payloadBase64 } of records) payloads.push(Buffer.from(payloadBase64, "base64").toString())
+          from = nextOffset > from ? nextOffset : endOffset
+        }
+      }
+      return payloads
+    }
+  }
+}
+
+/** `got`: topic and payload of each message to `filters`. */
+export const mqttAt = async (port: number, options: IClientOptions = {}, ...filters: Array<string>) => {
+  const client = await mqtt.connectAsync({ host: "127.0.0.1", port, protocolVersion: 5, reconnectPeriod: 0, ...options })
+  onTestFinished(() => void client.end(true))
+  const got: Array<string> = []
+  client.on("error", () => undefined).on("message", (topic, payload) => got.push(`${topic} ${payload}`))
+  if (filters.length > 0) await client.subscribeAsync(filters, { qos: 1 })
+  const send = (topic: string, payload: unknown) =>
+    client.publishAsync(topic, typeof payload === "string" ? payload : JSON.stringify(payload), { qos: 1 })
+  return { client, got, send }
+}
+
+export const amqpAt = async (port: number) => {
+  const connection = (await amqp.connect(`amqp://127.0.0.1:${port}`)).on("error", () => undefined)
+  onTestFinished(() => connection.close().catch(() => undefined))
+  const channel = await connection.createConfirmChannel()
+  /** Declares the queue; its messages gather in the answer. */
+  const consume = async (queue: string) => {
+    const got: Array<amqp.ConsumeMessage> = []
+    await channel.assertQueue(queue)
+    await channel.consume(queue, (message) => message && got.push(message), { noAck: true })
+    return got
+  }
+  return { channel, consume }
+}
+
+export const kafkaAt = (port: number) => new Kafka({ brokers: [`127.0.0.1:${port}`], logLevel: logLevel.NOTHING })
+
+export const producerAt = async (port: number, config: ProducerConfig = {}) => {
+  const producer = kafkaAt(port).producer({ createPartitioner: Partitioners.DefaultPartitioner, ...config })
+  await producer.connect()
+  onTestFinished(() => producer.disconnect())
+  return producer
+}
+
+export const reaches = (items: ReadonlyArray<unknown>, count: number, limitMs?: number) =>
+  until(
+    () => items.length >= count,
+    () => `${count} items; there are ${items.length}`,
+    limitMs
+  )
+
+export interface Request {
+  readonly url: string
+  readonly headers: IncomingHttpHeaders
+  readonly body: string
+}
+
+/** `taken`: the requests that it answered with 200. */
+export const webhookServer = async (statusOf: (request: Request) => number = () => 200) => {
+  const taken: Array<Request> = []
+  const server = createServer((request, response) => {
+    const chunks: Array<Buffer> = []
+    request.on("data", (chunk) => chunks.push(chunk))
+    request.on("end", () => {
+      const seen = { url: request.url ?? "", headers: request.headers, body: String(Buffer.concat(chunks)) }
+      const status = statusOf(seen)
+      if (status === 200) taken.push(seen)
+      response.writeHead(status, { location: "/elsewhere" }).end()
+    })
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  onTestFinished(() => server.close().closeAllConnections())
+  return { host: `127.0.0.1:${(server.address() as AddressInfo).port}`, taken }
+}
