@@ -3,8 +3,11 @@
  */
 import { readdirSync } from "node:fs"
 import { join } from "node:path"
-import { describe, expect } from "vitest"
+import { hasReached, type NodeEncryption } from "@effectmq/schemas/admin/Encryption"
+import { describe, expect, onTestFinished } from "vitest"
+import { keyFileWith, newMasterKey } from "../support/KnownSecrets.js"
 import { until } from "../support/Until.js"
+import { startBroker } from "./broker.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { clockPast, unique } from "./RawClient.js"
 
@@ -123,5 +126,19 @@ export const dynamicStorage = ({ shows, api, folder, set, unset, metric, connect
     await unset("storage.memory.bytesMax")
     expect(await published(publisher, topic, payload)).toBe(0)
     await api("DELETE", `topics/${name}`)
+  })
+
+  shows("encryption.keyGeneration", "a node that encrypts makes a new key and rewrites its data", async () => {
+    const broker = await startBroker({ "encryption.keyFile": keyFileWith(newMasterKey()) })
+    onTestFinished(() => broker.stop())
+    const url = `http://127.0.0.1:${broker.adminPort}/api/v1`
+    await fetch(`${url}/config/encryption.keyGeneration`, { method: "PUT", body: JSON.stringify({ value: 5 }) })
+    let nodes: ReadonlyArray<NodeEncryption> = []
+    await until(
+      async () =>
+        (nodes = (await (await fetch(`${url}/encryption`)).json()) as typeof nodes).every((node) => hasReached(node, 5)),
+      () => JSON.stringify(nodes)
+    )
+    expect(nodes[0]?.keys?.stores.map(({ name }) => name)).toEqual(["file", "rocksdb", "metadata"])
   })
 }

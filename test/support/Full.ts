@@ -15,6 +15,7 @@ export const longest = [
   "test/chaos/clocks.test.ts",
   "test/chaos/cluster.test.ts",
   "test/chaos/clusterCommand.test.ts",
+  "test/chaos/encryption.test.ts",
   "test/chaos/full-disk-cluster.test.ts",
   "test/chaos/fuzzCluster.test.ts",
   "test/chaos/localCluster.test.ts",
@@ -27,5 +28,6 @@ export const longest = [
   "test/clients/logins/cluster.test.ts",
   "test/clients/s3.test.ts",
   "test/conformance/amqp/large.test.ts",
+  "test/conformance/encryption.test.ts",
   "test/conformance/kafka/copy.test.ts"
 ]

@@ -30,6 +30,7 @@ import * as ClusterResource from "./ClusterResource.js"
 import * as ConfigResource from "./ConfigResource.js"
 import * as ConnectionsResource from "./ConnectionsResource.js"
 import * as DelayedResource from "./DelayedResource.js"
+import * as EncryptionResource from "./EncryptionResource.js"
 import * as EventsResource from "./EventsResource.js"
 import * as FleetResource from "./FleetResource.js"
 import * as HistoryResource from "./HistoryResource.js"
@@ -69,6 +70,7 @@ const ownRouter = HttpRouter.concatAll(
   BansResource.router,
   TopicsResource.router,
   StorageResource.router,
+  EncryptionResource.router,
   ClientErrorsResource.router,
   ConnectionsResource.router,
   BacklogResource.router,
@@ -82,7 +84,7 @@ const ownRouter = HttpRouter.concatAll(
 
 /** Every route there is with these resources of protocols, and its description. */
 export const withResources = (resources: ReadonlyArray<Resources>) => {
-  const routes: Routes = Object.assign({}, ownRoutes, ...resources.map((one) => one.routes))
+  const routes: Routes = Object.assign({}, ownRoutes, EncryptionResource.routes, ...resources.map((one) => one.routes))
   const ofProtocols = HttpRouter.concatAll(...resources.map((one) => one.router))
   return { routes, router: HttpRouter.concatAll(ownRouter, OpenApi.router(routes), ofProtocols) }
 }

@@ -10,6 +10,7 @@ import { type BackupContents, backupFormat, backupNames } from "@effectmq/schema
 import { keyNamed, keyNames, type Resolved } from "@effectmq/schemas/config/Settings"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { type BackupFile, fileOfBytes } from "@effectmq/storage/EngineBackup"
+import { Keyring } from "@effectmq/storage/Keyring"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -17,6 +18,7 @@ import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { stringify } from "yaml"
@@ -120,7 +122,9 @@ const engineFiles = Effect.gen(function* () {
       new StorageError({ reason: "locked", message: `${moved} has just moved to another engine: try again` })
     )
   }
-  return Stream.flatten(Stream.fromIterable(copies))
+  // After the copies: a rotation may have added a key meanwhile.
+  const keys = Option.getOrUndefined(yield* Effect.serviceOption(Keyring))?.files() ?? []
+  return Stream.concat(Stream.flatten(Stream.fromIterable(copies)), Stream.fromIterable(keys))
 }).pipe(Effect.mapError(refused))
 
 const aboutNow = Effect.gen(function* () {

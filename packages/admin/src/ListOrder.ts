@@ -17,6 +17,8 @@ export interface MergedList {
   readonly limit?: number
   /** For a resource of which each node has its own figures: makes one of their answers to a GET, also for a single item. */
   sum?(answers: ReadonlyArray<unknown>): unknown
+  /** Nodes that are no brokers have a part too. */
+  readonly isOfAllRoles?: boolean
 }
 
 export const by =
@@ -35,5 +37,6 @@ export const mergedLists: Readonly<Record<string, MergedList>> = {
   changes: { order: () => by<ChangeSummary>(({ atMs }) => -atMs) },
   "client-errors": { order: () => by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)) },
   connections: {},
+  encryption: { order: () => by<{ readonly nodeId: number }>(({ nodeId }) => nodeId), limit: 10_000, isOfAllRoles: true },
   delayed: { order: () => by<DelayedSummary>(({ dueMs }) => dueMs) }
 }

@@ -154,6 +154,10 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         Effect.map(Option.getOrUndefined)
       )
     const others = () => nodes.alive().filter(({ nodeId }) => nodeId !== nodes.transport.nodeId)
+    const ofAllRoles = () =>
+      [...metadata.image().nodesById.values()].flatMap(({ fencedAtMs, nodeId, rpcAddress: address }) =>
+        nodeId === nodes.transport.nodeId || fencedAtMs !== undefined || address === undefined ? [] : [{ nodeId, address }]
+      )
 
     if (state !== undefined && nodes.transport.nodeId < processStep) {
       const isProcess = ({ nodeId }: NodeTarget) => nodeId > processStep && nodeId % processStep === nodes.transport.nodeId
@@ -172,11 +176,11 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       ).pipe(Effect.map((faults) => faults.flat()[0]))
     }
 
-    const listed = (asked: Asked, limit: number, order: ListOrder | boolean, sum?: MergedList["sum"]) =>
+    const listed = (asked: Asked, limit: number, order: ListOrder | boolean, sum?: MergedList["sum"], targets = others()) =>
       Effect.gen(function* () {
         const own = yield* answerOf(app, asked)
         if (own.status !== 200) return responseOf(own)
-        const answers = yield* Effect.forEach(others(), (target) => ask(target, asked), { concurrency: "unbounded" })
+        const answers = yield* Effect.forEach(targets, (target) => ask(target, asked), { concurrency: "unbounded" })
         const good = answers.filter((answer) => answer?.status === 200) as ReadonlyArray<Answered>
         const all = [own, ...good].map(({ body }) => JSON.parse(body) as Listed)
         return responseOf({ ...own, body: JSON.stringify(sum?.(all) ?? together(all, limit, order)) })
@@ -284,7 +288,8 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       }
       if (rest.length > 0 && !isTrial) return yield* found(asked, resource === "connections" ? [] : unserved())
       const limit = Number(searchParams.get("limit") ?? list?.limit ?? 100)
-      return yield* listed(asked, limit > 0 ? limit : 100, list?.order?.(searchParams) ?? false)
+      const targets = list?.isOfAllRoles === true ? ofAllRoles() : others()
+      return yield* listed(asked, limit > 0 ? limit : 100, list?.order?.(searchParams) ?? false, undefined, targets)
     })
     return ofCluster
   })

@@ -67,6 +67,8 @@ export interface RaftStoreService {
   readSnapshotChunk(index: number, chunk: number): Effect.Effect<Uint8Array, RaftStoreError>
   /** Forgets entries up to and including `index`; what the snapshot does not hold stays. */
   compact(index: number): Effect.Effect<void, RaftStoreError>
+  /** Removes from its files what was deleted. */
+  readonly vacuum?: Effect.Effect<void, RaftStoreError>
 }
 
 export class RaftStore extends Context.Tag("@effectmq/raft/RaftStore")<RaftStore, RaftStoreService>() {}

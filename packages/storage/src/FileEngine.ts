@@ -19,6 +19,7 @@ import type { FileLog } from "./internal/file/FileLog.js"
 import { copyLog, removeLeftCopy } from "./internal/file/FileLogCopy.js"
 import { fileLogDefaults, type FileLogOptions, resolveFileLogOptions } from "./internal/file/FileLogOptions.js"
 import { recover } from "./internal/file/Recovery.js"
+import { rewriteLog } from "./internal/file/rewriteLog.js"
 import { toStorageError } from "./internal/file/StorageFailure.js"
 import * as NodeDisk from "./NodeDisk.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
@@ -56,6 +57,11 @@ const service = (log: FileLog, cleanSoon: Effect.Effect<void>): ShardEngineServi
   remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: (cause) => toStorageError("removing a shard", cause) }),
   clean: Effect.tryPromise({ try: () => log.clean("all"), catch: (cause) => toStorageError("cleaning", cause) }),
   fenced: () => log.wal.error,
+  rewrite: (rewrite) =>
+    Effect.as(
+      Effect.tryPromise({ try: () => rewriteLog(log, rewrite), catch: (cause) => toStorageError("rewriting", cause) }),
+      {}
+    ),
   backup: Effect.map(
     Effect.acquireRelease(
       Effect.tryPromise({ try: () => copyLog(log), catch: (cause) => toStorageError("copying the log", cause) }),

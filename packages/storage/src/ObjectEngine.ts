@@ -19,6 +19,7 @@ import { ShardNames } from "./internal/objects/ShardNames.js"
 import { isOutage, StoreAvailability } from "./internal/objects/StoreAvailability.js"
 import { StoreCalls, toStorageError } from "./internal/objects/StoreCalls.js"
 import { storedDefinitions } from "./internal/objects/StoredDefinitions.js"
+import { storedKeys } from "./internal/objects/StoredKeys.js"
 import { Upkeep } from "./internal/objects/Upkeep.js"
 import * as NodeDisk from "./NodeDisk.js"
 import { ObjectStore, ObjectStoreError, type ObjectStoreService } from "./ObjectStore.js"
@@ -93,7 +94,13 @@ const listing = (
   )
 }
 
-const service = (name: EngineName, log: ObjectLog, upkeep: Upkeep, names: ShardNames | undefined): ShardEngineService => {
+const service = (
+  name: EngineName,
+  log: ObjectLog,
+  upkeep: Upkeep,
+  names: ShardNames | undefined,
+  cache: DiskCache | undefined
+): ShardEngineService => {
   const attempt = <A>(action: string, run: () => Promise<A>): Effect.Effect<A, StorageError> =>
     Effect.tryPromise({ try: run, catch: (cause) => toStorageError(action, cause) })
   const listed = attempt(`listing the shards of engine ${name}`, () => log.list())
@@ -125,7 +132,13 @@ const service = (name: EngineName, log: ObjectLog, upkeep: Upkeep, names: ShardN
     unsupported: ({ durability }) =>
       durability === "fsync" ? undefined : `acknowledges nothing before it is stored: durability ${durability} is not to be had`,
     fenced: () => log.fault(),
-    definitions: storedDefinitions(log.calls)
+    definitions: storedDefinitions(log.calls),
+    keys: storedKeys(log.calls),
+    rewrite: (rewrite) =>
+      attempt("rewriting", async () => {
+        if (await upkeep.convert(rewrite)) cache?.clear()
+        return {}
+      })
   }
 }
 
@@ -183,7 +196,7 @@ export const make = (given: Options<ObjectEngineOptions>) =>
       )
     yield* regularly("cleaning topics in the object store", options.cleanIntervalMs ?? 10_000, () => upkeep.clean("due"))
     yield* regularly("sweeping the object store", options.sweepIntervalMs ?? 6 * 3_600_000, upkeep.sweep)
-    return service(options.name, log, upkeep, names)
+    return service(options.name, log, upkeep, names, cache)
   })
 
 /** The engine over any object store and any disk. */

@@ -16,6 +16,9 @@ import { missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
 import { dump, hasDump, loadDump } from "./internal/rocks/RocksDump.js"
 import { loadShards } from "./internal/rocks/RocksLoad.js"
 import { RocksLog, type RocksLogOptions } from "./internal/rocks/RocksLog.js"
+import { isRebuilding, rebuildIfWanted, requestRebuild } from "./internal/rocks/RocksRebuild.js"
+import { rewriteChunk } from "./internal/rocks/RocksRewrite.js"
+import type { Rewrite } from "./Rewrite.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import { StorageError } from "./StorageError.js"
 
@@ -61,6 +64,9 @@ const failed =
       ? cause
       : new StorageError({ reason: "io", message: `${action}: ${(cause as Error).message}`, cause })
 
+const isUsed = (directory: string): boolean =>
+  existsSync(join(directory, "CURRENT")) || hasDump(directory) || isRebuilding(directory)
+
 /** The engine of a directory; released with the scope. `syncIntervalMs` may change; the rest stays as it was first. */
 export const make = (given: Options<RocksEngineOptions>) =>
   Effect.gen(function* () {
@@ -68,13 +74,14 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const options = live.current
     const clock = yield* Effect.clock
     const now = () => clock.unsafeCurrentTimeMillis()
+    const databaseOptions = { directory: options.directory, cacheBytes: options.cacheBytes ?? 64 * mebibyte }
+    const isNew = !isUsed(options.directory)
+    const problem = yield* Effect.tryPromise({ try: () => rebuildIfWanted(databaseOptions), catch: failed("rebuilding") })
+    if (problem !== undefined) yield* Effect.logWarning(`RocksDB keeps replaced records until another start: ${problem}`)
     const log = yield* Effect.acquireRelease(
       Effect.tryPromise({
         try: async () => {
-          const { database, writer } = await openRocks({
-            directory: options.directory,
-            cacheBytes: options.cacheBytes ?? 64 * mebibyte
-          })
+          const { database, writer } = await openRocks(databaseOptions)
           const log = new RocksLog(database, writer, logOptions(options), now)
           await loadDump(options.directory, writer)
           await loadShards(log)
@@ -105,6 +112,24 @@ export const make = (given: Options<RocksEngineOptions>) =>
       Effect.schedule(Schedule.spaced(options.cleanIntervalMs ?? 30_000)),
       Effect.forkScoped
     )
+    const rewriting = <A>(run: () => Promise<A>) => Effect.tryPromise({ try: run, catch: failed("rewriting") })
+    const rewriteAll = (rewrite: Rewrite) =>
+      Effect.gen(function* () {
+        yield* rewriting(() => log.settled())
+        const shards = Array.from(log.shardsByName.values(), (shard) => ({ shard, to: shard.committed }))
+        rewrite.plan(shards.reduce((bytes, { shard }) => bytes + shard.bytes, 0))
+        let hasOldValues = !isNew
+        for (const { shard, to } of shards) {
+          for (let from = 0; from < to && !shard.removed; ) {
+            const step = yield* oneClean.withPermits(1)(rewriting(() => rewriteChunk(log, shard, { from, to }, rewrite)))
+            from = step.nextOffset
+            hasOldValues ||= step.isChanged
+          }
+        }
+        if (!hasOldValues) return {}
+        yield* rewriting(() => requestRebuild(options.directory))
+        return { note: "RocksDB keeps the replaced records in its files until the node is restarted" }
+      })
     const service: ShardEngineService = {
       name: "rocksdb",
       open: (id, wanted) => Effect.try({ try: () => log.open(id, wanted), catch: failed("opening a shard") }),
@@ -112,6 +137,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: failed("removing a shard") }),
       clean: cleaned("all"),
       fenced: () => log.error,
+      rewrite: rewriteAll,
       backup: dump(log.database)
     }
     return service
@@ -125,6 +151,6 @@ export const layerOnDemand = (options: Options<RocksEngineOptions>): Layer.Layer
   onDemand({
     name: "rocksdb",
     engine: layer(options),
-    isUsed: () => existsSync(join(liveOf(options).current.directory, "CURRENT")) || hasDump(liveOf(options).current.directory),
+    isUsed: () => isUsed(liveOf(options).current.directory),
     missing: missingRocks
   })

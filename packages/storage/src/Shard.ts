@@ -26,6 +26,15 @@ export const retains = (cleanup: Cleanup): boolean => cleanup !== "compact"
 /** Whether only the last record of every key is kept. */
 export const compacts = (cleanup: Cleanup): boolean => cleanup !== "delete"
 
+/** For an engine that must read the records of encrypted batches, as compaction does. Both leave an empty batch as it is. */
+export interface BatchCipher {
+  /** Of the key that encrypts now. */
+  readonly generation: number
+  encrypt(plain: Uint8Array): Uint8Array
+  /** A plain batch is answered as it is. Rejects with `StorageError`. */
+  decrypt(batch: Uint8Array): Promise<Uint8Array>
+}
+
 export interface ShardOptions {
   /** Looked at with each append, so that it may follow a setting. */
   readonly durability: Durability
@@ -56,12 +65,14 @@ export interface ShardOptions {
     | undefined
   /** Engines that may still have the shard, newest first: `ShardEngines` moves it from there. */
   readonly formerEngines?: ReadonlyArray<string> | undefined
+  /** Set by `EncryptedEngine` for the engine below it. */
+  readonly cipher?: BatchCipher | undefined
 }
 
 export type AppendCallback = (error: StorageError | undefined, baseOffset: number) => void
 
 export interface ReadOptions {
-  /** Stop after this many bytes of batches; at least one batch is returned when there is one. */
+  /** Stop after this many bytes of batches, as they are stored; at least one batch is returned when there is one. */
   readonly bytesMax: number
   /**
    * A hint: batches in which no record's key passes may be left out (`nextOffset` moves past them). An engine with a key

@@ -8,6 +8,8 @@ import type { Stream } from "effect/Stream"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { BackupFile } from "./EngineBackup.js"
+import type { KeyStore } from "./KeyStore.js"
+import type { Rewrite, Rewritten } from "./Rewrite.js"
 import type { Shard, ShardOptions } from "./Shard.js"
 import type { StorageError } from "./StorageError.js"
 import type { TopicDefinitions } from "./TopicDefinitions.js"
@@ -50,6 +52,10 @@ export interface ShardEngineService {
   readonly backup?: Effect.Effect<Stream<BackupFile, StorageError>, StorageError, Scope>
   /** Where the definitions of topics are kept beside their data. Absent where the data do not outlive the node. */
   readonly definitions?: TopicDefinitions
+  /** Where wrapped keys are kept beside the data. Absent where the data do not outlive the node. */
+  readonly keys?: KeyStore
+  /** Replaces stored batches while they are in use. One pass at a time. */
+  rewrite?(rewrite: Rewrite): Effect.Effect<Rewritten, StorageError>
 }
 
 export class ShardEngine extends Context.Tag("@effectmq/storage/ShardEngine")<ShardEngine, ShardEngineService>() {}

@@ -15,10 +15,12 @@ import { BlockReader } from "./internal/objects/BlockReader.js"
 import { ShardReader } from "./internal/objects/ShardReader.js"
 import { StoreAvailability } from "./internal/objects/StoreAvailability.js"
 import { StoreCalls } from "./internal/objects/StoreCalls.js"
+import { rewriteTier } from "./internal/tier/rewriteTier.js"
 import { TieredShard, type TierHost } from "./internal/tier/TieredShard.js"
 import { TierJournal } from "./internal/tier/TierJournal.js"
 import { type TierLimits, TierUpkeep } from "./internal/tier/TierUpkeep.js"
 import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
+import type { Rewrite } from "./Rewrite.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
@@ -56,6 +58,13 @@ const limitsOf = (options: TieredEngineOptions): TierLimits => ({
 /** What the broker keeps for itself stays on the disk. */
 const isOwn = ({ topic }: ShardId): boolean => isReservedTopic(topic)
 
+/** The journal is read below whoever rewrites. It holds only names of objects. */
+const withoutJournal = (rewrite: Rewrite): Rewrite => ({
+  ...rewrite,
+  isStale: (id, batch) => id.topic !== journalTopic && rewrite.isStale(id, batch),
+  convert: async (id, batch) => (id.topic === journalTopic ? batch : rewrite.convert(id, batch))
+})
+
 export const make = (inner: ShardEngineService, given: Options<TieredEngineOptions> = {}) =>
   Effect.gen(function* () {
     const live = liveOf(given)
@@ -70,10 +79,8 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     const journal = new TierJournal(yield* inner.open(journalId, { durability: "fsync", cleanup: "compact" }), now)
     const known = yield* Effect.orDie(journal.load)
     const upkeep = new TierUpkeep(store, journal, () => limitsOf(live.current), now)
-    const reader = new ShardReader(
-      new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined),
-      () => readAheadBytes
-    )
+    const blocks = new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined)
+    const reader = new ShardReader(blocks, () => readAheadBytes)
     const host: TierHost = { reader, now, trimmed: (shard, gone) => upkeep.forget(shard.id, gone, shard.trimmedTo) }
     const shards = new Map<string, TieredShard>()
 
@@ -97,11 +104,13 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
 
     /** What a crash left, and what lies there of shards that are no more. */
     const names = new Set((yield* inner.list).map(shardIdToString))
-    for (const [name, { leftovers, runs }] of known) {
+    for (const [name, stored] of known) {
       const id = shardIdFromString(name)
       if (id === undefined) continue
-      upkeep.leave(id, leftovers)
-      if (!names.has(name)) yield* upkeep.forget(id, runs.splice(0))
+      upkeep.leave(id, stored.leftovers)
+      if (names.has(name)) continue
+      yield* upkeep.forget(id, stored.runs)
+      stored.runs = []
     }
 
     const one = yield* Effect.makeSemaphore(1)
@@ -161,9 +170,17 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         shards.set(name, shard)
         return shard
       })
+    const holders = [shards, known]
     const service: ShardEngineService = {
       ...inner,
       hasTier: true,
+      // The disk first: what is copied from there afterwards is not stale.
+      ...(inner.rewrite && {
+        rewrite: (rewrite) =>
+          Effect.tap(inner.rewrite?.(withoutJournal(rewrite)) ?? Effect.succeed({}), () =>
+            rewriteTier({ blocks, upkeep, one, holders }, rewrite)
+          )
+      }),
       tierFault: () => fault,
       open: (id, options) => (isOwn(id) ? inner.open(id, options) : open(id, options)),
       list: Effect.map(inner.list, (ids) => ids.filter(({ topic }) => topic !== journalTopic)),

@@ -31,6 +31,8 @@ export interface Store {
   readonly survives: boolean
   /** Random runs; fewer for an engine that takes long to start. */
   readonly runs?: number
+  /** What a batch grows by when it is stored. */
+  readonly overheadBytes?: number
 }
 
 const failure = <A, E>(effect: Effect.Effect<A, E>): Promise<E> => Effect.runPromise(Effect.flip(effect))
@@ -90,7 +92,7 @@ export const suite = (name: string, makeStore: () => Store) =>
     it("reads batches up to a size, at least one, and moves on", async () => {
       const shard = await (await run()).open("a")
       for (let index = 0; index < 10; index++) await append(shard, [{ key: "k", value: "x".repeat(100) }])
-      const size = batchOf([{ key: "k", value: "x".repeat(100) }]).length
+      const size = batchOf([{ key: "k", value: "x".repeat(100) }]).length + (makeStore().overheadBytes ?? 0)
       const read = (from: number, bytesMax: number) => Effect.runPromise(shard.read(from, { bytesMax }))
       expect(await read(0, 1)).toMatchObject({ nextOffset: 1 })
       expect(await read(4, size * 3)).toMatchObject({ nextOffset: 7 })

@@ -63,6 +63,10 @@ export class HdfsDouble {
     return [...this.files.keys()]
   }
 
+  get contents(): ReadonlyArray<Buffer> {
+    return Array.from(this.files.values(), ({ bytes }) => bytes)
+  }
+
   stop(): Promise<void> {
     this.server.closeAllConnections()
     return new Promise((resolve) => this.server.close(() => resolve()))

@@ -53,7 +53,7 @@ export class S3Double {
   /** Asked before each request, by its method and path. */
   fault: (method: string, url: string) => S3Fault | undefined = () => undefined
   readonly requests: Array<string> = []
-  private readonly store = Effect.runSync(MemoryObjectStore.make)
+  readonly store = Effect.runSync(MemoryObjectStore.make)
   private readonly parts = new Map<string, Map<number, Buffer>>()
   private readonly server: Server = createServer((request, response) => void this.answer(request, response))
 

@@ -43,6 +43,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
     reason: "the node's storage is opened with it, each node's on its own disk",
     keys: ["data.dir"]
   },
+  { reason: "the node's data are decrypted with it", keys: keyNames.filter((key) => /^encryption\.(keyFile|vault\.)/.test(key)) },
   {
     reason: "the storage tier and HDFS are opened with it",
     keys: [

@@ -12,6 +12,7 @@ const sections: ReadonlyArray<readonly [prefix: string, title: string]> = [
   ["cluster.", "Cluster"],
   ["data.", "Data"],
   ["storage.", "Storage"],
+  ["encryption.", "Encryption at rest"],
   ...Object.entries(protocolTitles).map(([name, title]) => [`${name}.`, title] as const),
   ["limits.", "Limits"],
   ["alarms.", "Alarms"],

@@ -6,6 +6,7 @@ import { alarmKeys } from "./AlarmKeys.js"
 import { amqpKeys } from "./AmqpKeys.js"
 import { authKeys } from "./AuthKeys.js"
 import { clusterKeys } from "./ClusterKeys.js"
+import { encryptionKeys } from "./EncryptionKeys.js"
 import { kafkaGroupKeys } from "./KafkaGroupKeys.js"
 import { kafkaKeys } from "./KafkaKeys.js"
 import { kafkaTransactionKeys } from "./KafkaTransactionKeys.js"
@@ -23,6 +24,7 @@ export const keys = {
   ...authKeys,
   ...s3Keys,
   ...tierKeys,
+  ...encryptionKeys,
   ...adminKeys,
   ...clusterKeys,
   ...mqttKeys,

@@ -11,6 +11,7 @@ import { ban } from "./commands/Ban.js"
 import { cluster } from "./commands/Cluster.js"
 import { config } from "./commands/Config.js"
 import { connector } from "./commands/Connector.js"
+import { encryption } from "./commands/Encryption.js"
 import { group } from "./commands/Group.js"
 import { delayed, retained } from "./commands/Message.js"
 import { pub } from "./commands/Pub.js"
@@ -56,6 +57,7 @@ export const commands = [
   backup,
   restore,
   storage,
+  encryption,
   config
 ] as const
 

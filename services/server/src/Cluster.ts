@@ -28,6 +28,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { times, timesAmongOthers } from "./ClusterTimes.js"
+import * as Encryption from "./Encryption.js"
 import * as Machine from "./Machine.js"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { version } from "@effectmq/schemas/Version"
@@ -39,7 +40,10 @@ export class ClusterNotConfigured extends Data.TaggedError("ClusterNotConfigured
 const storeFile = (settings: Settings): string => join(settings["data.dir"], "raft.sqlite")
 
 export const raftStore = (settings: Settings) =>
-  Machine.adapter((machine) => machine.raftStore({ filename: storeFile(settings) }))
+  Encryption.raftStore(
+    settings,
+    Machine.adapter((machine) => machine.raftStore({ filename: storeFile(settings) }))
+  )
 
 /** Where the others reach this node. */
 const addressOf = (settings: Settings): string => {

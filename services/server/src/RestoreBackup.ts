@@ -10,6 +10,7 @@ import { BackupContents, backupFormat, backupNames } from "@effectmq/schemas/adm
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import * as FileEngine from "@effectmq/storage/FileEngine"
+import { keysFolder } from "@effectmq/storage/Keyring"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { PlatformError } from "@effect/platform/Error"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -17,7 +18,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { processFolder } from "./ProcessPart.js"
-import { type RestoredMetadata, restoreInto } from "./RestoreMetadata.js"
+import { type RestoredMetadata, readMetadata, restoreInto } from "./RestoreMetadata.js"
 import { StartError, startErrorOf } from "./StartError.js"
 
 const chunkBytes = 1024 * 1024
@@ -110,6 +111,8 @@ export const restoreBackup = (
         failed(`${directory} is a backup of node ${contents.nodeId}: restore and start it with --set node.id=${contents.nodeId}`)
       )
     }
+    // A missing or wrong master key is noticed before anything is copied.
+    yield* readMetadata(resolved.settings, join(directory, backupNames.metadata))
     const dataDir = resolve(resolved.settings["data.dir"])
     yield* Effect.mapError(DirectoryLock.holdHere(dataDir), startErrorOf)
     const begun = join(dataDir, marker)
@@ -120,6 +123,8 @@ export const restoreBackup = (
     }
     yield* Effect.mapError(files.writeFileString(begun, `${resolve(directory)}\n`), told(begun))
     for (const name of present) yield* Effect.mapError(files.remove(join(dataDir, name), { recursive: true }), told(name))
+    // It would say that the restored data have the current key.
+    yield* Effect.ignore(files.remove(join(dataDir, keysFolder, "rewritten")))
     const { processes = 1 } = contents
     yield* restoreEngines(directory, dataDir)
     for (let index = 2; index <= processes; index++) {

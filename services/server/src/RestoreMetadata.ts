@@ -4,12 +4,14 @@
 import { resolve } from "node:path"
 import * as SnapshotRestore from "@effectmq/metadata/SnapshotRestore"
 import { hasSomeRoles, isObserver, membersOf } from "@effectmq/schemas/config/ClusterNodes"
-import type { Resolved } from "@effectmq/schemas/config/Settings"
+import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import { raftStore } from "./Cluster.js"
+import * as Encryption from "./Encryption.js"
 import { processStep } from "./ProcessPart.js"
 import { StartError, startErrorOf } from "./StartError.js"
 
@@ -18,6 +20,13 @@ export interface RestoredMetadata extends SnapshotRestore.Restored {
   /** Who takes part in what begins with it. */
   readonly memberIds: ReadonlyArray<number>
 }
+
+/** Decrypted, where it was encrypted. */
+export const readMetadata = (settings: Settings, file: string): Effect.Effect<Uint8Array, StartError, FileSystem.FileSystem> =>
+  Effect.flatMap(FileSystem.FileSystem, (files) => files.readFile(file)).pipe(
+    Effect.mapError((cause) => new StartError({ message: `${file} cannot be read: ${cause.message}`, cause })),
+    Effect.flatMap((bytes) => Effect.mapError(Encryption.readExport(settings, file, bytes), startErrorOf))
+  )
 
 /** The caller holds the data directory. */
 export const restoreInto = (
@@ -30,11 +39,8 @@ export const restoreInto = (
       const message = "a node that joins or observes a cluster gets the metadata from the others: nothing is to be restored"
       return yield* Effect.fail(new StartError({ message }))
     }
-    const files = yield* FileSystem.FileSystem
-    const bytes = yield* Effect.mapError(
-      files.readFile(file),
-      (cause) => new StartError({ message: `${file} cannot be read: ${cause.message}`, cause })
-    )
+    const bytes = yield* readMetadata(settings, file)
+    const store = Layer.provide(raftStore(settings), Layer.provide(Encryption.keyring(settings), Encryption.guard(settings)))
     const listed = membersOf(settings["cluster.nodes"])
     const members = listed.length === 0 ? [{ nodeId: settings["node.id"], address: "" }] : listed
     const isJournalService = (node?: Node) => hasSomeRoles(settings) && node?.roles.includes("journal") === true
@@ -43,7 +49,7 @@ export const restoreInto = (
     const restored = yield* Effect.mapError(
       isObserver(settings)
         ? SnapshotRestore.inspect([bytes])
-        : Effect.provide(SnapshotRestore.restore([bytes], members, returnsWithData), raftStore(settings)),
+        : Effect.provide(SnapshotRestore.restore([bytes], members, returnsWithData), store),
       startErrorOf
     )
     return { ...restored, dataDir: resolve(settings["data.dir"]), memberIds: members.map(({ nodeId }) => nodeId) }

@@ -37,6 +37,7 @@ import * as ClusterAlarms from "./ClusterAlarms.js"
 import * as ClusterSettings from "./ClusterSettings.js"
 import { allProtocols } from "./AllProtocols.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
+import * as Encryption from "./Encryption.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./MessagingSettings.js"
 import * as NodeState from "@effectmq/admin/NodeState"
@@ -132,11 +133,11 @@ const roles = (
     Layer.provideMerge(Layer.provideMerge(shared.following, Groups.layer(settings, shared))),
     Layer.provideMerge(replaced),
     Layer.provideMerge(Security.layer(live)),
-    Layer.provideMerge(shared.layer),
+    Layer.provideMerge(Layer.merge(shared.layer, Encryption.rotation(live))),
     // From here upward the settings are those of the cluster.
     Layer.provideMerge(ClusterSettings.layer),
     Layer.provideMerge(Cluster.layer(settings)),
-    Layer.provideMerge(Storage.layer(live, shared)),
+    Layer.provideMerge(Layer.provideMerge(Storage.layer(live, shared), Encryption.keyring(settings))),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),
     Layer.provideMerge(Layer.mergeAll(Alarms.layer(), tracing(live), PacketTraces.layer))
   )
@@ -160,7 +161,7 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
     Layer.provideMerge(common(serverSettings)),
     // Before the first port is bound: a second start on the same data is told so, and not that a port is taken.
-    Layer.provideMerge(DirectoryLock.layer(resolve(settings["data.dir"])))
+    Layer.provideMerge(Layer.provideMerge(Encryption.guard(settings), DirectoryLock.layer(resolve(settings["data.dir"]))))
   )
   type Whole = typeof whole
   // With the services of these very protocols.

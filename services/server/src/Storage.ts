@@ -12,19 +12,27 @@ import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Layer from "effect/Layer"
+import * as Encryption from "./Encryption.js"
 import * as HdfsStorage from "./HdfsStorage.js"
 import * as Machine from "./Machine.js"
 import * as S3Storage from "./S3Storage.js"
 import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import { withTier } from "./StorageTier.js"
 
-const others = (live: Live<Settings>, shared: SharedStores): ReadonlyArray<Layer.Layer<ShardEngine, StorageError>> =>
+type EngineLayer = Layer.Layer<ShardEngine, StorageError>
+
+const encrypted = (live: Live<Settings>, engine: EngineLayer | undefined) => engine && Encryption.engine(live.current, engine)
+
+const others = (live: Live<Settings>, shared: SharedStores): ReadonlyArray<EngineLayer> =>
   [
-    RocksEngine.layerOnDemand(
-      live.map((now) => ({ directory: join(now["data.dir"], "rocksdb"), syncIntervalMs: now["storage.wal.syncIntervalMs"] }))
+    encrypted(
+      live,
+      RocksEngine.layerOnDemand(
+        live.map((now) => ({ directory: join(now["data.dir"], "rocksdb"), syncIntervalMs: now["storage.wal.syncIntervalMs"] }))
+      )
     ),
-    shared.add(S3Storage.layer(live.current, shared)),
-    shared.add(HdfsStorage.layer(live.current, shared))
+    shared.add(encrypted(live, S3Storage.layer(live.current, shared))),
+    shared.add(encrypted(live, HdfsStorage.layer(live.current, shared)))
   ].filter((engine) => engine !== undefined)
 
 const file = (live: Live<Settings>): Layer.Layer<ShardEngine, StorageError> =>
@@ -39,5 +47,5 @@ const file = (live: Live<Settings>): Layer.Layer<ShardEngine, StorageError> =>
 export const layer = (live: Live<Settings>, shared: SharedStores) =>
   ShardEngines.layer({
     memory: live.map((now) => ({ bytesMax: now["storage.memory.bytesMax"] })),
-    others: [withTier(file(live), live.current), ...others(live, shared)]
+    others: [Encryption.engine(live.current, withTier(file(live), live.current)), ...others(live, shared)]
   })

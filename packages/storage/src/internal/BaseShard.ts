@@ -5,6 +5,7 @@
  */
 import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { batchOverheadBytes, isEncryptedBatch } from "../Envelope.js"
 import type { AppendCallback, ShardOptions } from "../Shard.js"
 import { OffsetOutOfRange, StorageError } from "../StorageError.js"
 import { guard } from "./guard.js"
@@ -70,7 +71,7 @@ export abstract class BaseShard {
 
   #batchRefusal(batch: Uint8Array, kind: BatchKind): StorageError | undefined {
     if (this.removed) return removedError()
-    if (batch.length > this.batchBytesMax) {
+    if (batch.length > this.batchBytesMax + (isEncryptedBatch(batch) ? batchOverheadBytes : 0)) {
       return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
     }
     const problem = validateBatch(batch, 0, batch.length, kind)

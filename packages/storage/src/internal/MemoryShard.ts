@@ -105,7 +105,7 @@ export class MemoryShard extends BaseShard implements Shard {
     const limit = await dueCompactionEnd(this, this.#tail.runs(this.committed), which, nowMs)
     if (limit === undefined) return
     const sources = Array.from({ length: this.#tail.indexOf(limit) }, (_, index) => this.#tail.at(index))
-    const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs, tombstoneRetentionMs })
+    const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs, tombstoneRetentionMs, cipher: this.options.cipher })
     for (const batch of sources) await pass.note(batch)
     const kept: Array<Uint8Array> = []
     for (const batch of sources) {

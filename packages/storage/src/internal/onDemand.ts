@@ -51,6 +51,7 @@ export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): La
         list: Effect.suspend(() => opened?.list ?? unavailable ?? Effect.succeed([])),
         remove: (id) => Effect.suspend(() => opened?.remove(id) ?? unavailable ?? Effect.void),
         clean: Effect.suspend(() => opened?.clean ?? Effect.void),
+        rewrite: (rewrite) => Effect.suspend(() => opened?.rewrite?.(rewrite) ?? unavailable ?? Effect.succeed({})),
         fenced: () => opened?.fenced(),
         backup: Effect.suspend(() => opened?.backup ?? unavailable ?? Effect.succeed(Stream.empty)),
         unsupported: (options) => (opened === undefined ? missing() : opened.unsupported?.(options))

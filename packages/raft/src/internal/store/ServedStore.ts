@@ -235,6 +235,16 @@ export const serve = (options: ServedStoreOptions, { database, content, wal, wit
           return Effect.dieMessage(`there is no chunk ${chunk} at ${index}`)
         return guarded("reading", filename, readChunk(database, start, head.snapshotId, chunk))
       }).pipe(oneAtATime),
+    vacuum: Effect.zipRight(
+      collectGarbage,
+      change(
+        "vacuuming",
+        Effect.forEach(["PRAGMA temp_store = MEMORY", "VACUUM"], (statement) => database.run(statement)).pipe(
+          Effect.zipRight(database.rows("PRAGMA wal_checkpoint(TRUNCATE)")),
+          Effect.zipRight(sync)
+        )
+      )
+    ),
     compact: (index) =>
       Effect.gen(function* () {
         const forgotten = Math.min(index, snapshot?.index ?? 0)

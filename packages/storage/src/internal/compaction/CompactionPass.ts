@@ -19,6 +19,7 @@ import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatchAsync } from "../../DecompressBatch.js"
+import type { BatchCipher } from "../../Shard.js"
 import { RetainedRecords, withoutRecords } from "./RetainedRecords.js"
 
 export interface PassOptions {
@@ -27,6 +28,7 @@ export interface PassOptions {
   readonly nowMs: number
   readonly tombstoneRetentionMs: number
   readonly keysMax?: number
+  readonly cipher?: BatchCipher | undefined
 }
 
 interface Transaction {
@@ -94,8 +96,10 @@ export class CompactionPass {
     return oldestOpen?.firstOffset ?? this.notedEnd
   }
 
-  async note(batch: Uint8Array): Promise<void> {
-    if (batchEndOffset(batch) <= this.notedEnd || this.isFull) return
+  async note(stored: Uint8Array): Promise<void> {
+    if (batchEndOffset(stored) <= this.notedEnd || this.isFull) return
+    const { cipher } = this.options
+    const batch = cipher === undefined ? stored : await cipher.decrypt(stored)
     if (!this.hasKeysMax) this.notedEnd = batchEndOffset(batch)
     const { baseOffset, control, producerId, transactional } = readBatchHeader(batch)
     if (control) {
@@ -120,8 +124,19 @@ export class CompactionPass {
   }
 
   /** What stays of a batch: itself where nothing changes, undefined where nothing stays. */
-  async filter(batch: Uint8Array): Promise<Uint8Array | undefined> {
-    if (batchEndOffset(batch) > this.endOffset) return batch
+  filter(stored: Uint8Array): Promise<Uint8Array | undefined> {
+    if (batchEndOffset(stored) > this.endOffset) return Promise.resolve(stored)
+    const { cipher } = this.options
+    return cipher === undefined ? this.filterPlain(stored) : this.filterEncrypted(stored, cipher)
+  }
+
+  private async filterEncrypted(stored: Uint8Array, cipher: BatchCipher): Promise<Uint8Array | undefined> {
+    const batch = await cipher.decrypt(stored)
+    const kept = await this.filterPlain(batch)
+    return kept === batch ? stored : kept && cipher.encrypt(kept)
+  }
+
+  private async filterPlain(batch: Uint8Array): Promise<Uint8Array | undefined> {
     const header = readBatchHeader(batch)
     const { control, producerId, transactional } = header
     if (control) return this.awaitingMarker.delete(producerId) ? batch : this.filterRecords(batch, header)

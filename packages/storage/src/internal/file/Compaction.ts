@@ -39,7 +39,7 @@ export class Compaction {
     const limit = await dueCompactionEnd(shard, sealed, which, nowMs)
     if (limit === undefined) return
     const { tombstoneRetentionMs = this.options.tombstoneRetentionMs } = shard.options
-    const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs })
+    const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
     try {
       for (const segment of sealed) {
         if (!segment.clean && segment.endOffset <= limit && !pass.isFull) await this.#each(segment, (batch) => pass.note(batch))
@@ -56,8 +56,36 @@ export class Compaction {
     }
   }
 
+  /** Whether a batch of the segment passes the test. */
+  async hasAny(segment: Segment, test: (batch: Uint8Array) => boolean): Promise<boolean> {
+    try {
+      await this.#each(segment, (batch) => (test(batch) ? Promise.reject(found) : undefined))
+    } catch (error) {
+      if (error === found) return true
+      if (error !== stopped) throw error
+    }
+    return false
+  }
+
+  /** Replaces a sealed segment, batch for batch. */
+  async convert(shard: FileShard, source: Segment, filter: (batch: Uint8Array) => Promise<Uint8Array>): Promise<void> {
+    try {
+      const outputs = await this.#rewrite(shard, [source], { endOffset: source.clean ? source.endOffset : 0, filter })
+      const index = shard.segments.indexOf(source)
+      if (index < 0 || !this.goOn()) return shard.host.discard(outputs)
+      shard.segments.splice(index, 1, ...outputs)
+      shard.host.discard([source])
+    } catch (error) {
+      if (error !== stopped) throw error
+    }
+  }
+
   /** Writes what stays to new segments. What lies beyond the end of the pass goes to segments of its own, which stay dirty. */
-  async #rewrite(shard: FileShard, sources: ReadonlyArray<Segment>, pass: CompactionPass): Promise<Array<Segment>> {
+  async #rewrite(
+    shard: FileShard,
+    sources: ReadonlyArray<Segment>,
+    pass: Pick<CompactionPass, "endOffset" | "filter">
+  ): Promise<Array<Segment>> {
     const { segmentBytes = this.options.segmentBytes } = shard.options
     // Never a name that an earlier pass used: its files may still be waiting to be removed.
     this.#generation = Math.max(this.#generation, ...sources.map((segment) => segment.generation)) + 1
@@ -112,7 +140,7 @@ export class Compaction {
   }
 
   /** Visits the batches of a segment. Throws `stopped` where the engine stops, or the segment is trimmed or removed meanwhile. */
-  async #each(segment: Segment, visit: (batch: Buffer) => Promise<void>): Promise<void> {
+  async #each(segment: Segment, visit: (batch: Buffer) => Promise<void> | undefined): Promise<void> {
     const failed = (error: unknown) => Promise.reject(segment.dropped ? stopped : error)
     for (const { end, start } of (await this.tables.get(segment).catch(failed)).chunks) {
       const batches: Array<Buffer> = []
@@ -125,4 +153,5 @@ export class Compaction {
   }
 }
 
+const found = new Error("the batch was found")
 const stopped = new Error("compaction was stopped")

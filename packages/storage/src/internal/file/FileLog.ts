@@ -63,7 +63,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly handles: FileHandles
   readonly #writer: SegmentWriter
   readonly #compactionWriter: SegmentWriter
-  readonly #compaction: Compaction
+  readonly compaction: Compaction
   readonly segmentsDirectory: string
   /** Segments whose files stay for a copy that is being made. */
   #held: Array<Segment> | undefined
@@ -98,7 +98,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     this.wal = new WriteAheadLog<LogEntry>(disk, files, { ...options, filesMax: options.walFilesMax }, this)
     this.writeBehind = new WriteBehind(this.#writer, { ...options, now: hooks.now }, this.#goOn, () => this.wal.isWaiting)
     const compactionOptions = { ...options, segmentBytes: options.compactSegmentBytes, now: hooks.now }
-    this.#compaction = new Compaction(this.#compactionWriter, this.tables, compactionOptions, this.#goOn)
+    this.compaction = new Compaction(this.#compactionWriter, this.tables, compactionOptions, this.#goOn)
     this.batchBytesMax = options.batchBytesMax
   }
 
@@ -405,7 +405,11 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** Retention and compaction of all shards; `all` also of what would not be worth it yet. Rejects with the first damage found. */
   clean(which: "due" | "all"): Promise<void> {
-    const result = this.#cleaning.then(() => this.#clean(which))
+    return this.inCleaningTurn(() => this.#clean(which))
+  }
+
+  inCleaningTurn<A>(run: () => Promise<A>): Promise<A> {
+    const result = this.#cleaning.then(run)
     this.#cleaning = result.catch(() => undefined)
     return result
   }
@@ -438,6 +442,11 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (this.hooks.now() - growing.openedAtMs > segmentMs) await this.#seal(growing)
   }
 
+  async sealDurably(growing: Segment): Promise<void> {
+    if (!(await this.#durably(() => this.#seal(growing))))
+      throw new StorageError({ reason: "io", message: "a segment cannot be ended" })
+  }
+
   #seal(growing: Segment): Promise<void> {
     return this.#exclusively(async () => {
       // Else its large batches would stay in its file as waste.
@@ -467,7 +476,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       const growing = shard.segments.at(-1)
       if (growing !== undefined) await this.#seal(growing)
     }
-    await this.#compaction.run(shard, which)
+    await this.compaction.run(shard, which)
   }
 
   /** Writes what is gathered, waits for what runs, and closes all files. */

@@ -54,7 +54,7 @@ export const resolveFileLogOptions = (
   if (all.walFileBytes < 4096 || all.walFileBytes >= 2 ** 31) throw new Error("walFileBytes is 4 KiB to 2 GiB")
   if (all.walFilesMax < 2) throw new Error("walFilesMax is at least 2")
   if (all.largeBatchBytes < 128) throw new Error("largeBatchBytes is at least 128")
-  // A group, and a batch with its frame, fit into one file behind its header.
+  // A group, and an encrypted batch with its frame, fit into one file behind its header.
   const room = all.walFileBytes - 256
   return { ...all, groupBytesMax: Math.min(all.groupBytesMax, room), batchBytesMax: Math.min(all.batchBytesMax, room) }
 }

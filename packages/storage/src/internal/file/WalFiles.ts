@@ -51,6 +51,7 @@ export class WalFiles {
   last = { sequence: 0, end: 0 }
   #preparing: Promise<void> | undefined
   #nextNumber = 1
+  readonly #retired = new Set<DiskFile>()
 
   constructor(
     readonly disk: DiskService,
@@ -140,9 +141,22 @@ export class WalFiles {
     if (this.isHeld) return
     while (this.older.length > 0 && this.older[0].sequence < sequence) {
       const { file, sizeBytes } = this.older.shift() as { file: DiskFile; sizeBytes: number }
-      if (sizeBytes === this.options.fileBytes) this.spares.push({ file, sizeBytes })
+      if (!this.#retired.delete(file) && sizeBytes === this.options.fileBytes) this.spares.push({ file, sizeBytes })
       else this.#remove(file)
     }
+  }
+
+  /** No file that exists now is used again: the log goes on in a new one, and these are removed when they are released. */
+  retireAll(): void {
+    for (const { file } of this.spares.splice(0)) this.#remove(file)
+    for (const { file } of this.older) this.#retired.add(file)
+    if (this.current === undefined) return
+    this.#retired.add(this.current.file)
+    this.current.sealed = true
+  }
+
+  get hasRetired(): boolean {
+    return this.#retired.size > 0
   }
 
   #remove(file: DiskFile): void {

@@ -105,3 +105,21 @@ export class BlockReader {
     return tail
   }
 }
+
+/** For whoever reads a run once. */
+export async function* batchesOfRun(reader: BlockReader, id: ShardId, run: Run): AsyncGenerator<Uint8Array> {
+  for (const block of await reader.blocksOf(id, run)) {
+    const tail = await reader.read(id, run.object, block, "passing")
+    for (let at = 0; at < tail.count; at++) yield tail.at(at)
+  }
+}
+
+export const hasBatch = async (
+  reader: BlockReader,
+  id: ShardId,
+  run: Run,
+  test: (id: ShardId, batch: Uint8Array) => boolean
+): Promise<boolean> => {
+  for await (const batch of batchesOfRun(reader, id, run)) if (test(id, batch)) return true
+  return false
+}

@@ -79,6 +79,13 @@ export class DiskCache {
     }
   }
 
+  clear(): void {
+    for (const name of this.files.names()) {
+      this.files.delete(name)
+      this.remove(name)
+    }
+  }
+
   delete(block: string): void {
     const name = nameOf(block)
     this.files.delete(name)

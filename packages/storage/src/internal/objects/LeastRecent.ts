@@ -26,6 +26,10 @@ export class LeastRecent<A> {
     return found.value
   }
 
+  names(): ReadonlyArray<string> {
+    return [...this.held.keys()]
+  }
+
   has(name: string): boolean {
     return this.held.has(name)
   }

@@ -27,6 +27,8 @@ export interface Manifest {
   readonly endOffset: number
   /** What lies before was left by a compaction. */
   readonly cleanEnd: number
+  /** Absent: no batch is encrypted. Else each has a key of this generation or a newer one; 0 if some may be plain. */
+  readonly keyGeneration?: number | undefined
   readonly runs: ReadonlyArray<Run>
 }
 
@@ -41,6 +43,12 @@ export const firstManifest = (owner: Owner): Manifest => ({
   runs: [],
   ...owner
 })
+
+/** For a new owner, who encrypts with a key of this generation. */
+export const withKeyGeneration = (manifest: Manifest, generation: number | undefined): Manifest =>
+  generation === undefined
+    ? manifest
+    : { ...manifest, keyGeneration: Math.min(generation, manifest.endOffset === 0 ? generation : (manifest.keyGeneration ?? 0)) }
 
 interface ManifestJson extends Omit<Manifest, "runs"> {
   readonly runs: ReadonlyArray<RunRow>

@@ -23,6 +23,7 @@ import {
   type Owner,
   readManifest,
   type StoredManifest,
+  withKeyGeneration,
   writeManifest
 } from "./Manifest.js"
 import type { ObjectLogOptions } from "./ObjectLogOptions.js"
@@ -249,13 +250,18 @@ export class ObjectLog implements ShardHost, GroupHost {
   private async claim(id: ShardId, options: ShardOptions): Promise<ObjectShard> {
     for (;;) {
       const found = await readManifest(this.calls, id)
+      if (found?.manifest.keyGeneration !== undefined && options.cipher === undefined) {
+        const message = `${shardIdToString(id)} is encrypted, and this node has no master key: see encryption.keyFile`
+        throw new StorageError({ reason: "unsupported", message })
+      }
       const { sharing } = this.hooks
       // Between reading and replacing: a node that is given the shard after this answer makes the put fail, or comes after it.
       if (sharing !== undefined && found !== undefined && found.manifest.nodeId !== sharing.nodeId)
         await this.calls.run(sharing.mayTake(id))
       const { log } = this.writer
       const owner = { log, claim: ++this.lastClaim, nodeId: sharing?.nodeId }
-      const manifest = found === undefined ? firstManifest(owner) : await this.inherit(found.manifest, owner)
+      const claimed = found === undefined ? firstManifest(owner) : await this.inherit(found.manifest, owner)
+      const manifest = withKeyGeneration(claimed, options.cipher?.generation)
       let version: ObjectVersion
       try {
         version = await writeManifest(this.calls, id, manifest, found === undefined ? "absent" : { version: found.version })

@@ -8,6 +8,7 @@
  * | `log/<log>/<number>`                  | what gathered of all shards of an owner; or the seal that ended the log      |
  * | `log/<log>/checkpoint`                | where to begin reading the log                                              |
  * | `topics/<tenant>/<topic>`             | the definition of a topic, for a cluster that knows nothing of it yet        |
+ * | `keys/<id>`                           | a node's key for encryption at rest, wrapped by the master key               |
  *
  * A run names its object briefly: `<log>/<number>` or `<log>.<number>`.
  */
@@ -16,6 +17,7 @@ import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/sche
 export const manifestFolder = "manifests/"
 export const segmentFolder = "segments/"
 export const logFolder = "log/"
+export const keyFolder = "keys/"
 export const definitionFolder = "topics/"
 
 /** Keys cannot have the `~` before a shard group's number. */

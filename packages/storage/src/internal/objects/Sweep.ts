@@ -10,6 +10,7 @@
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { ObjectInfo } from "../../ObjectStore.js"
+import { readLogHead } from "./LogObject.js"
 import { takeOver } from "./LogRecovery.js"
 import { readManifest } from "./Manifest.js"
 import type { ObjectLog } from "./ObjectLog.js"
@@ -91,17 +92,29 @@ const unneeded = async (log: ObjectLog, keys: ReadonlyArray<string>): Promise<Re
   return keys.filter((key) => !named.has(key) && !logs.has(logOfKey(key)))
 }
 
-const sweepLogs = async (log: ObjectLog): Promise<number> => {
+const hasBatches = async ({ calls }: ObjectLog, key: string): Promise<boolean> => {
+  const number = Number(key.slice(key.lastIndexOf("/") + 1))
+  const head = Number.isInteger(number) ? await readLogHead(calls, logOfKey(key), number) : undefined
+  return head !== undefined && "parts" in head && head.parts.some(({ run }) => run !== undefined)
+}
+
+/** `thorough` reads the small objects, so that none with batches stays. */
+type Depth = "quick" | "thorough"
+
+const sweepLogs = async (log: ObjectLog, depth: Depth): Promise<number> => {
   const sealsBeforeMs = log.nowMs() - sealsKeptMs
   const keys: Array<string> = []
+  const small: Array<string> = []
   const recentLogs = new Set<string>()
   await pages(log, logFolder, (objects) => {
     for (const { key, modifiedMs, sizeBytes } of objects) {
       if (logOfKey(key) === log.logName) continue
       if (modifiedMs >= sealsBeforeMs) recentLogs.add(logOfKey(key))
       if (sizeBytes > sealBytesMax || modifiedMs < sealsBeforeMs) keys.push(key)
+      else if (depth === "thorough") small.push(key)
     }
   })
+  for (const key of small) if (await hasBatches(log, key)) keys.push(key)
   const found = await unneeded(log, keys)
   for (const name of new Set(found.map(logOfKey))) if (recentLogs.has(name)) await takeOver(log.calls, name, log.logName)
   // Its node may have opened a shard just before the seal.
@@ -109,4 +122,5 @@ const sweepLogs = async (log: ObjectLog): Promise<number> => {
 }
 
 /** Returns how many objects went. */
-export const sweep = async (log: ObjectLog): Promise<number> => (await sweepSegments(log)) + (await sweepLogs(log))
+export const sweep = async (log: ObjectLog, depth: Depth = "quick"): Promise<number> =>
+  (await sweepSegments(log)) + (await sweepLogs(log, depth))

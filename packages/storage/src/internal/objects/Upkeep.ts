@@ -7,15 +7,17 @@
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
+import type { Rewrite } from "../../Rewrite.js"
 import { retains } from "../../Shard.js"
 import { StorageError } from "../../StorageError.js"
 import { CompactionPass } from "../compaction/CompactionPass.js"
 import { dueCompactionEnd, rollMsOf } from "../compaction/CompactionPolicy.js"
 import { retentionCut } from "../Retention.js"
+import { hasBatch } from "./BlockReader.js"
 import type { ObjectLog } from "./ObjectLog.js"
 import { isOfLog, objectKey } from "./ObjectNames.js"
 import type { ObjectShard } from "./ObjectShard.js"
-import { mergeRange, type Run, runBytes } from "./Run.js"
+import { mergeRange, type Run, runBytes, runIndexOf } from "./Run.js"
 import { type Block, bytesOf, SegmentBuilder } from "./Segment.js"
 import { hasReason } from "./StoreCalls.js"
 import { sweep } from "./Sweep.js"
@@ -70,6 +72,53 @@ export class Upkeep {
 
   /** Removes what crashes have left. */
   readonly sweep = (): Promise<number> => this.inTurn(() => sweep(this.log))
+
+  /** Of the shards that this node owns. Answers whether objects were replaced. */
+  async convert(rewrite: Rewrite): Promise<boolean> {
+    const { log } = this
+    const isOwn = (shard: ObjectShard) => shard.fault === undefined && !shard.removed && !shard.isReleased
+    const due = [...log.shardsByName.values()]
+      .filter((shard) => isOwn(shard) && (shard.manifest.keyGeneration ?? 0) < rewrite.generation)
+      .map((shard) => ({ shard, end: shard.endOffset() }))
+    if (due.length === 0 && rewrite.isRepeated) return false
+    rewrite.plan(due.reduce((bytes, { shard }) => bytes + shard.sizeBytes(), 0))
+    let damage: unknown
+    for (const { end, shard } of due) {
+      try {
+        while (isOwn(shard) && shard.committedOffset() < end) await log.calls.sleep(50)
+        for (let offset = 0; offset < end && isOwn(shard); )
+          offset = await this.inTurn(() => this.convertNext(shard, offset, rewrite))
+        if (isOwn(shard)) await log.store(shard, () => shard.nextManifest(shard.runs, { keyGeneration: rewrite.generation }))
+      } catch (error) {
+        if (!isDamage(error)) throw error
+        damage ??= error
+      }
+    }
+    await this.inTurn(async () => {
+      await log.checkpoint()
+      await log.collectGarbage()
+      await sweep(log, "thorough")
+    })
+    if (damage !== undefined) throw damage
+    return true
+  }
+
+  /** A segment, or as much of the log as fills one. Answers where to go on. */
+  private async convertNext(shard: ObjectShard, offset: number, rewrite: Rewrite): Promise<number> {
+    const rest = shard.runs.slice(runIndexOf(shard.runs, offset))
+    if (rest.length === 0) return Number.POSITIVE_INFINITY
+    const isLoose = isOfLog(rest[0].object)
+    const sources = rest.slice(0, isLoose ? mergeRange(rest, { segmentBytes: this.segmentBytesOf(shard), spanMs: 0 })?.to : 1)
+    const filter = (batch: Uint8Array) => rewrite.convert(shard.id, batch)
+    const isStale = isLoose || (await hasBatch(this.log.blocks, shard.id, sources[0], rewrite.isStale))
+    if (isStale && !(await this.rewrite(shard, sources, { endOffset: shard.cleanEnd, filter }))) {
+      // Its log was ended meanwhile.
+      await this.log.calls.sleep(50)
+      return offset
+    }
+    await rewrite.advance(sources.reduce((bytes, run) => bytes + runBytes(run), 0))
+    return sources[sources.length - 1].endOffset
+  }
 
   private async retain(): Promise<void> {
     const nowMs = this.now()
@@ -130,7 +179,7 @@ export class Upkeep {
     if (limit === undefined) return
     shard.compactedAtMs = nowMs
     const { tombstoneRetentionMs = this.log.options().tombstoneRetentionMs } = shard.options
-    const pass = new CompactionPass({ cleanEnd, nowMs, tombstoneRetentionMs })
+    const pass = new CompactionPass({ cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
     const runs = shard.runs.filter(({ endOffset }) => endOffset <= limit)
     for (const run of runs)
       if (run.endOffset > cleanEnd && !pass.isFull) await this.each(shard, [run], (batch) => pass.note(batch))
@@ -139,7 +188,11 @@ export class Upkeep {
   }
 
   /** Puts the batches, or what `pass` leaves of them, into new segments; false where the shard became another's meanwhile. */
-  private async rewrite(shard: ObjectShard, sources: ReadonlyArray<Run>, pass?: CompactionPass): Promise<boolean> {
+  private async rewrite(
+    shard: ObjectShard,
+    sources: ReadonlyArray<Run>,
+    pass?: Pick<CompactionPass, "endOffset" | "filter">
+  ): Promise<boolean> {
     const cleanEnd = pass?.endOffset ?? shard.cleanEnd
     const { log } = shard.manifest
     const segmentBytes = this.segmentBytesOf(shard)

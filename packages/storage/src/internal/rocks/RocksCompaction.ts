@@ -22,7 +22,7 @@ export const compact = async (
   const nowMs = log.now()
   const limit = await dueCompactionEnd(shard, shard.runs, which, nowMs)
   if (limit === undefined) return
-  const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs })
+  const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
   for (let from = Math.max(shard.start, shard.cleanEnd); from < limit && !pass.isFull && !shard.removed; ) {
     const { batches, nextOffset } = await log.readStored(shard, from, limit, chunk)
     for (const batch of batches) await pass.note(batch)

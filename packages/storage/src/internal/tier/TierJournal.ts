@@ -21,7 +21,7 @@ export type TierState = "coming" | "there" | "going"
 
 export interface KnownShard {
   startOffset: number
-  readonly runs: Array<Run>
+  runs: ReadonlyArray<Run>
   /** Objects that are to be removed. */
   readonly leftovers: Array<string>
 }
@@ -73,7 +73,7 @@ export class TierJournal {
       })
     )
     return Effect.map(replayed, () => {
-      const shards = new Map<string, KnownShard>()
+      const shards = new Map<string, KnownShard & { runs: Array<Run> }>()
       for (const [key, text] of rows) {
         const at = key.lastIndexOf("@")
         const name = key.slice(0, at)

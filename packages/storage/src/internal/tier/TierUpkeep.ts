@@ -105,10 +105,11 @@ export class TierUpkeep {
     })
   }
 
-  private storeSegment(shard: TieredShard, builder: SegmentBuilder, from: number): Effect.Effect<void, Failure> {
-    const name = shardIdToString(shard.id)
+  /** Stores an object that the journal knows as coming. */
+  private upload(id: ShardId, builder: SegmentBuilder): Effect.Effect<Run, Failure> {
+    const name = shardIdToString(id)
     const { pieces, run } = builder.finish(`${Math.floor(this.now()).toString(36)}-${(this.made++).toString(36)}`)
-    const key = objectKey(shard.id, run.object)
+    const key = objectKey(id, run.object)
     const sizeBytes = run.end + run.indexBytes
     return Effect.gen(this, function* () {
       yield* this.journal.write([put(name, "coming", run)])
@@ -116,9 +117,39 @@ export class TierUpkeep {
       const stored = yield* Effect.either(this.store.putLarge(key, source))
       if (stored._tag === "Left") {
         // It may be there in spite of that.
-        this.leave(shard.id, [run.object])
+        this.leave(id, [run.object])
         return yield* Effect.fail(stored.left)
       }
+      return run
+    })
+  }
+
+  /** Puts new batches in the place of a run. `swap` does so in memory, and says false if the first run is gone. */
+  replace(id: ShardId, old: Run, builder: SegmentBuilder, swap: (from: Run, to: Run) => boolean): Effect.Effect<void, Failure> {
+    const name = shardIdToString(id)
+    return Effect.gen(this, function* () {
+      const run = yield* this.upload(id, builder)
+      // A trim must not come between the two.
+      const isSwapped = yield* Effect.suspend(() =>
+        swap(old, run)
+          ? this.journal.write([put(name, "there", run), put(name, "going", old)]).pipe(
+              Effect.tapError(() => Effect.sync(() => swap(run, old))),
+              Effect.as(true)
+            )
+          : Effect.succeed(false)
+      ).pipe(Effect.withMaxOpsBeforeYield(Number.MAX_SAFE_INTEGER), Effect.uninterruptible)
+      this.leave(id, [(isSwapped ? old : run).object])
+    })
+  }
+
+  get hasLeftovers(): boolean {
+    return this.left.size > 0
+  }
+
+  private storeSegment(shard: TieredShard, builder: SegmentBuilder, from: number): Effect.Effect<void, Failure> {
+    const name = shardIdToString(shard.id)
+    return Effect.gen(this, function* () {
+      const run = yield* this.upload(shard.id, builder)
       // A trim has cut the first batch.
       if (run.firstOffset < from) shard.trimmedTo = Math.max(shard.trimmedTo, from)
       yield* this.journal.write([put(name, "there", run), start(name, shard.trimmedTo)])

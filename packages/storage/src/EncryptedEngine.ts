@@ -1,0 +1,84 @@
+/**
+ * Encryption at rest for any engine: it gets batches as `Envelope` describes them, so its log, segments, indexes, objects, caches, tier and
+ * backups hold no key, value or header of a record. See docs/adr/0014-encryption-at-rest.md.
+ */
+import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { generationOf, isEncryptedBatch } from "./Envelope.js"
+import { EncryptedShard } from "./internal/encryption/EncryptedShard.js"
+import { KeyIndexes } from "./internal/encryption/KeySearch.js"
+import { ShardCipher } from "./internal/encryption/ShardCipher.js"
+import { Keyring, type KeyringService, type RewriteProgress } from "./Keyring.js"
+import type { Rewrite } from "./Rewrite.js"
+import type { Shard, ShardOptions } from "./Shard.js"
+import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
+import type { StorageError } from "./StorageError.js"
+
+/** Keeps getters: `durability` may follow a setting. */
+const withCipher = (options: ShardOptions, cipher: ShardCipher): ShardOptions =>
+  Object.create(Object.getPrototypeOf(options), {
+    ...Object.getOwnPropertyDescriptors(options),
+    cipher: { value: cipher, enumerable: true }
+  })
+
+/** Work between two pauses of a rewrite. */
+const sliceMs = 4
+
+const rewriteOf = (keyring: KeyringService, progress: RewriteProgress): Rewrite => {
+  const isStale: Rewrite["isStale"] = (_, batch) =>
+    batch.length > batchHeaderSizeBytes &&
+    (!isEncryptedBatch(batch) || generationOf(batch, batchHeaderSizeBytes) < progress.generation)
+  let workedMs = 0
+  return {
+    ...progress,
+    isStale,
+    convert: async (id, batch) => {
+      if (!isStale(id, batch)) return batch
+      if (workedMs >= sliceMs) {
+        await new Promise((resolve) => setTimeout(resolve, 2 * sliceMs))
+        await progress.advance(0)
+        workedMs = 0
+      }
+      const startMs = performance.now()
+      const cipher = new ShardCipher(keyring, id)
+      const converted = cipher.encrypt(cipher.decryptNow(batch) ?? (await cipher.decrypt(batch)))
+      workedMs += performance.now() - startMs
+      return converted
+    }
+  }
+}
+
+export const make = (engine: ShardEngineService) =>
+  Effect.gen(function* () {
+    const keyring = yield* Keyring
+    const published = engine.keys === undefined ? Effect.void : yield* keyring.share(engine.keys)
+    const indexes = new KeyIndexes()
+    const wrappers = new WeakMap<Shard, Shard>()
+    yield* keyring.register({
+      name: engine.name,
+      isShared: engine.keys !== undefined,
+      rewrite: (progress) =>
+        engine.rewrite?.(rewriteOf(keyring, progress)) ??
+        Effect.fail({ message: `engine ${engine.name} cannot rewrite what it has stored: only new records get the new key` })
+    })
+    const open: ShardEngineService["open"] = (id, options) =>
+      Effect.gen(function* () {
+        yield* published
+        const cipher = new ShardCipher(keyring, id)
+        const stored = yield* engine.open(id, withCipher(options, cipher))
+        const shard = wrappers.get(stored) ?? new EncryptedShard(stored, cipher, indexes)
+        wrappers.set(stored, shard)
+        return shard
+      })
+    const service: ShardEngineService = { ...engine, open }
+    return service
+  })
+
+/** The engine of another Layer, encrypted. A tier goes inside. */
+export const layer = <E, R>(engine: Layer.Layer<ShardEngine, E, R>): Layer.Layer<ShardEngine, E | StorageError, R | Keyring> =>
+  Layer.scoped(
+    ShardEngine,
+    Effect.flatMap(Layer.build(Layer.fresh(engine)), (context) => make(Context.get(context, ShardEngine)))
+  )

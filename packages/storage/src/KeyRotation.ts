@@ -1,0 +1,133 @@
+/**
+ * Brings all stores of a `Keyring` to the wanted generation of keys in the background, and says how far it is. Data that were stored before
+ * encryption was turned on count as generation 0. What fails is tried again.
+ */
+import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Queue from "effect/Queue"
+import { type EncryptedStore, Keyring } from "./Keyring.js"
+import { StorageError } from "./StorageError.js"
+
+export interface KeyRotationOptions {
+  readonly generation: number
+  /** After a failure, and between looks at shared stores; 5 s. */
+  readonly intervalMs?: number | undefined
+}
+
+export interface StoreProgress {
+  readonly name: string
+  /** All that it holds has a key of this generation or a newer one; 0: there may be plain data. */
+  readonly generation: number
+  /** Of the pass that runs, or ran last. */
+  readonly doneBytes: number
+  readonly totalBytes: number
+  readonly isRunning: boolean
+  readonly problem?: string | undefined
+  readonly note?: string | undefined
+}
+
+export interface RotationStatus {
+  readonly wantedGeneration: number
+  /** Of the key that encrypts. */
+  readonly generation: number
+  readonly keyId: string
+  /** The kind of the master key, and which one it is. */
+  readonly masterKey: string
+  /** Why there is no key of the wanted generation. */
+  readonly problem?: string | undefined
+  readonly stores: ReadonlyArray<StoreProgress>
+}
+
+export class KeyRotation extends Context.Tag("@effectmq/storage/KeyRotation")<KeyRotation, { status(): RotationStatus }>() {}
+
+type Mutable<A> = { -readonly [K in keyof A]: A[K] }
+type Pass = Mutable<Omit<StoreProgress, "name" | "generation">>
+
+const idle: Pass = { doneBytes: 0, totalBytes: 0, isRunning: false }
+
+export const make = (given: Options<KeyRotationOptions>) =>
+  Effect.gen(function* () {
+    const live = liveOf(given)
+    const keyring = yield* Keyring
+    const passByName = new Map<string, Pass>()
+    const changes = yield* Queue.sliding<void>(1)
+    let problem: string | undefined
+    let isStopped = false
+
+    const warn = (before: string | undefined, now: string) =>
+      before === now ? Effect.void : Effect.annotateLogs(Effect.logWarning("encryption: a step is tried again"), { problem: now })
+
+    const rewrite = (store: EncryptedStore, generation: number) =>
+      Effect.gen(function* () {
+        const isRepeated = keyring.rewritten(store.name) >= generation
+        if (isRepeated && store.isShared !== true) return
+        const before = passByName.get(store.name)
+        const pass: Pass = { ...idle, isRunning: !isRepeated, problem: before?.problem }
+        if (!isRepeated) passByName.set(store.name, pass)
+        const plan = (bytes: number) => {
+          pass.totalBytes += bytes
+          pass.isRunning = true
+          passByName.set(store.name, pass)
+        }
+        const advance = async (bytes: number) => {
+          if (isStopped) throw new StorageError({ reason: "closed", message: "the node stops" })
+          pass.doneBytes = Math.min(pass.totalBytes, pass.doneBytes + bytes)
+        }
+        const result = yield* store.rewrite({ generation, isRepeated, plan, advance }).pipe(
+          Effect.tap(() => (isRepeated ? Effect.void : keyring.noteRewritten(store.name, generation))),
+          Effect.catchAllDefect((defect) => Effect.fail({ message: String(defect) })),
+          Effect.either
+        )
+        pass.isRunning = false
+        if (result._tag === "Left") {
+          passByName.set(store.name, { ...pass, problem: result.left.message })
+          return yield* warn(before?.problem, result.left.message)
+        }
+        const done = { ...pass, doneBytes: pass.totalBytes, problem: undefined, note: result.right.note }
+        passByName.set(store.name, isRepeated && pass.totalBytes === 0 ? { ...(before ?? idle), problem: undefined } : done)
+        if (isRepeated) return
+        yield* Effect.annotateLogs(Effect.logInfo("encryption: all of a store has the current key"), {
+          store: store.name,
+          generation,
+          ...result.right
+        })
+      })
+
+    const round = Effect.gen(function* () {
+      const rotated = yield* Effect.either(keyring.rotate(live.current.generation))
+      if (rotated._tag === "Left") yield* warn(problem, rotated.left.message)
+      problem = rotated._tag === "Left" ? rotated.left.message : undefined
+      for (const store of keyring.stores()) yield* rewrite(store, keyring.current().generation)
+      yield* Effect.timeoutOption(Queue.take(changes), live.current.intervalMs ?? 5000)
+    })
+
+    yield* Effect.forkScoped(Effect.forever(round))
+    const stop = live.onChange(() => void changes.unsafeOffer(undefined))
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        stop()
+        isStopped = true
+      })
+    )
+    return KeyRotation.of({
+      status: () => {
+        const { generation, id, wrapped } = keyring.current()
+        return {
+          wantedGeneration: Math.max(generation, live.current.generation),
+          generation,
+          keyId: id,
+          masterKey: /^(file|vault):\w+/.exec(wrapped)?.[0] ?? "other",
+          problem,
+          stores: keyring
+            .stores()
+            .map(({ name }) => ({ name, generation: keyring.rewritten(name), ...(passByName.get(name) ?? idle) }))
+        }
+      }
+    })
+  })
+
+/** Provide it above the stores, so that it stops before them. */
+export const layer = (options: Options<KeyRotationOptions>): Layer.Layer<KeyRotation, never, Keyring> =>
+  Layer.scoped(KeyRotation, make(options))

@@ -1,0 +1,107 @@
+/**
+ * Makes and opens envelopes with the node keys that are in memory.
+ *
+ * Invariant: a data key is random, and encrypts only in the process that made it, with a counter that never goes back. So no crash,
+ * truncation, restore or failover can repeat a nonce.
+ */
+import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject, randomBytes } from "node:crypto"
+import { envelopeFormat, envelopeLayout, envelopeOverheadBytes, keyIdOf, tagBytes } from "../../Envelope.js"
+import { StorageError } from "../../StorageError.js"
+import { keyBytes, unwrapKey, wrapKey } from "./keyWrap.js"
+
+interface DataKey {
+  readonly key: KeyObject
+  /** The envelope up to its counter. */
+  readonly prefix: Buffer
+  counter: number
+  usedBytes: number
+}
+
+const algorithm = "aes-256-gcm"
+/** A data key is replaced after this. Each envelope counts its overhead too, which keeps the counter below 2^32. */
+const keyUseBytesMax = 2 ** 36
+const cachedKeysMax = 16_384
+
+const damaged = (context: Uint8Array) =>
+  new StorageError({ reason: "corrupt", message: `encrypted data of ${Buffer.from(context)} fail their authentication` })
+
+export class DataKeys {
+  private readonly nodeKeysById = new Map<string, Uint8Array>()
+  private readonly activeByTenant = new Map<string, DataKey>()
+  private readonly keysByPrefix = new Map<string, KeyObject>()
+  private readonly nonce = Buffer.alloc(12)
+  private activeId = ""
+
+  add(id: string, nodeKey: Uint8Array): void {
+    this.nodeKeysById.set(id, nodeKey)
+  }
+
+  nodeKey(id: string): Uint8Array | undefined {
+    return this.nodeKeysById.get(id)
+  }
+
+  /** All that is encrypted from now on is under this node key. */
+  activate(id: string): void {
+    this.activeId = id
+    this.activeByTenant.clear()
+  }
+
+  /** The envelope begins at `headroom` of the result. */
+  encrypt(tenant: string, context: Uint8Array, plain: Uint8Array, headroom = 0): Buffer {
+    const data = this.activeOf(tenant)
+    const counter = data.counter++
+    data.usedBytes += plain.length + envelopeOverheadBytes
+    const result = Buffer.allocUnsafe(headroom + plain.length + envelopeOverheadBytes)
+    result.set(data.prefix, headroom)
+    result.writeUInt32BE(counter, headroom + envelopeLayout.counter)
+    this.nonce.writeUInt32BE(counter, 8)
+    const cipher = createCipheriv(algorithm, data.key, this.nonce).setAAD(context)
+    result.set(cipher.update(plain), headroom + envelopeLayout.ciphertext)
+    cipher.final()
+    result.set(cipher.getAuthTag(), result.length - tagBytes)
+    return result
+  }
+
+  /** undefined if its node key is not in memory. Throws `corrupt`. */
+  decrypt(context: Uint8Array, bytes: Uint8Array): Buffer | undefined {
+    const envelope = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    const key = this.keyOf(context, envelope)
+    if (key === undefined) return undefined
+    this.nonce.writeUInt32BE(envelope.readUInt32BE(envelopeLayout.counter), 8)
+    const tagAt = envelope.length - tagBytes
+    const decipher = createDecipheriv(algorithm, key, this.nonce).setAAD(context).setAuthTag(envelope.subarray(tagAt))
+    const plain = decipher.update(envelope.subarray(envelopeLayout.ciphertext, tagAt))
+    try {
+      decipher.final()
+    } catch {
+      throw damaged(context)
+    }
+    return plain
+  }
+
+  private activeOf(tenant: string): DataKey {
+    const known = this.activeByTenant.get(tenant)
+    if (known !== undefined && known.usedBytes < keyUseBytesMax) return known
+    const secret = randomBytes(keyBytes)
+    const wrapped = wrapKey(this.nodeKeysById.get(this.activeId) as Uint8Array, secret)
+    const prefix = Buffer.concat([envelopeFormat, Buffer.from(this.activeId, "hex"), wrapped])
+    const made = { key: createSecretKey(secret), prefix, counter: 0, usedBytes: 0 }
+    if (this.activeByTenant.size >= cachedKeysMax) this.activeByTenant.clear()
+    this.activeByTenant.set(tenant, made)
+    return made
+  }
+
+  private keyOf(context: Uint8Array, envelope: Buffer): KeyObject | undefined {
+    const name = envelope.toString("latin1", envelopeLayout.keyId, envelopeLayout.counter)
+    const known = this.keysByPrefix.get(name)
+    if (known !== undefined) return known
+    const nodeKey = this.nodeKeysById.get(keyIdOf(envelope))
+    if (nodeKey === undefined) return undefined
+    const secret = unwrapKey(nodeKey, envelope.subarray(envelopeLayout.dataKey, envelopeLayout.counter))
+    if (secret === undefined) throw damaged(context)
+    const key = createSecretKey(secret)
+    if (this.keysByPrefix.size >= cachedKeysMax) this.keysByPrefix.clear()
+    this.keysByPrefix.set(name, key)
+    return key
+  }
+}

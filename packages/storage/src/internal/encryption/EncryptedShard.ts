@@ -1,0 +1,93 @@
+/**
+ * A shard that encrypts what is appended and decrypts what is read. Batches that were stored in plain are read as they are.
+ */
+import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import * as Effect from "effect/Effect"
+import { isEncryptedBatch } from "../../Envelope.js"
+import { ForwardingShard } from "../../ForwardingShard.js"
+import { withKeyTest } from "../../KeyPatterns.js"
+import { giveBack } from "../../LentBatch.js"
+import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
+import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { offsetInBatch } from "../BatchTail.js"
+import { type Decrypt, type KeyIndexes, KeySearch } from "./KeySearch.js"
+import type { ShardCipher } from "./ShardCipher.js"
+
+const asFailure = (error: unknown) => (error instanceof StorageError ? Effect.fail(error) : Effect.die(error))
+
+export class EncryptedShard extends ForwardingShard {
+  private search: KeySearch | undefined
+
+  constructor(
+    stored: Shard,
+    private readonly cipher: ShardCipher,
+    private readonly indexes: KeyIndexes
+  ) {
+    super(stored, stored.id)
+  }
+
+  override append(batch: Uint8Array, done: AppendCallback): number {
+    return this.store(batch, done, "fresh")
+  }
+
+  override appendStored(batch: Uint8Array, done: AppendCallback): number {
+    return this.store(batch, done, "stored")
+  }
+
+  override read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
+    const { bytesMax, keyFilter } = withKeyTest(options)
+    if (keyFilter === undefined) return Effect.flatMap(this.shard.read(fromOffset, options), this.decrypt)
+    this.search ??= new KeySearch(this.shard, this.decrypt, this.indexes)
+    return this.search.read(fromOffset, bytesMax, keyFilter)
+  }
+
+  /** The engine finds the batch. */
+  override offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
+    return Effect.gen(this, function* () {
+      const found = yield* this.shard.offsetForTimestamp(timestampMs)
+      if (found >= this.committedOffset()) return found
+      const read = yield* this.shard.read(found, { bytesMax: 1 })
+      if (read.batches.length === 0 || !isEncryptedBatch(read.batches[0])) return found
+      const [plain] = (yield* this.decrypt(read)).batches
+      return Math.max(found, Math.min(offsetInBatch(plain, timestampMs), batchEndOffset(plain)))
+    }).pipe(Effect.catchTag("OffsetOutOfRange", ({ startOffset }) => Effect.succeed(startOffset)))
+  }
+
+  private store(plain: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
+    const problem = validateBatch(plain, 0, plain.length, kind)
+    if (problem !== undefined) {
+      const error = new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
+      queueMicrotask(() => done(error, -1))
+      return -1
+    }
+    setBaseOffset(plain, this.shard.endOffset())
+    const batch = this.cipher.encrypt(plain)
+    // Its lender may use it until it has its answer.
+    const answered: AppendCallback = (error, baseOffset) => {
+      done(error, baseOffset)
+      if (error === undefined && batch !== plain) giveBack(plain)
+    }
+    return kind === "fresh" ? super.append(batch, answered) : super.appendStored(batch, answered)
+  }
+
+  private readonly decrypt: Decrypt = (result) => {
+    const batches: Array<Uint8Array> = []
+    try {
+      for (const batch of result.batches) {
+        const plain = this.cipher.decryptNow(batch)
+        if (plain === undefined) return this.fetchKeyOf(batch, result)
+        batches.push(plain)
+      }
+    } catch (error) {
+      return asFailure(error)
+    }
+    return Effect.succeed({ batches, nextOffset: result.nextOffset })
+  }
+
+  private fetchKeyOf(batch: Uint8Array, result: ReadResult): Effect.Effect<ReadResult, StorageError> {
+    return Effect.tryPromise({ try: () => this.cipher.decrypt(batch), catch: (error) => error }).pipe(
+      Effect.catchAll(asFailure),
+      Effect.flatMap(() => this.decrypt(result))
+    )
+  }
+}

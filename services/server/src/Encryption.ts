@@ -1,0 +1,70 @@
+/**
+ * Encryption at rest as the settings say. Without a master key nothing of it is loaded, and data that are encrypted are refused.
+ */
+import { join, resolve } from "node:path"
+import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
+import type { RaftStore, RaftStoreError } from "@effectmq/raft/RaftStore"
+import type { Live } from "@effectmq/schemas/config/Live"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import { Disk } from "@effectmq/storage/Disk"
+import { keysFolder } from "@effectmq/storage/Keyring"
+import type { ShardEngine } from "@effectmq/storage/ShardEngine"
+import { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Machine from "./Machine.js"
+
+type Parts = typeof import("./EncryptionParts.js")
+
+const parts = Machine.load(() => import("./EncryptionParts.js"))
+
+const isOn = (settings: Settings): boolean => (settings["encryption.keyFile"] ?? settings["encryption.vault.url"]) !== undefined
+
+/** The parts need a `Keyring` only where `keyring` provides one. */
+const choose = <A, E, R>(settings: Settings, plain: Layer.Layer<A, E, R>, make: (loaded: Parts) => Layer.Layer<A, E, unknown>) =>
+  isOn(settings) ? (Layer.unwrapEffect(Effect.map(parts, make)) as Layer.Layer<A, E, R>) : plain
+
+const noKey = (what: string) =>
+  new StorageError({
+    reason: "unsupported",
+    message: `${what} encrypted, and no master key is configured: set encryption.keyFile or encryption.vault.url`
+  })
+
+/** Fails for an encrypted data directory without a master key. It goes below all that opens the directory. */
+export const guard = (settings: Settings): Layer.Layer<never, StorageError> =>
+  Layer.effectDiscard(
+    Effect.gen(function* () {
+      const [disk, dataDir] = [yield* Disk, resolve(settings["data.dir"])]
+      if (isOn(settings) || !disk.list(dataDir).includes(keysFolder)) return
+      const names = yield* Effect.orElseSucceed(
+        Effect.try(() => disk.list(join(dataDir, keysFolder))),
+        () => []
+      )
+      if (names.some((name) => /^[0-9a-f]{24}\.key$/.test(name))) yield* Effect.fail(noKey(`the data in ${dataDir} are`))
+    })
+  ).pipe(Layer.provide(Machine.disk))
+
+export const keyring = (settings: Settings) =>
+  choose<never, StorageError, never>(settings, Layer.empty, (all) => all.keyring(settings))
+
+export const engine = (settings: Settings, plain: Layer.Layer<ShardEngine, StorageError>) =>
+  choose(settings, plain, (all) => all.engine(plain))
+
+export const raftStore = (settings: Settings, plain: Layer.Layer<RaftStore, RaftStoreError>) =>
+  choose(settings, plain, (all) => all.raftStore(plain))
+
+/** Above the metadata: encrypts their exports, and rotates keys. */
+export const rotation = (live: Live<Settings>) =>
+  choose<never, never, ClusterControl>(live.current, Layer.empty, (all) => all.rotation(live))
+
+/** The content of exported metadata, encrypted or not. */
+export const readExport = (settings: Settings, file: string, bytes: Uint8Array): Effect.Effect<Uint8Array, StorageError> =>
+  Effect.gen(function* () {
+    const all = yield* parts
+    if (!all.isEncryptedFile(bytes)) return bytes
+    if (!isOn(settings)) return yield* Effect.fail(noKey(`${file} is`))
+    return yield* Effect.mapError(
+      all.decryptExport(settings, bytes),
+      ({ message, reason }) => new StorageError({ reason, message: `${file} cannot be decrypted: ${message}` })
+    )
+  })
