@@ -8,7 +8,6 @@
 import { defaultConnectionOptions } from "@effectmq/network/ConnectionOptions"
 import type { IfUnavailable } from "@effectmq/network/ListenWhereFree"
 import type { ListenerLimits, TcpListenOptions, TlsListenOptions } from "@effectmq/network/ListenOptions"
-import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Data from "effect/Data"
@@ -38,42 +37,49 @@ export const protocolLimits = (settings: Settings, answerBytesMax: number): List
 
 export type ProtocolListener = (TcpListenOptions | TlsListenOptions) & { readonly ifUnavailable?: IfUnavailable }
 
-/** `open`: nobody has configured any authentication. */
-export const protocolListeners = <P extends ListenerProtocol>(
+/** Those of one transport, whose settings begin with `name`. `open`: nobody has configured any authentication. */
+export const transportListeners = <P extends ListenerProtocol>(
   protocol: P,
+  name: `${P}.tcp` | `${P}.tls` | "amqp.ws" | "amqp.wss",
   { settings, sources }: Resolved,
   open: boolean,
   { outputBytesMax, rate }: ListenerLimits
-): Either.Either<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> =>
-  Either.gen(function* () {
-    const listeners: Array<ProtocolListener> = []
-    const add = function* (name: `${P}.tcp` | `${P}.tls`, tls: TlsOptions | undefined) {
-      const key = `${name}.host` as const
-      const given = settings[key]
-      if (open && given !== undefined && !isLoopback(given)) {
-        return yield* Either.left(new OpenBeyondLoopback({ key, host: given }))
-      }
-      const portSetting = `${name}.port` as const
-      const port = settings[portSetting]
-      const at = (host: string, ifUnavailable: IfUnavailable) => {
-        const common = {
-          host,
-          port,
-          portSetting,
-          outputBytesMax,
-          rate,
-          ifUnavailable,
-          proxyProtocol: proxyOptions(protocol, settings)
-        }
-        const options = tls === undefined ? { kind: "tcp" as const, ...common } : { kind: "tls" as const, ...common, tls }
-        listeners.push(options)
-      }
-      at(given ?? (open ? "127.0.0.1" : "0.0.0.0"), sources[portSetting].kind === "default" ? "warn" : "fail")
-      if (given === undefined && port !== 0) at("::1", "ignore")
-      return undefined
+): Either.Either<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> => {
+  const isSecure = /\.(tls|wss)$/.test(name)
+  const tls = isSecure ? tlsOptions(protocol, settings) : undefined
+  if (!settings[`${name}.enabled` as const] || (isSecure && tls === undefined)) return Either.right([])
+  const key = `${name}.host` as const
+  const given = settings[key]
+  if (open && given !== undefined && !isLoopback(given)) return Either.left(new OpenBeyondLoopback({ key, host: given }))
+  const portSetting = `${name}.port` as const
+  const port = settings[portSetting]
+  const at = (host: string, ifUnavailable: IfUnavailable): ProtocolListener => {
+    const common = {
+      host,
+      port,
+      portSetting,
+      outputBytesMax,
+      rate,
+      ifUnavailable,
+      proxyProtocol: proxyOptions(protocol, settings)
     }
-    if (settings[`${protocol}.tcp.enabled`]) yield* add(`${protocol}.tcp`, undefined)
-    const tls = tlsOptions(protocol, settings)
-    if (settings[`${protocol}.tls.enabled`] && tls !== undefined) yield* add(`${protocol}.tls`, tls)
-    return listeners
-  })
+    return tls === undefined ? { kind: "tcp", ...common } : { kind: "tls", ...common, tls }
+  }
+  const first = at(given ?? (open ? "127.0.0.1" : "0.0.0.0"), sources[portSetting].kind === "default" ? "warn" : "fail")
+  return Either.right(given === undefined && port !== 0 ? [first, at("::1", "ignore")] : [first])
+}
+
+/** `open`: nobody has configured any authentication. */
+export const protocolListeners = <P extends ListenerProtocol>(
+  protocol: P,
+  atStart: Resolved,
+  open: boolean,
+  limits: ListenerLimits
+): Either.Either<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> =>
+  Either.map(
+    Either.all([
+      transportListeners(protocol, `${protocol}.tcp`, atStart, open, limits),
+      transportListeners(protocol, `${protocol}.tls`, atStart, open, limits)
+    ]),
+    (all) => all.flat()
+  )

@@ -2,8 +2,8 @@
  * AMQP's registration with a node: listeners, settings, clients and admin resources.
  */
 import { define } from "@effectmq/admin/Protocol"
-import { protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { protocolLimits } from "@effectmq/admin/ProtocolListeners"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
@@ -16,14 +16,18 @@ import { offerExchanges } from "./internal/BrokerExchanges.js"
 import { managementView } from "./internal/management/managementView.js"
 import * as MetadataDefinitions from "./MetadataDefinitions.js"
 import * as Queues from "./Queues.js"
+import { amqpListeners } from "./internal/amqpListeners.js"
 
 const limits = (settings: Settings) => protocolLimits(settings, settings["amqp.maxMessageBytes"])
 
 export const protocol = define({
   name: "amqp",
   title: "AMQP",
-  url: (kind, address) => `${kind === "tls" ? "amqps" : "amqp"}://${address}`,
-  listeners: (atStart, open) => protocolListeners("amqp", atStart, open, limits(atStart.settings)),
+  url: (kind, address, settings) =>
+    kind === "ws" || kind === "wss"
+      ? `${kind}://${address}${settings["amqp.ws.path"]}`
+      : `${kind === "tls" ? "amqps" : "amqp"}://${address}`,
+  listeners: (atStart, open) => amqpListeners(atStart, open, limits(atStart.settings)),
   limits,
   memoryBytes: (settings) => 2 * settings["amqp.maxMessageBytes"],
   subscriptions: "restores",

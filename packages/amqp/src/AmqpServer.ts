@@ -1,5 +1,5 @@
 /**
- * AMQP 0.9.1 over TCP and TLS, as RabbitMQ speaks it.
+ * AMQP 0.9.1 and 1.0 over TCP, TLS and WebSocket, as RabbitMQ speaks them.
  *
  * `AmqpServer.layer(options)` opens the virtual hosts that have durable queues, then listens. When its scope ends every client is told
  * (connection.close, 320) and exclusive queues are gone.
@@ -15,7 +15,7 @@ import type { Connection } from "@effectmq/network/Connection"
 import type { ListenError } from "@effectmq/network/ListenError"
 import type { BoundListener } from "@effectmq/network/Listener"
 import { type IfUnavailable, listenWhereFree } from "@effectmq/network/ListenWhereFree"
-import type { TcpListenOptions, TlsListenOptions } from "@effectmq/network/ListenOptions"
+import type { ListenOptions } from "@effectmq/network/ListenOptions"
 import { Network } from "@effectmq/network/Network"
 import { Relay } from "@effectmq/network/Relay"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -33,7 +33,6 @@ import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import type * as HostHomes from "./cluster/HostHomes.js"
 import type { AmqpClient } from "./AmqpClient.js"
-import { connectionDetails } from "./internal/connectionDetails.js"
 import { registerMeters } from "./AmqpMeters.js"
 import { AmqpConnection } from "./connection/AmqpConnection.js"
 import { type AmqpOptions, defaultAmqpOptions } from "./connection/AmqpOptions.js"
@@ -46,10 +45,13 @@ import { tenantOfHost } from "./VirtualHostName.js"
 import type { VirtualHosts } from "./VirtualHosts.js"
 import { makePipeline } from "@effectmq/messaging/Pipeline"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
-import { followPacketTrace } from "./internal/packetTrace.js"
+import { Amqp10Connection } from "./internal/amqp10/Amqp10Connection.js"
+import { type RelayedPeer, relayedProtocol } from "./internal/amqp10/Opening.js"
+import type { Amqp10Context } from "./internal/amqp10/Peer.js"
+import type { ServedConnection } from "./internal/ServedConnection.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
-export type AmqpListener = (TcpListenOptions | TlsListenOptions) & { readonly ifUnavailable?: IfUnavailable }
+export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
 
 export interface AmqpServerOptions {
   readonly listeners: ReadonlyArray<AmqpListener>
@@ -103,7 +105,7 @@ const make = (given: AmqpServerOptions) =>
     const runFork = Runtime.runFork(runtime)
     const nowMs = () => Date.now()
     const counters = new AmqpCounters()
-    const connections = new Set<AmqpConnection>()
+    const connections = new Set<ServedConnection>()
 
     const queues = yield* Queues
     const pipeline = yield* makePipeline
@@ -140,7 +142,9 @@ const make = (given: AmqpServerOptions) =>
       return undefined
     }
     const clientLines = new ClientLines(() => performance.now())
-    const context: ConnectionContext = {
+    const authenticator = yield* Authenticator
+    const context: Amqp10Context = {
+      isOpen: () => authenticator.open(),
       get options() {
         return options.current
       },
@@ -174,7 +178,7 @@ const make = (given: AmqpServerOptions) =>
       for (const connection of connections) connection.reviewRights()
     })
     const stopTracing = context.packets?.onChange((clientId) => {
-      for (const connection of connections) if (connection.clientId === clientId) followPacketTrace(connection)
+      for (const connection of connections) if (connection.clientId === clientId) connection.followPacketTrace()
     })
     const stopAlarms = alarms?.onChange(() => {
       for (const connection of connections) connection.followAlarm()
@@ -193,10 +197,18 @@ const make = (given: AmqpServerOptions) =>
 
     yield* relay?.accept("amqp", (output, word) => new AmqpConnection(output, context, connections, word as RelayedClient)) ??
       Effect.void
+    yield* relay?.accept(
+      relayedProtocol,
+      (output, word) => new Amqp10Connection(output, context, connections, word as RelayedPeer)
+    ) ?? Effect.void
     const listeners: Array<BoundListener> = []
     for (const listener of given.listeners) {
       const accept = (connection: Connection) =>
-        new ProtocolChoice(connection, (output) => new AmqpConnection(output, context, connections))
+        new ProtocolChoice(
+          connection,
+          (output) => new AmqpConnection(output, context, connections),
+          (output) => new Amqp10Connection(output, context, connections)
+        )
       const bound = yield* listenWhereFree(network, listener, accept, "AMQP")
       if (bound !== undefined) listeners.push(bound)
     }
@@ -213,7 +225,7 @@ const make = (given: AmqpServerOptions) =>
           address: output.remoteAddress,
           sinceMs,
           end,
-          details: () => connectionDetails(connection),
+          details: () => connection.details(),
           usedRights: opened.usedRights
         }
       }

@@ -4,6 +4,7 @@
  * Whoever speaks none that is served here is told one that is, and the connection ends.
  */
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/Connection"
+import { amqpHeader, saslHeader } from "./internal/amqp10/codec/Frames.js"
 
 const headerBytes = 8
 
@@ -17,7 +18,9 @@ export class ProtocolChoice implements ConnectionHandler {
 
   constructor(
     private readonly connection: Connection,
-    private readonly make091: (connection: Connection) => ConnectionHandler
+    private readonly make091: (connection: Connection) => ConnectionHandler,
+    /** Its handler gets the header too. Absent: AMQP 1.0 is not served. */
+    private readonly make10?: (connection: Connection) => ConnectionHandler
   ) {}
 
   onData(chunk: Buffer): void {
@@ -27,11 +30,20 @@ export class ProtocolChoice implements ConnectionHandler {
     }
     this.gathered = this.gathered.length === 0 ? chunk : Buffer.concat([this.gathered, chunk])
     if (this.gathered.length < headerBytes) return
-    const header = this.gathered.subarray(0, headerBytes)
-    const rest = this.gathered.subarray(headerBytes)
+    const { gathered, make10 } = this
+    const header = gathered.subarray(0, headerBytes)
+    const rest = gathered.subarray(headerBytes)
     this.gathered = Buffer.alloc(0)
+    if (make10 !== undefined && (header.equals(saslHeader) || header.equals(amqpHeader))) {
+      this.chosen = make10(this.connection)
+      this.chosen.onData(gathered)
+      return
+    }
     if (!header.equals(header091) && !header.equals(header09)) {
-      this.connection.write(header091)
+      // A client of some other 1.x, or of 1.0 with TLS inside, is told 1.0.
+      const isNewer =
+        make10 !== undefined && header.subarray(0, 4).equals(header091.subarray(0, 4)) && header[5] === 1 && header[4] !== 1
+      this.connection.write(isNewer ? saslHeader : header091)
       this.connection.close("protocol-error")
       return
     }
@@ -41,6 +53,14 @@ export class ProtocolChoice implements ConnectionHandler {
 
   onDrain(): void {
     this.chosen?.onDrain()
+  }
+
+  packetSizeAt(written: Buffer, at: number): number {
+    return this.chosen?.packetSizeAt?.(written, at) ?? 0
+  }
+
+  onEvicted(): void {
+    this.chosen?.onEvicted?.()
   }
 
   onIdle(): void {

@@ -204,8 +204,11 @@ export class StreamQueue implements Queue, TurnTaker {
     this.flush()
     for (const reader of this.readers) {
       reader.serve()
+      const before = reader.nextOffset
       if (reader.ready.length === 0 && !reader.isReading && reader.canTake()) this.read(reader)
-      if (reader.drains.length > 0 && !reader.isReading) for (const drained of reader.drains.splice(0)) drained()
+      // A read may be complete at once. What it found is given out in the next turn.
+      if (reader.drains.length > 0 && !reader.isReading && reader.nextOffset === before)
+        for (const drained of reader.drains.splice(0)) drained()
     }
   }
 

@@ -21,6 +21,13 @@ export const amqpKeys = {
   "amqp.tls.enabled": flag({ fallback: true, doc: "Whether AMQP is served over TLS; needs `amqp.tls.certFile`." }),
   "amqp.tls.host": optionalText({ doc: hostDoc }),
   "amqp.tls.port": port({ fallback: 5671, doc: "Port of AMQP over TLS; 0 lets the system choose." }),
+  "amqp.ws.enabled": flag({ fallback: false, doc: "Whether AMQP is served over WebSocket, with the subprotocol `amqp`." }),
+  "amqp.ws.host": optionalText({ doc: hostDoc }),
+  "amqp.ws.port": port({ fallback: 15_678, doc: "Port of AMQP over WebSocket; 0 lets the system choose." }),
+  "amqp.ws.path": text({ fallback: "/ws", doc: "Path of AMQP over WebSocket, also of the secure one." }),
+  "amqp.wss.enabled": flag({ fallback: false, doc: "Whether AMQP is served over secure WebSocket; needs `amqp.tls.certFile`." }),
+  "amqp.wss.host": optionalText({ doc: hostDoc }),
+  "amqp.wss.port": port({ fallback: 15_677, doc: "Port of AMQP over secure WebSocket; 0 lets the system choose." }),
   ...tlsKeys("amqp"),
   ...proxyKeys("amqp"),
   "amqp.http.enabled": flag({
@@ -40,6 +47,10 @@ export const amqpKeys = {
   "amqp.version": text({
     fallback: "3.13.7",
     doc: "Version that clients are told. Celery's client switches its prefetch logic by it: with 4 and later, changes of the prefetch while a worker runs have no effect."
+  }),
+  "amqp.version10": text({
+    fallback: "4.2.0",
+    doc: "Version that clients of AMQP 1.0 are told. RabbitMQ's own clients switch on filters and direct reply-to by it."
   }),
   "amqp.anonymous": flag({
     fallback: false,

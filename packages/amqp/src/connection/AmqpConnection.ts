@@ -26,8 +26,12 @@ import type { PublishTarget } from "./publish.js"
 import { type ConnectionBudget, budgetOf } from "@effectmq/network/ConnectionBudget"
 import { Intake, waitsFor } from "../internal/Intake.js"
 import { work, workUnits } from "../internal/Work.js"
-import { traceFrames } from "../internal/packetTrace.js"
+import { followPacketTrace, traceFrames } from "../internal/packetTrace.js"
 import { as091 } from "../internal/Formats.js"
+import { accessRefused } from "../internal/HostClient.js"
+import { connectionDetails } from "../internal/connectionDetails.js"
+import type { ServedConnection } from "../internal/ServedConnection.js"
+import type { AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
 
 const reader = new ByteReader()
 const writer = new ByteWriter({ sizeBytes: 4096 })
@@ -79,7 +83,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     readonly output: Connection,
     readonly context: ConnectionContext,
     /** All that are open; this one is in it while it is. */
-    private readonly all: Set<AmqpConnection>,
+    private readonly all: Set<AmqpConnection> | Set<ServedConnection>,
     /** Another node has let it in, and relays it. */
     relayed?: RelayedClient
   ) {
@@ -321,11 +325,15 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   }
 
   refused(action: "configure" | "write" | "read", what: string): AmqpError {
-    const vhost = this.opened?.host.name ?? ""
-    return new AmqpError(
-      "accessRefused",
-      `${action} access to ${what} in vhost '${vhost}' refused for user '${this.username ?? ""}'`
-    )
+    return accessRefused(this, action, what)
+  }
+
+  details(): AmqpConnectionDetails {
+    return connectionDetails(this)
+  }
+
+  followPacketTrace(): void {
+    followPacketTrace(this)
   }
 
   /** Tells what went wrong, on the channel or for all. */

@@ -5,6 +5,8 @@ export interface AmqpOptions {
   /** Clients switch features by these two, so that they name the RabbitMQ that this broker behaves like. */
   readonly product: string
   readonly version: string
+  /** As `version`, for clients of AMQP 1.0. Absent: 4.2.0. */
+  readonly version10?: string | undefined
   /** Who it really is. */
   readonly platform: string
   /** Of a frame, in bytes; a client may ask for less, down to 4096. */

@@ -19,6 +19,8 @@ import { work, workUnits } from "../internal/Work.js"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { ChannelTraces } from "../internal/ChannelTraces.js"
 import { replyTakerOf } from "./replies.js"
+import { refusalToConsume } from "../internal/hostRights.js"
+import { returnMessage } from "./publish.js"
 
 /** Deliveries that may wait for their acknowledgement where a client set no prefetch: each costs the broker memory. */
 const unackedMax = 1_000_000
@@ -112,15 +114,11 @@ export class Channel {
 
   /** Why the client may not consume from the queue; undefined: it may. */
   refusalToConsume(queue: Queue): AmqpError | undefined {
-    const { connection, rights } = this
-    if (!rights.read(queue.name)) return connection.refused("read", `queue '${queue.name}'`)
-    const { ownTopic } = queue
-    if (ownTopic !== undefined && rights.readOwnStream?.(ownTopic) === false)
-      return connection.refused("read", `topic '${ownTopic}'`)
-    const topic = queue.mqttFilter?.() ?? queue.foreignTopic
-    return topic !== undefined && rights.readStream?.(topic) === false
-      ? connection.refused("read", `topic '${topic}'`)
-      : undefined
+    return refusalToConsume(this, queue)
+  }
+
+  returned(message: AmqpMessage): void {
+    if (!this.isClosing) returnMessage(this, message)
   }
 
   /** Of the newest delivery, while tracing is on. */

@@ -141,7 +141,7 @@ export interface ConnectionContext {
   /** undefined: refused, after a delay that is the same for all. */
   login(request: LoginRequest, done: (loggedIn: LoggedIn | undefined) => void): void
   /** Of a client that another node has let in. */
-  relayed?(client: RelayedClient, address: string, transport?: string): LoggedIn
+  relayed?(client: Pick<RelayedClient, "principal" | "clientId">, address: string, transport?: string): LoggedIn
   /** undefined for a node alone. */
   readonly relay?: Pick<RelayService, "pass"> | undefined
   /** By the whole name of the address they gave out. */

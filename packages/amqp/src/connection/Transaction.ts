@@ -11,18 +11,31 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import type { Delivery, Queue } from "../queue/Queue.js"
 import { divert } from "../internal/passMessage.js"
-import type { RoutingChannel } from "../internal/ChannelConnection.js"
-import { give, returnMessage } from "./publish.js"
-import type { Holder, Unacked } from "./Unacked.js"
+import { give } from "../internal/hostPublish.js"
+import type { HostClient, HostConnection } from "../internal/HostClient.js"
+import type { Intake } from "../internal/Intake.js"
+import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
+import type { Holder } from "./Unacked.js"
 import { work, workUnits } from "../internal/Work.js"
 import { Gathering } from "@effectmq/queues/Gathering"
 
 /** `retry`: it goes back because something went wrong with it. */
 export type Settling = "ack" | "reject" | "requeue" | "retry"
 
-interface TransactedChannel extends RoutingChannel {
-  readonly unacked: Unacked
-  resumeConsumers(): void
+export interface TransactionConnection extends HostConnection {
+  readonly budget: ConnectionBudget
+  readonly intake: Pick<Intake, "later">
+  /** Draws on the node's memory budget. @throws AmqpError */
+  takeMemory(bytes: number): void
+}
+
+/** A channel of 0.9.1, or what stands for one in AMQP 1.0. */
+interface TransactedChannel extends HostClient {
+  readonly connection: TransactionConnection
+  readonly unacked: { putBack(settled: ReadonlyArray<Settled>): void }
+  resumeConsumers?(): void
+  /** A mandatory message has found no queue. */
+  returned?(message: AmqpMessage): void
 }
 
 interface Publish {
@@ -33,7 +46,7 @@ interface Publish {
   readonly trace: PublishTrace | undefined
 }
 
-interface Settled {
+export interface Settled {
   readonly tag: number
   readonly delivery: Delivery
   readonly holder: Holder
@@ -101,7 +114,7 @@ export class Transaction {
     const all = new Gathering(publishes.length + diverts.length + 1, { settled: (_, accepted) => done(accepted) }, 0)
     const one = ({ exchange, hasHeaders, mandatory, message, trace }: Publish): void => {
       if (give(channel, exchange, message, hasHeaders, all, 0, trace) > 0) return
-      if (mandatory && !channel.isClosing) returnMessage(channel, message)
+      if (mandatory) channel.returned?.(message)
       all.settled(0, true)
     }
     this.inTurns(publishes, one, () =>
@@ -120,7 +133,7 @@ export class Transaction {
       settled,
       ({ delivery, holder, how }) => settle(holder.queue, delivery, how),
       () => {
-        this.channel.resumeConsumers()
+        this.channel.resumeConsumers?.()
         for (const queue of queues) queue.whenSettled((isDurable) => all.settled(0, isDurable))
         all.settled(0, true)
       }

@@ -15,11 +15,4 @@ export const queueNameOf = (channel: Channel, given: string): string => {
   return channel.lastQueue
 }
 
-/** Names that begin with `amq.` are the broker's. */
-export const checkReserved = (kind: "queue" | "exchange", name: string): void => {
-  if (name.startsWith("amq.")) throw new AmqpError("accessRefused", `${kind} name '${name}' contains reserved prefix 'amq.*'`)
-}
-
-export const checkNotDefault = (exchange: string): void => {
-  if (exchange === "") throw new AmqpError("accessRefused", "operation not permitted on the default exchange")
-}
+export { checkNotDefault, checkReserved } from "../internal/hostRights.js"

@@ -2,7 +2,6 @@
  * basic.publish of a whole message: checks what the client may, finds the queues, and keeps the promises of mandatory, confirms and
  * transactions.
  */
-import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import { indirectWork } from "@effectmq/network/ConnectionBudget"
@@ -12,14 +11,14 @@ import type { PublishHead } from "../codec/PublishReader.js"
 import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
-import { divert, passMessage, reachOf, routeTraced } from "../internal/passMessage.js"
-import type { Publisher } from "../queue/Queue.js"
+import { divert } from "../internal/passMessage.js"
 import { PublishTarget, type RoutingChannel } from "../internal/ChannelConnection.js"
 import type { Confirms } from "./Confirms.js"
 import { checkLimit, limits } from "../internal/limits.js"
 import { replyAddress } from "./replies.js"
+import { checkKey, exchangeToPublish, give, pass } from "../internal/hostPublish.js"
 
-export { PublishTarget, replyAddress }
+export { give, PublishTarget, replyAddress }
 
 export interface PublishingChannel extends RoutingChannel {
   readonly replyName: string | undefined
@@ -37,23 +36,11 @@ const targetOf = (channel: RoutingChannel, head: PublishHead): PublishTarget => 
   const known = connection.lastTarget
   if (known?.head === head && known.epoch === host.epoch && known.rightsEpoch === connection.rightsEpoch) return known
   if (head.immediate) throw new AmqpError("notImplemented", "immediate=true", "basic.publish")
-  const exchange = host.exchangeNamed(head.exchange)
-  if (!rights.write(head.exchange)) throw connection.refused("write", `exchange '${head.exchange}'`)
-  if (exchange.declaration.internal) {
-    throw new AmqpError("accessRefused", `cannot publish to internal exchange '${head.exchange}' in vhost '${host.name}'`)
-  }
-  if (exchange.declaration.type === "topic" && !rights.writeTopic(head.exchange, head.routingKey)) {
-    throw connection.refused("write", `topic '${head.routingKey}' in exchange '${head.exchange}'`)
-  }
+  const exchange = exchangeToPublish(channel, head.exchange, head.routingKey)
   const limitsKeys = exchange.declaration.type === "topic" && rights.limitsKeys?.() === true
-  if (exchange.declaration.type === "topic") checkKey(channel, head.exchange, head.routingKey)
   const target = new PublishTarget(head, exchange, host.epoch, connection.rightsEpoch, limitsKeys)
   connection.lastTarget = target
   return target
-}
-
-const checkKey = ({ connection, rights }: RoutingChannel, exchange: string, key: string): void => {
-  if (rights.writeKey?.(exchange, key) === false) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
 }
 
 /** The keys in CC and BCC. */
@@ -88,7 +75,7 @@ export const publish = (channel: PublishingChannel, head: PublishHead, given: Am
   let trace: PublishTrace | undefined
   const { pipeline } = connection.context
   if (pipeline?.isActive === true) {
-    const passed = pass(channel, pipeline, head, exchange, message)
+    const passed = pass(channel, pipeline, exchange, message)
     if (passed.refusal !== undefined) return refuse(channel, passed.refusal, message.sizeBytes)
     hasHeaders ||= passed.message !== message
     message = passed.message
@@ -106,25 +93,6 @@ export const publish = (channel: PublishingChannel, head: PublishHead, given: Am
   confirms?.settled(tag, true)
 }
 
-const pass = (channel: RoutingChannel, pipeline: Pipeline, head: PublishHead, exchange: Exchange, message: AmqpMessage) => {
-  const { connection, host } = channel
-  const { clientId, context, opened, username: user } = connection
-  const mayUseKey = (routingKey: string): boolean => {
-    try {
-      targetOf(channel, { ...head, routingKey })
-      return true
-    } catch (error) {
-      if (!(error instanceof AmqpError)) throw error
-      return false
-    }
-  }
-  const isDelayed = exchange.isDelayed && new RoutedMessage(message, message.routingKey).delayMs() > 0
-  const from = { tenant: opened?.tenant ?? "", cause: isDelayed ? "delayed" : "publish", clientId, user } as const
-  const rewritten = (topic: string) => host.rewritten(topic)
-  const reach = (routed: AmqpMessage, key: string) => reachOf(host, routed, key)
-  return passMessage(pipeline, message, from, { rewritten, reach, mayUseKey, bodyBytesMax: context.options.messageSizeMax })
-}
-
 /** basic.nack where the client waits for confirms. Else it hears of it only by the end of its channel, as it does of missing rights. */
 const refuse = (
   { confirms, transaction }: PublishingChannel,
@@ -137,38 +105,6 @@ const refuse = (
   if (confirms !== undefined && code !== "denied") return confirms.settled(confirms.next(), false)
   throw new AmqpError(code === "denied" ? "accessRefused" : "preconditionFailed", reason, "basic.publish")
 }
-
-/** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
-export const give = (
-  channel: RoutingChannel,
-  exchange: Exchange,
-  message: AmqpMessage,
-  hasHeaders: boolean,
-  publisher: Publisher | undefined,
-  tag: number,
-  trace?: PublishTrace
-): number => {
-  if (trace !== undefined) return giveTraced(channel, exchange, message, trace, publisher, tag)
-  if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
-    return channel.host.router.publish(exchange, message, hasHeaders, publisher, tag, channel.rights)
-  }
-  // At most once.
-  const taker = channel.replyTaker(message.routingKey)
-  if (taker === undefined) return 0
-  taker.reply(message)
-  publisher?.settled(tag, true)
-  return 1
-}
-
-/** Apart from `give`, which makes no closure. */
-const giveTraced = (
-  channel: RoutingChannel,
-  exchange: Exchange,
-  message: AmqpMessage,
-  trace: PublishTrace,
-  publisher: Publisher | undefined,
-  tag: number
-): number => routeTraced(trace, publisher, (traced) => give(channel, exchange, message, true, traced, tag))
 
 /** basic.return, before the ack of that message: clients correlate by it. It does not show BCC. */
 export const returnMessage = (channel: RoutingChannel, message: AmqpMessage): void => {

@@ -10,7 +10,7 @@ import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
 import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { topicOfKey } from "../TopicMessage.js"
 import { fromHeaders, toHeaders } from "./PropertyHeaders.js"
-import { as091 } from "./Formats.js"
+import { as091, changedLike } from "./Formats.js"
 
 /** What holds for the publisher. */
 export interface AmqpGuard {
@@ -120,7 +120,8 @@ export class AmqpDraft extends Draft {
   result(): AmqpMessage {
     if (!this.isChanged) return this.published
     const { message } = this
-    const changed = framedMessage(message.exchange, this.routingKey, this.properties(), this.newPayload ?? message.body, message)
+    const view = framedMessage(message.exchange, this.routingKey, this.properties(), this.newPayload ?? message.body, message)
+    const changed = changedLike(this.published, view)
     changed.hasDied = message.hasDied
     return changed
   }

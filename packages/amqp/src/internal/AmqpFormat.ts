@@ -12,4 +12,6 @@ export interface AmqpFormat {
   to091(message: AmqpMessage): AmqpMessage
   /** The message's properties with these headers, such that `to091` shows them. */
   withHeaders(message: AmqpMessage, headers: HeaderFields, dropsExpiration: boolean): Buffer
+  /** `view` is what an interceptor has made of `to091(message)`. Answers the same in this format. */
+  changed(message: AmqpMessage, view: AmqpMessage): AmqpMessage
 }

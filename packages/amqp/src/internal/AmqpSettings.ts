@@ -8,6 +8,7 @@ import { version } from "@effectmq/schemas/Version"
 export const amqpOptions = (settings: Settings): AmqpOptions => ({
   product: settings["amqp.product"],
   version: settings["amqp.version"],
+  version10: settings["amqp.version10"],
   platform: `EffectMQ ${version}`,
   frameMax: settings["amqp.frameMax"],
   channelMax: settings["amqp.channelMax"],

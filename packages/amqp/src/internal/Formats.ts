@@ -6,9 +6,11 @@ import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { readProperties, writeProperties } from "../codec/ContentHeader.js"
 import type { AmqpFormat, HeaderFields } from "./AmqpFormat.js"
+import { amqp10Format } from "./amqp10/message/amqp10Format.js"
 
 const amqp091: AmqpFormat = {
   to091: (message) => message,
+  changed: (_, view) => view,
   withHeaders: (message, changes, dropsExpiration) => {
     const properties = readProperties(message.properties)
     const headers = new Map(properties.headers)
@@ -21,7 +23,8 @@ const amqp091: AmqpFormat = {
 }
 
 const formatsById: Readonly<Record<number, AmqpFormat | undefined>> = {
-  [messageFormat.amqp091]: amqp091
+  [messageFormat.amqp091]: amqp091,
+  [messageFormat.amqp10]: amqp10Format
 }
 
 const formatOf = ({ format }: AmqpMessage): AmqpFormat => {
@@ -49,6 +52,8 @@ const convert = (message: AmqpMessage): AmqpMessage => {
 
 export const as091 = (message: AmqpMessage): AmqpMessage =>
   message.format === messageFormat.amqp091 ? message : convert(message)
+
+export const changedLike = (message: AmqpMessage, view: AmqpMessage): AmqpMessage => formatOf(message).changed(message, view)
 
 export const propertiesWith = (message: AmqpMessage, headers: HeaderFields, dropsExpiration: boolean): Buffer =>
   formatOf(message).withHeaders(message, headers, dropsExpiration)

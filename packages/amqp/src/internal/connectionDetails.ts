@@ -3,8 +3,9 @@
  */
 import type { AmqpChannelSummary, AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import { tableToJson } from "../codec/JsonTable.js"
-import type { AmqpConnection } from "../connection/AmqpConnection.js"
 import type { Channel } from "../connection/Channel.js"
+import type { FieldTable } from "../codec/FieldTable.js"
+import type { Connection } from "@effectmq/network/Connection"
 
 const channelSummary = (channel: Channel): AmqpChannelSummary => ({
   number: channel.id,
@@ -23,7 +24,15 @@ const channelSummary = (channel: Channel): AmqpChannelSummary => ({
   }))
 })
 
-export const connectionDetails = (connection: AmqpConnection): AmqpConnectionDetails => ({
+interface DescribedConnection {
+  readonly output: Connection
+  readonly channelMax: number
+  readonly frameMax: number
+  readonly clientProperties: FieldTable
+  readonly channels: Iterable<Channel>
+}
+
+export const connectionDetails = (connection: DescribedConnection): AmqpConnectionDetails => ({
   protocol: "AMQP 0-9-1",
   port: connection.output.remotePort,
   localPort: connection.output.localPort,

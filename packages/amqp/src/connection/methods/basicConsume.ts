@@ -13,6 +13,7 @@ import { ChannelConsumer } from "../ChannelConsumer.js"
 import type { Handler } from "../../internal/Handler.js"
 import { queueNameOf } from "../names.js"
 import { newReplyName, replyAddress } from "../replies.js"
+import { streamStartOf } from "../../internal/streamStartOf.js"
 
 export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
   const { connection, host } = channel
@@ -85,24 +86,10 @@ const filterOf = (given: FieldTable): StreamFilter | undefined => {
   return { values: new Set(values as ReadonlyArray<string>), matchesUnfiltered }
 }
 
-const unitMs: Readonly<Record<string, number>> = {
-  Y: 365 * 86_400_000,
-  M: 30 * 86_400_000,
-  D: 86_400_000,
-  h: 3_600_000,
-  m: 60_000,
-  s: 1000
-}
-
-/** `x-stream-offset`: first, last, next, an offset, a timestamp, or how long ago as in `2h`. */
 const startOf = (given: FieldTable, nowMs: number): StreamStart => {
   const field = given.get("x-stream-offset")
   if (field === undefined) return { at: "next" }
-  const { value } = field
-  if (value === "first" || value === "last" || value === "next") return { at: value }
-  if (field.type === "T") return { at: "time", timeMs: Number(field.value) * 1000 }
-  if (typeof value === "number") return { at: "offset", offset: value }
-  const ago = typeof value === "string" ? /^(\d+)([YMDhms])$/.exec(value) : null
-  if (ago !== null) return { at: "time", timeMs: nowMs - Number(ago[1]) * (unitMs[ago[2] as string] as number) }
-  throw new AmqpError("preconditionFailed", `invalid arg 'x-stream-offset': ${String(value)}`)
+  const start = streamStartOf(field, nowMs)
+  if (start === undefined) throw new AmqpError("preconditionFailed", `invalid arg 'x-stream-offset': ${String(field.value)}`)
+  return start
 }

@@ -4,7 +4,8 @@
  * A second declaration must ask for the same, else 406. A passive one only asks whether it is there, else 404.
  */
 import type { Handler } from "../../internal/Handler.js"
-import { checkNotDefault, checkReserved, cleanName } from "../names.js"
+import { cleanName } from "../names.js"
+import { checkExchangeDeclare } from "../../internal/hostRights.js"
 
 export const exchangeDeclare: Handler<"exchange.declare"> = (channel, method) => {
   const { connection, host, rights } = channel
@@ -18,14 +19,7 @@ export const exchangeDeclare: Handler<"exchange.declare"> = (channel, method) =>
     answer()
     return
   }
-  checkNotDefault(name)
-  if (!rights.configure(name)) throw connection.refused("configure", `exchange '${name}'`)
-  if (host.topology.exchange(name) === undefined) checkReserved("exchange", name)
-  const alternate = given.get("alternate-exchange")
-  if (alternate?.type === "S") {
-    if (!rights.read(name)) throw connection.refused("read", `exchange '${name}'`)
-    if (!rights.write(alternate.value)) throw connection.refused("write", `exchange '${alternate.value}'`)
-  }
+  checkExchangeDeclare(channel, name, given)
   const declaration = { name, type, durable, autoDelete, internal, arguments: given }
   channel.wait((done) => host.declareExchange(declaration, (error) => done(error, answer)), "exchange.declare")
 }

@@ -1,13 +1,12 @@
 /** exchange.delete: its bindings go with it. What is not there is deleted already. Rights: configure. */
 import type { Handler } from "../../internal/Handler.js"
-import { checkNotDefault, checkReserved, cleanName } from "../names.js"
+import { cleanName } from "../names.js"
+import { checkExchangeDelete } from "../../internal/hostRights.js"
 
 export const exchangeDelete: Handler<"exchange.delete"> = (channel, { exchange, ifUnused, nowait }) => {
-  const { connection, host, rights } = channel
+  const { host } = channel
   const name = cleanName(exchange)
-  checkNotDefault(name)
-  checkReserved("exchange", name)
-  if (!rights.configure(name)) throw connection.refused("configure", `exchange '${name}'`)
+  checkExchangeDelete(channel, name)
   const answer = () => nowait || channel.send("exchange.delete-ok", {})
   channel.wait((done) => host.deleteExchange(name, ifUnused, (error) => done(error, answer)), "exchange.delete")
 }

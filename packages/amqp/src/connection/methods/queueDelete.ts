@@ -4,14 +4,12 @@
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Handler } from "../../internal/Handler.js"
 import { queueNameOf } from "../names.js"
+import { checkQueueDelete } from "../../internal/hostRights.js"
 
 export const queueDelete: Handler<"queue.delete"> = (channel, { ifEmpty, ifUnused, nowait, queue: given }) => {
-  const { connection, host, rights } = channel
+  const { connection, host } = channel
   const name = queueNameOf(channel, given)
-  if (!rights.configure(name)) throw connection.refused("configure", `queue '${name}'`)
-  // A stream takes its own topic with it.
-  const topic = host.topology.queue(name)?.ownTopic
-  if (topic !== undefined && rights.writeOwnStream?.(topic) === false) throw connection.refused("write", `topic '${topic}'`)
+  checkQueueDelete(channel, name)
   const answer = (messageCount: number) => nowait || channel.send("queue.delete-ok", { messageCount })
   if (host.topology.queue(name) === undefined) {
     answer(0)

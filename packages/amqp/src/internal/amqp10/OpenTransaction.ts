@@ -1,0 +1,72 @@
+/**
+ * A local transaction [AMQP-1.0 4]: 0.9.1's `Transaction`, with the deliveries of any session of the connection.
+ */
+import { type Settled, type Settling, settle, Transaction, type TransactionConnection } from "../../connection/Transaction.js"
+import type { Holder } from "../../connection/Unacked.js"
+import type { AmqpError } from "../../codec/ReplyCode.js"
+import type { Delivery } from "../../queue/Queue.js"
+import type { ChannelTraces } from "../ChannelTraces.js"
+import type { HostClient } from "../HostClient.js"
+import { Amqp10Error } from "./codec/Amqp10Error.js"
+import type { Value } from "./codec/Value.js"
+
+/** A link on which a queue's messages leave. */
+export interface Sender extends Holder {
+  readonly isEnded: boolean
+  /** What becomes of a delivery that the client settles without an outcome. */
+  readonly defaultSettling: Settling
+  readonly traces: ChannelTraces | undefined
+  unsettledCount: number
+}
+
+export interface Sent {
+  readonly delivery: Delivery
+  readonly sender: Sender
+}
+
+/** Of a delivery that the client has given an outcome and not settled. */
+export interface Unsettled {
+  /** The broker settles it. */
+  committed(isWhole: boolean): void
+  /** The client holds it again; false where its link has ended. */
+  rolledBack(): boolean
+}
+
+export class OpenTransaction {
+  readonly work: Transaction
+  /** It can only be rolled back: a message or an outcome of it was refused. */
+  failure: Amqp10Error | undefined = undefined
+  /** By the tag that `work` knows; those that the client has settled have 0. */
+  private readonly unsettled: Array<Unsettled | undefined> = [undefined]
+
+  constructor(connection: TransactionConnection, { host, rights }: HostClient) {
+    const unacked = { putBack: (settled: ReadonlyArray<Settled>) => this.putBack(settled) }
+    this.work = new Transaction({ connection, host, rights, unacked })
+  }
+
+  settle({ delivery, sender }: Sent, how: Settling, unsettled: Unsettled | undefined): void {
+    this.work.settle(unsettled === undefined ? 0 : this.unsettled.push(unsettled) - 1, delivery, sender, how)
+  }
+
+  commit(done: (error?: AmqpError) => void): void {
+    this.work.commit((error) => {
+      for (const one of this.unsettled) one?.committed(error === undefined)
+      done(error)
+    })
+  }
+
+  /** A delivery that the client has settled cannot be its again, so it returns to its queue as a failed attempt [AMQP-1.0 4.4.4.2]. */
+  private putBack(settled: ReadonlyArray<Settled>): void {
+    for (const { delivery, holder, tag } of settled)
+      if (this.unsettled[tag]?.rolledBack() !== true) settle(holder.queue, delivery, "retry")
+  }
+}
+
+export const transactionKey = (id: Value): string => (id.type === "binary" ? id.value.toString("latin1") : "")
+
+/** @throws Amqp10Error */
+export const transactionOf = (byId: ReadonlyMap<string, OpenTransaction>, id: Value): OpenTransaction => {
+  const transaction = byId.get(transactionKey(id))
+  if (transaction === undefined) throw new Amqp10Error("amqp:transaction:unknown-id", "this connection has no such transaction")
+  return transaction
+}

@@ -1,0 +1,130 @@
+/**
+ * The deliveries of a session that wait for the client's outcome, and what each outcome does to its message [AMQP-1.0 3.4].
+ */
+import { type Settling, settle } from "../../connection/Transaction.js"
+import type { Delivery, Queue } from "../../queue/Queue.js"
+import { work, workUnits } from "../Work.js"
+import { Amqp10Error, asAmqp10Error } from "./codec/Amqp10Error.js"
+import { type Composite, composite, compositeOf } from "./codec/Composite.js"
+import type { DispositionFields } from "./codec/Transfer.js"
+import type { Value } from "./codec/Value.js"
+import { type OpenTransaction, type Sender, type Sent, transactionKey, type Unsettled } from "./OpenTransaction.js"
+import type { Peer } from "./Peer.js"
+
+/** undefined: the state is no outcome. */
+export const settlingOf = (state: Composite | undefined): Settling | undefined => {
+  switch (state?.kind) {
+    case "accepted":
+      return "ack"
+    case "rejected":
+      return "reject"
+    case "released":
+      return "requeue"
+    case "modified":
+      return state.undeliverableHere === true ? "reject" : state.deliveryFailed === true ? "retry" : "requeue"
+    default:
+      return undefined
+  }
+}
+
+const released = composite("released", {})
+const outcomeValue = (outcome: Composite): Value => composite(outcome.kind, outcome)
+
+export class SentDeliveries {
+  private readonly sentById = new Map<number, Sent>()
+
+  constructor(
+    private readonly peer: Peer,
+    private readonly send: (performative: Value) => void
+  ) {}
+
+  get size(): number {
+    return this.sentById.size
+  }
+
+  add(deliveryId: number, delivery: Delivery, sender: Sender): void {
+    this.sentById.set(deliveryId, { delivery, sender })
+    sender.unsettledCount++
+    this.peer.unsettledCount++
+  }
+
+  takeAllOf(sender: Sender): ReadonlyArray<Sent> {
+    const taken: Array<Sent> = []
+    if (sender.unsettledCount === 0) return taken
+    work.units += this.sentById.size >> 3
+    for (const [deliveryId, sent] of this.sentById) if (sent.sender === sender) taken.push(this.take(deliveryId, sent))
+    return taken
+  }
+
+  /** Ids that are not open are passed over: the range may hold settled ones. @throws Amqp10Error */
+  dispose({ first, last, settled, state }: DispositionFields): void {
+    const isTransactional = state?.kind === "transactionalState"
+    const outcome = isTransactional ? compositeOf(state.outcome) : state
+    const how = settlingOf(outcome)
+    if (how === undefined && !settled) return
+    const transaction = isTransactional ? this.peer.transactionsById.get(transactionKey(state.txnId)) : undefined
+    if (isTransactional && transaction === undefined)
+      throw new Amqp10Error("amqp:transaction:unknown-id", "this connection has no such transaction", "session")
+    const { sentById } = this
+    const span = (last - first) >>> 0
+    const told = settled || outcome === undefined ? undefined : outcomeValue(outcome)
+    const queues = told === undefined || transaction !== undefined ? undefined : new Set<Queue>()
+    const ids = span < sentById.size ? undefined : [...sentById.keys()].filter((id) => (id - first) >>> 0 <= span)
+    const count = ids?.length ?? span + 1
+    work.units += workUnits.settle * count + (ids === undefined ? 0 : sentById.size >> 3)
+    for (let index = 0; index < count; index++) {
+      const deliveryId = ids?.[index] ?? (first + index) >>> 0
+      const sent = sentById.get(deliveryId)
+      if (sent === undefined) continue
+      const { delivery, sender } = this.take(deliveryId, sent)
+      const settling = how ?? sender.defaultSettling
+      this.peer.context.counters.acknowledged++
+      sender.traces?.settled(deliveryId, false, settling === "ack" ? "ack" : "nack")
+      queues?.add(sender.queue)
+      if (transaction === undefined) settle(sender.queue, delivery, settling)
+      else this.enlist(transaction, sent, settling, told && this.unsettled(deliveryId, sent, told))
+    }
+    if (queues !== undefined && queues.size > 0) this.settleWhenStored(queues, { first, last, state: told })
+  }
+
+  private take(deliveryId: number, sent: Sent): Sent {
+    this.sentById.delete(deliveryId)
+    sent.sender.unsettledCount--
+    this.peer.unsettledCount--
+    return sent
+  }
+
+  private enlist(transaction: OpenTransaction, sent: Sent, how: Settling, unsettled: Unsettled | undefined): void {
+    try {
+      transaction.settle(sent, how, unsettled)
+    } catch (error) {
+      transaction.failure ??= asAmqp10Error(error)
+    }
+  }
+
+  private unsettled(first: number, { delivery, sender }: Sent, state: Value): Unsettled {
+    return {
+      committed: (isWhole) =>
+        sender.isEnded ||
+        this.send(composite("disposition", { role: false, first, settled: true, state: isWhole ? state : released })),
+      rolledBack: () => {
+        if (!sender.isEnded) this.add(first, delivery, sender)
+        return !sender.isEnded
+      }
+    }
+  }
+
+  /** A receiver that settles second forgets the delivery when the broker has settled it, so that waits until a restart would know. */
+  private settleWhenStored(queues: ReadonlySet<Queue>, range: { first: number; last: number; state: Value | undefined }): void {
+    let open = queues.size
+    let isStored = true
+    for (const queue of queues) {
+      queue.whenSettled((isDurable) => {
+        isStored &&= isDurable
+        if (--open > 0) return
+        const state = isStored ? range.state : released
+        this.send(composite("disposition", { role: false, ...range, settled: true, state }))
+      })
+    }
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * A link from a queue or a stream. When it ends, what the client has not settled returns to the queue.
+ */
+import type { AmqpMessage } from "../../../AmqpMessage.js"
+import type { Settling } from "../../../connection/Transaction.js"
+import type { ConsumeOptions, Consumer, Delivery, Queue, Subscription } from "../../../queue/Queue.js"
+import { ChannelTraces } from "../../ChannelTraces.js"
+import { refusalToConsume } from "../../hostRights.js"
+import { Amqp10Error } from "../codec/Amqp10Error.js"
+import type { Composite } from "../codec/Composite.js"
+import { readSections } from "../codec/Sections.js"
+import type { MessageTest } from "../filter/SourceFilters.js"
+import { sectionBytesOf } from "../message/DeliveryEncoder.js"
+import type { Sender } from "../OpenTransaction.js"
+import type { LinkSession } from "../Peer.js"
+import { OutgoingLink } from "./OutgoingLink.js"
+
+export interface ConsumerSource {
+  readonly queue: Queue
+  readonly options: ConsumeOptions
+  /** Of a stream: a message must pass all. */
+  readonly tests: ReadonlyArray<MessageTest>
+  readonly defaultSettling: Settling
+  readonly onEnd: (() => void) | undefined
+}
+
+export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
+  readonly isConsumer = true
+  readonly name: string
+  readonly queue: Queue
+  readonly defaultSettling: Settling
+  readonly subscription: Subscription
+  unsettledCount = 0
+  traces: ChannelTraces | undefined = undefined
+
+  /** @throws Amqp10Error where another consumer has the queue for itself */
+  constructor(
+    session: LinkSession,
+    attach: Composite<"attach">,
+    readonly source: ConsumerSource
+  ) {
+    super(session, attach)
+    this.name = attach.name
+    this.queue = source.queue
+    this.defaultSettling = source.defaultSettling
+    const subscription = this.queue.consume(this, source.options)
+    if (subscription === undefined) throw inExclusiveUse(this.queue)
+    this.subscription = subscription
+    if (this.queue.kind === "stream") session.peer.streamLinkCount++
+  }
+
+  creditLeft(): number {
+    return Math.max(0, this.credit - this.waiting.size)
+  }
+
+  deliver(message: AmqpMessage, redelivered: boolean, delivery: Delivery | undefined): void {
+    if (this.source.tests.length > 0 && !this.wants(message)) {
+      if (delivery !== undefined) this.queue.ack(delivery)
+      this.subscription.resume()
+    } else this.offer(message, redelivered, delivery?.failures ?? 0, delivery)
+  }
+
+  cancelled(reason: "deleted" | "timeout"): void {
+    const { name } = this.queue
+    const error =
+      reason === "deleted"
+        ? new Amqp10Error("amqp:resource-deleted", `queue '${name}' has been deleted`)
+        : new Amqp10Error("amqp:precondition-failed", `a message of queue '${name}' was not settled within the consumer time-out`)
+    // After a time-out the queue has taken its messages back, and another consumer may hold them already.
+    if (reason === "timeout") this.takeHeld()
+    this.session.fail(this, error)
+  }
+
+  override reviewRights(): void {
+    const refusal = refusalToConsume(this.session.client, this.queue)
+    if (refusal !== undefined) throw refusal
+  }
+
+  override end(failed: boolean): void {
+    super.end(failed)
+    this.subscription.cancel()
+    if (this.queue.kind === "stream") this.session.peer.streamLinkCount--
+    const { sent, unsent } = this.takeHeld()
+    for (const { delivery } of sent) this.queue.release(delivery, failed || this.defaultSettling === "retry")
+    for (const delivery of unsent) this.queue.release(delivery, false)
+    this.source.onEnd?.()
+  }
+
+  protected override resumeSource(): void {
+    this.subscription.resume()
+  }
+
+  protected whenDrained(callback: () => void): void {
+    if (this.subscription.whenDrained === undefined) callback()
+    else this.subscription.whenDrained(callback)
+  }
+
+  protected available(): number {
+    return this.queue.kind === "stream" ? 0 : this.queue.counts().ready + this.waiting.size
+  }
+
+  protected sent(deliveryId: number, message: AmqpMessage, delivery: Delivery | undefined): void {
+    const { session } = this
+    if (delivery !== undefined) session.awaitOutcome(deliveryId, delivery, this)
+    const { clientId, context, opened } = session.peer
+    const spans = context.pipeline?.spans
+    if (spans?.isOn !== true) return
+    const to = { tenant: opened?.tenant ?? "", protocol: "amqp", destination: this.queue.name, clientId } as const
+    this.traces ??= new ChannelTraces()
+    this.traces.delivered(spans, message, to, deliveryId, delivery !== undefined)
+  }
+
+  private takeHeld() {
+    const unsent: Array<Delivery> = []
+    for (let offer = this.waiting.shift(); offer !== undefined; offer = this.waiting.shift())
+      if (offer.delivery !== undefined) unsent.push(offer.delivery)
+    return { sent: this.session.takeSent(this), unsent }
+  }
+
+  private wants(message: AmqpMessage): boolean {
+    const sections = readSections(sectionBytesOf(message))
+    const nowMs = this.session.peer.context.nowMs()
+    return this.source.tests.every((test) => test(sections, nowMs))
+  }
+}
+
+export const inExclusiveUse = ({ name }: Queue) => new Amqp10Error("amqp:resource-locked", `queue '${name}' is in exclusive use`)

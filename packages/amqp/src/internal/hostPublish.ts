@@ -1,0 +1,81 @@
+/**
+ * The way of a client's message, in both versions of AMQP: the right to its exchange, the pipeline, and its queues.
+ */
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
+import type { AmqpMessage } from "../AmqpMessage.js"
+import { AmqpError } from "../codec/ReplyCode.js"
+import { replyAddress, replyTakerOf } from "../connection/replies.js"
+import type { Exchange } from "../exchanges/Exchange.js"
+import { RoutedMessage } from "../exchanges/RoutedMessage.js"
+import type { Publisher } from "../queue/Queue.js"
+import type { HostClient } from "./HostClient.js"
+import { type PassedMessage, passMessage, reachOf, routeTraced } from "./passMessage.js"
+
+export const checkKey = ({ connection, rights }: HostClient, exchange: string, key: string): void => {
+  if (rights.writeKey?.(exchange, key) === false) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
+}
+
+/** @throws AmqpError where it is missing, or the client may not publish to it with that key */
+export const exchangeToPublish = (client: HostClient, name: string, routingKey: string): Exchange => {
+  const { connection, host, rights } = client
+  const exchange = host.exchangeNamed(name)
+  if (!rights.write(name)) throw connection.refused("write", `exchange '${name}'`)
+  if (exchange.declaration.internal)
+    throw new AmqpError("accessRefused", `cannot publish to internal exchange '${name}' in vhost '${host.name}'`)
+  if (exchange.declaration.type !== "topic") return exchange
+  if (!rights.writeTopic(name, routingKey)) throw connection.refused("write", `topic '${routingKey}' in exchange '${name}'`)
+  checkKey(client, name, routingKey)
+  return exchange
+}
+
+export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage): PassedMessage => {
+  const { connection, host } = client
+  const { clientId, context, opened, username: user } = connection
+  const mayUseKey = (routingKey: string): boolean => {
+    try {
+      exchangeToPublish(client, exchange.name, routingKey)
+      return true
+    } catch (error) {
+      if (!(error instanceof AmqpError)) throw error
+      return false
+    }
+  }
+  const isDelayed = exchange.isDelayed && new RoutedMessage(message, message.routingKey).delayMs() > 0
+  const from = { tenant: opened?.tenant ?? "", cause: isDelayed ? "delayed" : "publish", clientId, user } as const
+  const rewritten = (topic: string) => host.rewritten(topic)
+  const reach = (routed: AmqpMessage, key: string) => reachOf(host, routed, key)
+  return passMessage(pipeline, message, from, { rewritten, reach, mayUseKey, bodyBytesMax: context.options.messageSizeMax })
+}
+
+/** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
+export const give = (
+  client: HostClient,
+  exchange: Exchange,
+  message: AmqpMessage,
+  hasHeaders: boolean,
+  publisher: Publisher | undefined,
+  tag: number,
+  trace?: PublishTrace
+): number => {
+  if (trace !== undefined) return giveTraced(client, exchange, message, trace, publisher, tag)
+  if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
+    return client.host.router.publish(exchange, message, hasHeaders, publisher, tag, client.rights)
+  }
+  // At most once.
+  const taker = replyTakerOf(client.connection.context, client.host, message.routingKey)
+  if (taker === undefined) return 0
+  taker.reply(message)
+  publisher?.settled(tag, true)
+  return 1
+}
+
+/** Apart from `give`, which makes no closure. */
+const giveTraced = (
+  client: HostClient,
+  exchange: Exchange,
+  message: AmqpMessage,
+  trace: PublishTrace,
+  publisher: Publisher | undefined,
+  tag: number
+): number => routeTraced(trace, publisher, (traced) => give(client, exchange, message, true, traced, tag))
