@@ -5,6 +5,8 @@ import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
 import { connect, credentials } from "amqplib"
 import { connectAsync } from "mqtt"
 import { RawKafkaClient } from "./RawKafkaClient.js"
+import rhea from "rhea"
+import { openRhea } from "./amqp10/Rhea.js"
 
 export interface Identity {
   readonly tenant?: string
@@ -75,4 +77,24 @@ const amqp: LogIn = async (port, { certificate, password = "", tenant = "", user
   }
 }
 
-export const logInBy: Record<ListenerProtocol, LogIn> = { mqtt, kafka, amqp }
+const amqp10: LogIn = async (port, { certificate, password, tenant, user }) => {
+  const mechanisms = rhea.sasl.client_mechanisms()
+  mechanisms.enable_external()
+  const login = certificate
+    ? { ...certificate, transport: "tls", rejectUnauthorized: false, sasl_mechanisms: mechanisms }
+    : { username: user, password }
+  const { close, isClosed, send } = await openRhea({ port, host: "localhost", ...login, hostname: tenant && `vhost:${tenant}` })
+  return {
+    close,
+    isClosed,
+    publish: async (topic) => (await send(`/exchanges/amq.topic/${topic}`, { body: "x" })) === "accepted"
+  }
+}
+
+export type GuardedProtocol = ListenerProtocol | "amqp10"
+
+export const logInBy: Record<GuardedProtocol, LogIn> = { mqtt, kafka, amqp, amqp10 }
+export const guardedProtocols = Object.keys(logInBy) as ReadonlyArray<GuardedProtocol>
+
+/** Both versions of AMQP share their listeners. */
+export const listenerOf = (protocol: GuardedProtocol): ListenerProtocol => (protocol === "amqp10" ? "amqp" : protocol)

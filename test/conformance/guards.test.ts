@@ -3,14 +3,22 @@
  */
 import { readFileSync } from "node:fs"
 import { fileURLToPath } from "node:url"
-import { type ListenerProtocol, listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
+import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import { connect } from "amqplib"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
 import type { Settings } from "../support/BrokerProcess.js"
 import { makeCertificates } from "../support/Certificates.js"
 import { until } from "../support/Until.js"
 import { type Broker, isGuest, isStandIn, startBroker } from "./broker.js"
-import { type GuardedClient, type Identity, logInBy } from "./GuardedClients.js"
+import {
+  type GuardedClient,
+  type GuardedProtocol,
+  guardedProtocols,
+  type Identity,
+  listenerOf,
+  logInBy
+} from "./GuardedClients.js"
+import { Wire } from "./amqp10/Wire.js"
 
 const commonName = "Shop, Inc."
 const files = makeCertificates(commonName)
@@ -40,8 +48,8 @@ const world = (more: Settings = {}) => {
     return text === "" ? undefined : JSON.parse(text)
   }
   const portOf = (listener: string) => listeners.find(({ name }) => name === listener)?.port ?? 0
-  const logIn = async (protocol: ListenerProtocol, identity: Identity) => {
-    const client = await logInBy[protocol](portOf(`${protocol}.${identity.certificate ? "tls" : "tcp"}`), identity)
+  const logIn = async (protocol: GuardedProtocol, identity: Identity) => {
+    const client = await logInBy[protocol](portOf(`${listenerOf(protocol)}.${identity.certificate ? "tls" : "tcp"}`), identity)
     clients.push(client)
     return client
   }
@@ -79,15 +87,15 @@ describe.skipIf(isStandIn || isGuest)("guards", () => {
     ["a user of another tenant", { ...ann, tenant: "shop" }],
     ["a certificate in another tenant", { certificate, user: commonName, tenant: "shop" }]
   ])("%s", (_, identity) => {
-    it.for(listenerProtocols)("is refused by %s", (protocol, test) => test.expect(logIn(protocol, identity)).rejects.toThrow())
+    it.for(guardedProtocols)("is refused by %s", (protocol, test) => test.expect(logIn(protocol, identity)).rejects.toThrow())
   })
 
   /** Logs in by every protocol. After the change each client is disconnected and cannot come back. */
   const shutsOut = async (identity: Identity, change: () => Promise<unknown>) => {
-    const clients = await Promise.all(listenerProtocols.map((protocol) => logIn(protocol, identity)))
+    const clients = await Promise.all(guardedProtocols.map((protocol) => logIn(protocol, identity)))
     await change()
     await Promise.all(clients.map(closed))
-    await Promise.all(listenerProtocols.map((protocol) => expect(logIn(protocol, identity), protocol).rejects.toThrow()))
+    await Promise.all(guardedProtocols.map((protocol) => expect(logIn(protocol, identity), protocol).rejects.toThrow()))
   }
 
   it.each<[string, Identity]>([
@@ -104,7 +112,7 @@ describe.skipIf(isStandIn || isGuest)("guards", () => {
     await shutsOut({ user: "bob", password: "other" }, () => api("DELETE", "users/bob"))
   })
 
-  describe.each(listenerProtocols)("%s", (protocol) => {
+  describe.each(guardedProtocols)("%s", (protocol) => {
     it("keeps a tenant to its quota of connections", async () => {
       await api("PUT", `tenants/${protocol}`, { connectionsMax: 1 })
       const identity = { ...(await addUser(protocol, protocol)), tenant: protocol }
@@ -137,6 +145,37 @@ describe.skipIf(isStandIn || isGuest)("guards", () => {
     const ended = new Promise((resolve) => connection.on("close", resolve))
     connection.updateSecret(Buffer.from("wrong"), "").catch(() => undefined)
     expect(await ended).toMatchObject({ code: 530 })
+  })
+
+  it("AMQP 1.0 renews its login, and needs the rights of 0.9.1 for links and management", async () => {
+    const open = () => Wire.open(portOf("amqp.tcp"), { login: "ann:secret" })
+    const wire = await open()
+    const handle = await wire.receiver(await wire.queue("ruled-10"))
+    await api("POST", "acl/rules", denial({ filter: "#", names: "^ruled-10" }))
+    expect(await wire.ending(handle)).toBe("detach amqp:unauthorized-access")
+    for (const address of ["ruled-10", "ruled-10-new"])
+      await expect(wire.receiver(address)).rejects.toThrow("unauthorized-access")
+    const binding = { source: "amq.fanout", destination_queue: "ruled-10" }
+    for (const [method, path, body] of [
+      ["GET", "/queues/ruled-10"],
+      ["DELETE", "/queues/ruled-10"],
+      ["DELETE", "/queues/ruled-10/messages"],
+      ["PUT", "/exchanges/ruled-10", {}],
+      ["POST", "/bindings", binding]
+    ] as const) {
+      const other = await open()
+      await expect(other.manage(method, path, body), path).rejects.toThrow("end amqp:unauthorized-access")
+      await other.close()
+    }
+    await api("POST", "acl/rules", denial({ filter: "hidden/#" }))
+    await expect(wire.receiver("/topic/hidden.#")).rejects.toThrow("unauthorized-access")
+    const anonymous = await wire.sender(undefined)
+    expect(await wire.publish(anonymous, { to: "/exchanges/amq.topic/hidden.a", body: "x" })).toBe(
+      "rejected amqp:unauthorized-access"
+    )
+    expect((await wire.manage("PUT", "/auth/tokens", Buffer.from("secret"))).status).toBe(204)
+    await expect(wire.manage("PUT", "/auth/tokens", Buffer.from("wrong"))).rejects.toThrow("close amqp:unauthorized-access")
+    await wire.close()
   })
 
   it("a rule that denies a stream's topic or queue closes both", async () => {
@@ -186,14 +225,14 @@ describe.skipIf(isStandIn || isGuest).each([
 ])("with the revocation list %s a login is %s", (list, status) => {
   const { logIn } = world({ "tls.caFile": fixture("revoking-authority.pem"), "tls.crlFile": fixture(list) })
   const revoked = { cert: readFileSync(fixture("revoked.pem")), key: readFileSync(fixture("revoked.key.pem")) }
-  it.each(listenerProtocols)("by %s", async (protocol) => {
+  it.each(guardedProtocols)("by %s", async (protocol) => {
     expect(await Promise.allSettled([logIn(protocol, { certificate: revoked })])).toMatchObject([{ status }])
   })
 })
 
 describe.skipIf(isStandIn || isGuest)("where the PROXY protocol is required", () => {
   const { logIn } = world({ "proxy.mode": "required", "proxy.trustedAddresses": "127.0.0.1" })
-  it.each(listenerProtocols)("%s refuses a direct client", (protocol) =>
+  it.each(guardedProtocols)("%s refuses a direct client", (protocol) =>
     expect(logIn(protocol, { certificate })).rejects.toThrow()
   )
 })

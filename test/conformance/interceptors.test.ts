@@ -14,6 +14,7 @@ import { until } from "../support/Until.js"
 import { startInProcess } from "./broker.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 import { RawKafkaClient } from "./RawKafkaClient.js"
+import { obey } from "./amqp10/Rules.js"
 
 const seen: Array<Interceptor.MessageSource & { readonly topic: string; readonly payload: string }> = []
 
@@ -212,6 +213,24 @@ describe("MQTT", () => {
     expect(seen.map(({ cause }) => cause)).toEqual(["will", "will", "will", "will"])
   })
 })
+
+it("AMQP 1.0: a message is refused, diverted or changed, and keeps what was not changed", () =>
+  obey(broker.amqpPort, async ({ name, wire }) => {
+    const [sender, handle] = [await wire.sender(name), await wire.receiver(name)]
+    expect(await wire.publish(sender, "refuse")).toBe("rejected amqp:precondition-failed")
+    expect(await wire.publish(sender, "refuse denied")).toBe("rejected amqp:unauthorized-access")
+    expect([await wire.publish(sender, "divert one"), diverted]).toEqual(["accepted", ["one"]])
+    expect(await wire.publish(sender, "divert in-vain")).toMatch(/^rejected/)
+    await wire.publish(sender, {
+      body: "edit",
+      subject: "kept",
+      message_id: 7,
+      application_properties: { gone: 1, at: new Date(5) }
+    })
+    const { message } = await wire.take(handle)
+    expect(message).toMatchObject({ body: "edited", subject: "kept", message_id: 7, content_type: "a/b" })
+    expect(message.application_properties).toEqual({ added: "1", at: new Date(5) })
+  }))
 
 describe("AMQP", () => {
   it("a refusal is a nack, or without confirms the end of the channel", async () => {
