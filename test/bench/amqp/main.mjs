@@ -6,7 +6,9 @@ import { median, number, table, writePage } from "../report.mjs"
 import { cases } from "./cases.mjs"
 import { measure } from "./measure.mjs"
 import { peers } from "./peers.mjs"
+import { benchVersion10 } from "./version10.mjs"
 
+const allCases = [...Object.keys(cases), "amqp-1.0"]
 const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
 
 /** The part of its rate that a publisher keeps while its queue is drained; NaN in other cases. */
@@ -51,7 +53,7 @@ const rowOf = (name, one, results) => {
 }
 
 export const benchAmqp = async ({
-  chosen = Object.keys(cases),
+  chosen = allCases,
   asked = Object.keys(peers),
   runs,
   seconds,
@@ -59,15 +61,15 @@ export const benchAmqp = async ({
   say,
   machine
 }) => {
-  const unknown = chosen.filter((name) => !(name in cases))
+  const unknown = chosen.filter((name) => !allCases.includes(name))
   if (unknown.length > 0) {
-    say(`unknown: ${unknown.join(", ")}; there are ${Object.keys(cases).join(", ")}`)
+    say(`unknown: ${unknown.join(", ")}; there are ${allCases.join(", ")}`)
     return 2
   }
   const present = asked.filter((peer) => peers[peer]?.version() !== undefined)
   let failures = 0
   const rows = []
-  for (const name of chosen) {
+  for (const name of chosen.filter((one) => one in cases)) {
     const one = cases[name]
     const among = present.filter((peer) => one.among.includes(peer))
     const results = Object.fromEntries(among.map((peer) => [peer, []]))
@@ -95,6 +97,7 @@ export const benchAmqp = async ({
     const versions = among.map((peer) => `${peers[peer].name} ${peers[peer].version()}`).join(", ")
     if (write) writePage(page, rows.slice(-1), `${about}; ${versions}; ${machine}`, "amqp results")
   }
-  say(`\n${table(rows)}`)
+  if (rows.length > 0) say(`\n${table(rows)}`)
+  if (chosen.includes("amqp-1.0")) await benchVersion10({ asked, runs, seconds, write, say, machine })
   return failures === 0 ? 0 : 1
 }

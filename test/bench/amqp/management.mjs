@@ -15,7 +15,7 @@ const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.ur
 const queueCount = 10_000
 const channelCount = 16
 
-const startRabbit = async (port, httpPort) => {
+export const startRabbit = async (port, httpPort) => {
   const [root, folder, mapperPort] = [installed("rabbitmq"), temporaryFolder(), await freePort()]
   writeFileSync(join(folder, "plugins"), "[rabbitmq_management].")
   const settings = [`listeners.tcp.1 = 127.0.0.1:${port}`, "management.tcp.ip = 127.0.0.1", `management.tcp.port = ${httpPort}`]

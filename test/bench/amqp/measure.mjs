@@ -10,14 +10,14 @@ const generatorCore = 1
 const load = fileURLToPath(new URL("load.mjs", import.meta.url))
 
 /** Runs the generator; answers its result with the processor time that the broker took meanwhile. */
-const generate = async (broker, options) => {
+export const generate = async (broker, options, program = load) => {
   let from
   let brokerCpu
   const onLine = (line) => {
     if (line === "measuring") from = { at: performance.now(), cpu: cpuSeconds(broker.pid) }
     else if (line === "measured") brokerCpu = (cpuSeconds(broker.pid) - from.cpu) / ((performance.now() - from.at) / 1000)
   }
-  const child = start(generatorCore, process.execPath, [load, JSON.stringify({ ...options, port: broker.port })], { onLine })
+  const child = start(generatorCore, process.execPath, [program, JSON.stringify({ ...options, port: broker.port })], { onLine })
   const timer = setTimeout(() => stop(child, "SIGKILL"), 280_000)
   const how = await child.ended
   clearTimeout(timer)

@@ -1,50 +1,55 @@
 /**
  * AMQP clients that come to any node: publishers with confirms, and a consumer for each queue. One queue gets the messages of the MQTT clients.
  *
+ * One publisher and the consumer of `mails` speak AMQP 1.0, so each version reads what the other wrote.
+ *
  * What was confirmed arrives, in order. A message whose acknowledgement was committed never comes again.
  */
 import { AmqpConnection } from "./AmqpConnection.js"
 import { type Message, Receiver } from "./Ledger.js"
 import type { Run, Workload } from "./Run.js"
+import { Amqp10Connection } from "./Amqp10Connection.js"
 
 interface Queue {
   readonly name: string
   readonly type: "classic" | "quorum"
   readonly inTransactions: boolean
+  readonly isVersion10?: boolean
   /** Of `amq.topic`. */
   readonly binding?: string
 }
 
 const queues: ReadonlyArray<Queue> = [
   { name: "jobs", type: "quorum", inTransactions: true },
-  { name: "mails", type: "classic", inTransactions: true },
+  { name: "mails", type: "classic", inTransactions: true, isVersion10: true },
   { name: "bridged", type: "classic", inTransactions: false, binding: "plain.#" }
 ]
 
-const consumer = (run: Run, { binding, inTransactions, name, type }: Queue): Receiver => {
+const consumer = (run: Run, { binding, inTransactions, isVersion10, name, type }: Queue): Receiver => {
   const { ledger, random, world } = run
   const receiver = new Receiver(ledger, `queue ${name}`, binding === undefined ? [name] : [name, "plain"])
   const settled = new Set<string>()
   run.client(`consumer of ${name}`, async (client) => {
-    const connection = await AmqpConnection.open(client)
     if (!receiver.isSubscribed) {
-      await connection.declare(name, type)
-      if (binding !== undefined) await connection.bind(name, "amq.topic", binding)
+      const declarer = await AmqpConnection.open(client)
+      await declarer.declare(name, type)
+      if (binding !== undefined) await declarer.bind(name, "amq.topic", binding)
       receiver.subscribed()
     }
+    const connection = await (isVersion10 ? Amqp10Connection : AmqpConnection).open(client)
     await connection.consume(name, inTransactions)
     const committing: Array<string> = []
     for (const untilMs = world.nowMs + random.pick([50, 1000, 5000]); world.nowMs < untilMs; ) {
       const event = await connection.poll(untilMs - world.nowMs)
       if (event?.is === "committed") {
         settled.add(committing.shift() as string)
-        client.succeeded("amqp settlements")
+        client.succeeded(isVersion10 ? "amqp 1.0 settlements" : "amqp settlements")
       } else if (event !== undefined) {
         if (settled.has(event.body)) run.violation(`queue ${name} delivers ${event.body}, whose acknowledgement was committed`)
         receiver.arrive(event.body, event)
         connection.acknowledge(event.tag)
         if (!inTransactions) client.succeeded("amqp deliveries")
-        else if (committing.push(event.body) > 0) connection.commit()
+        else if (committing.push(event.body) > 0) await connection.commit()
       }
     }
   })
@@ -52,11 +57,11 @@ const consumer = (run: Run, { binding, inTransactions, name, type }: Queue): Rec
 }
 
 /** What is not confirmed is not sent again. */
-const publisher = (run: Run, name: string, isDeclared: () => boolean): void => {
+const publisher = (run: Run, name: string, isVersion10: boolean, isDeclared: () => boolean): void => {
   const { ledger, random, world } = run
   run.client(name, async (client) => {
     if (!run.isWriting || !isDeclared()) return
-    const connection = await AmqpConnection.open(client)
+    const connection = await (isVersion10 ? Amqp10Connection : AmqpConnection).open(client)
     await connection.selectConfirms()
     const open = new Map<number, Message>()
     let lastTag = 0
@@ -72,7 +77,7 @@ const publisher = (run: Run, name: string, isDeclared: () => boolean): void => {
           if (own > tag || (own < tag && !isMultiple)) continue
           open.delete(own)
           message.isAcknowledged = isAck
-          if (isAck) client.succeeded("amqp confirms")
+          if (isAck) client.succeeded(isVersion10 ? "amqp 1.0 confirms" : "amqp confirms")
         }
       }
       await world.sleep(random.pick([5, 200, 700]))
@@ -82,7 +87,7 @@ const publisher = (run: Run, name: string, isDeclared: () => boolean): void => {
 
 export const amqpWorkload = (run: Run): Workload => {
   const receivers = queues.map((queue) => consumer(run, queue))
-  for (const name of ["sender1", "sender2"]) publisher(run, name, () => receivers.every(({ isSubscribed }) => isSubscribed))
+  for (const name of ["sender1", "sender2"]) publisher(run, name, name === "sender2", () => receivers.every(({ isSubscribed }) => isSubscribed))
   return {
     missing: () => receivers.flatMap((receiver) => receiver.missing()),
     judge: () => {

@@ -1,0 +1,55 @@
+/**
+ * The case `amqp-1.0` of `npm run bench -- amqp`: the load of `persistent` by AMQP 1.0, beside the RabbitMQ of `test:peers` and beside
+ * EffectMQ's own 0.9.1.
+ */
+import { fileURLToPath } from "node:url"
+import { freePort } from "../processes.mjs"
+import { median, number, table, writePage } from "../report.mjs"
+import { cases } from "./cases.mjs"
+import { startRabbit } from "./management.mjs"
+import { generate } from "./measure.mjs"
+import { peers } from "./peers.mjs"
+
+const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
+const load10 = fileURLToPath(new URL("load10.mjs", import.meta.url))
+
+const rabbit = async () => {
+  const port = await freePort()
+  return { ...(await startRabbit(port, await freePort())), port }
+}
+
+const contenders = [
+  { name: "EffectMQ, 1.0", start: peers.effectmq.start, load: load10 },
+  { name: "EffectMQ, 0.9.1", start: peers.effectmq.start, factor: 0.7 },
+  { name: "RabbitMQ 4.2, 1.0", start: rabbit, load: load10, factor: 10, peer: "rabbitmq" }
+]
+
+export const benchVersion10 = async ({ asked, machine, runs, say, seconds, write }) => {
+  const options = { warmUpMs: 2000, durationMs: seconds * 1000, ...cases.persistent }
+  const present = contenders.filter(({ peer = "effectmq" }) => asked.includes(peer)).map((one) => ({ ...one, results: [] }))
+  for (let run = 1; run <= runs; run++) {
+    for (const { load, name, results, start } of present) {
+      const broker = await start(options)
+      const result = await generate(broker, options, load).finally(() => broker.stop())
+      results.push(result)
+      say(`amqp-1.0 run ${run} ${name}: ${number(result.arrived)} msg/s, ${number(result.value)} by processor time`)
+    }
+  }
+  const rateOf = ({ results }, key) => median(results.map((result) => result[key]))
+  const rows = present.map((one) => {
+    const ratio = (key) => rateOf(present[0], key) / rateOf(one, key)
+    const isCompared = one.factor !== undefined
+    return {
+      case: one.name,
+      "msg/s by the clock": number(rateOf(one, "arrived")),
+      "by processor time": number(rateOf(one, "value")),
+      "first row to this, clock": isCompared ? `${ratio("arrived").toFixed(2)}x` : "",
+      "processor time": isCompared ? `${ratio("value").toFixed(2)}x` : "",
+      goal: isCompared ? `${one.factor}x` : "",
+      met: isCompared ? (ratio("arrived") >= one.factor ? "yes" : "no") : ""
+    }
+  })
+  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} of ${seconds} s; EffectMQ ${peers.effectmq.version()}; ${machine}`
+  if (write) writePage(page, rows, about, "amqp-1.0 results")
+  say(`\n${table(rows)}`)
+}
