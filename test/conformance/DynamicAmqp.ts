@@ -6,6 +6,8 @@ import { afterEach, describe, expect, it } from "vitest"
 import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { unique } from "./RawClient.js"
+import { obey } from "./amqp10/Rules.js"
+import { Wire } from "./amqp10/Wire.js"
 
 /** What the client and the broker agreed on; amqplib does not declare it. */
 interface Tuned {
@@ -34,9 +36,10 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       for (const client of clients.splice(0)) await client.close().catch(() => {})
     })
 
+    const portOf = async (): Promise<number> =>
+      (await api("GET", "status")).listeners.find(({ name }: { name: string }) => name === "amqp.tcp").port
     const connect = async (query = "", options: object = {}): Promise<ChannelModel> => {
-      const { listeners } = await api("GET", "status")
-      const { port } = listeners.find(({ name }: { name: string }) => name === "amqp.tcp")
+      const port = await portOf()
       const client = await connectTo(`amqp://127.0.0.1:${port}${query}`, options)
       client.on("error", () => {})
       clients.push(client)
@@ -70,6 +73,11 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       await set("amqp.product", "Another")
       await set("amqp.version", "4.1.0")
       expect(await told()).toEqual(["Another", "4.1.0"])
+    })
+
+    shows("amqp.version10", "the next client of AMQP 1.0 is told", async () => {
+      await set("amqp.version10", "4.0.0")
+      await obey(await portOf(), async ({ wire }) => expect(wire.opened.properties.version).toBe("4.0.0"))
     })
 
     shows("amqp.anonymous", "the mechanism is offered or not", async () => {
@@ -139,7 +147,14 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       const reader = await idle.createChannel()
       expect(await reader.get(queue, { noAck: true })).toMatchObject({ content: Buffer.alloc(1) })
       expect(await reader.get(queue)).toBe(false)
+      // AMQP 1.0 withholds credit.
+      const wire = await Wire.open(await portOf())
+      const [patient, eager] = [await wire.attach(false, {}), await wire.attach(false, {})]
+      wire.transfer(eager.handle, { body: "x" })
+      expect(await wire.ending(eager.handle)).toBe("detach amqp:link:transfer-limit-exceeded")
       await unset("alarms.memoryPercent")
+      expect((await wire.of("flow", patient.handle)).fields.link_credit).toBe(1024)
+      await wire.close()
       await published
       expect(told).toEqual(["low on memory", "unblocked"])
       expect(await channel.get(queue)).toMatchObject({ content: Buffer.alloc(2) })

@@ -87,7 +87,7 @@ const amqp10: LogIn = async (port, { certificate, password, tenant, user }) => {
   return {
     close,
     isClosed,
-    publish: async (topic) => (await send(`/exchanges/amq.topic/${topic}`, { body: "x" })) === "accepted"
+    publish: async (topic) => /accepted|released/.test(await send(`/exchanges/amq.topic/${topic}`, { body: "x" }))
   }
 }
 

@@ -14,7 +14,15 @@ it("nothing that was acknowledged is lost, clients get on after the faults, and 
   expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
   expect(ran.length).toBe(seeds)
   const sum = (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name] ?? 0), 0)
-  const counted = ["mqtt acknowledgements", "kafka acknowledgements", "kafka commits", "amqp confirms", "amqp settlements", "amqp 1.0 confirms", "amqp 1.0 settlements"]
+  const counted = [
+    "mqtt acknowledgements",
+    "kafka acknowledgements",
+    "kafka commits",
+    "amqp confirms",
+    "amqp settlements",
+    "amqp 1.0 confirms",
+    "amqp 1.0 settlements"
+  ]
   for (const name of [...counted, "shards compared"]) expect(sum(name), name).toBeGreaterThan(10 * seeds)
   if (isFull)
     for (const name of ["at promised", "at copied", "replace", "drain", "reassignments"])

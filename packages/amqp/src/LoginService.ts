@@ -170,7 +170,11 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
 
   return {
     onChange: login.onChange,
-    relayed: ({ clientId, principal }: Pick<RelayedClient, "principal" | "clientId">, address: string, transport?: string): LoggedIn => ({
+    relayed: (
+      { clientId, principal }: Pick<RelayedClient, "principal" | "clientId">,
+      address: string,
+      transport?: string
+    ): LoggedIn => ({
       open: (name, opened, onExpired) => {
         const request = {
           username: principal.user,

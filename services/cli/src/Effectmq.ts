@@ -3,6 +3,7 @@
  */
 import * as Command from "@effect/cli/Command"
 import { acl } from "./commands/Acl.js"
+import { connection } from "./commands/Connection.js"
 import { binding, definitions, exchange, policy, queue } from "./commands/Amqp.js"
 import { alarm } from "./commands/Alarm.js"
 import { auth } from "./commands/Auth.js"
@@ -49,6 +50,7 @@ export const commands = [
   auth,
   ban,
   session,
+  connection,
   trace,
   retained,
   delayed,

@@ -55,7 +55,9 @@ const performativeOf = (bytes, start, end) => frames.read_frame(bytes.subarray(s
 
 const flowFields = { incoming_window: sessionWindow, next_outgoing_id: 0, outgoing_window: sessionWindow, handle: 0 }
 const flow = template(frame("flow", { ...flowFields, next_incoming_id: mark, delivery_count: mark, link_credit: window }))
-const accept = template(frame("disposition", { role: true, first: mark, last: mark, settled: true, state: rhea.message.accepted().described() }))
+const accept = template(
+  frame("disposition", { role: true, first: mark, last: mark, settled: true, state: rhea.message.accepted().described() })
+)
 
 const filled = ({ bytes, places }, ...values) => {
   const copy = Buffer.from(bytes)

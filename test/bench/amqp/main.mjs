@@ -52,15 +52,7 @@ const rowOf = (name, one, results) => {
   }
 }
 
-export const benchAmqp = async ({
-  chosen = allCases,
-  asked = Object.keys(peers),
-  runs,
-  seconds,
-  write,
-  say,
-  machine
-}) => {
+export const benchAmqp = async ({ chosen = allCases, asked = Object.keys(peers), runs, seconds, write, say, machine }) => {
   const unknown = chosen.filter((name) => !allCases.includes(name))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${allCases.join(", ")}`)

@@ -219,6 +219,12 @@ const addressRules: Record<string, Rule> = {
     expect(all[0]?.message.message_annotations).toEqual({ "x-exchange": "amq.direct", "x-routing-key": `${name} /` })
   },
 
+  "x-cc names more routing keys": async ({ name, wire }) => {
+    const [first, second] = [await wire.queue(name), await wire.queue(`${name}-copy`)]
+    await wire.publish(await wire.sender(first), { body: "x", message_annotations: { "x-cc": [`${name}-copy`] } })
+    for (const address of [first, second]) expect((await wire.take(await wire.receiver(address))).text).toBe("x")
+  },
+
   "a plain name creates its queue, and an old source binds one": async ({ name, wire }) => {
     const subscriber = await wire.receiver(`/topic/${name}.*`)
     await fill(wire, name, "plain")

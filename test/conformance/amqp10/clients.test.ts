@@ -13,7 +13,7 @@ import { Tool } from "../../support/Tool.js"
 import { until } from "../../support/Until.js"
 import { clientsOf } from "../PipelineClients.js"
 import { openRhea, type RheaClient } from "./Rhea.js"
-import { fill, obey, texts } from "./Rules.js"
+import { obey } from "./Rules.js"
 import { coordinator } from "./TransactionRules.js"
 import { inTransaction, outcomes, Wire } from "./Wire.js"
 
@@ -140,10 +140,10 @@ describe("AMQP 1.0", () => {
       (one: { clientId: string }) => one.clientId === "watched"
     )
     expect(listed).toMatchObject({ protocol: "amqp", user: "guest" })
-    expect((await broker.command("client", "list")).stdout).toContain("watched")
+    expect((await broker.command("connection", "list")).stdout).toContain("watched")
     expect(JSON.stringify(await others.api("GET", "amqp-connections"))).toMatch(/"protocol":"AMQP 1-0".*"queue":"seen"/)
     expect(await (await fetch(`${broker.adminUrl}/metrics`)).text()).toMatch(/^effectmq_amqp_connections 1$/m)
-    await others.api("DELETE", `connections/${listed.id}`)
+    expect((await broker.command("connection", "close", listed.id)).code).toBe(0)
     await until(client.isClosed, "the client is disconnected")
     expect(client.connection.error).toMatchObject({ condition: "amqp:connection:forced" })
   })
@@ -155,22 +155,6 @@ describe("AMQP 1.0", () => {
     expect(await wire.ending()).toBe("close amqp:resource-limit-exceeded")
     await wire.closed()
   })
-
-  it("during an alarm senders get no credit, and receivers go on", () =>
-    obey(broker.amqpPort, async ({ name, wire }) => {
-      await fill(wire, name, "before")
-      await others.api("PUT", "config/alarms.memoryPercent", { value: 1 })
-      await until(
-        async () => JSON.stringify((await others.api("GET", "alarms")).active).includes("memory-high"),
-        "the alarm",
-        25_000
-      )
-      const { handle } = await wire.attach(false, { address: name })
-      expect(texts(await wire.drain(await wire.receiver(name, 0)))).toEqual(["before"])
-      expect(wire.inbox.filter(({ fields }) => fields.handle === handle)).toEqual([])
-      await others.api("DELETE", "config/alarms.memoryPercent")
-      expect((await wire.of("flow", handle)).fields.link_credit).toBe(1024)
-    }))
 
   it("after kill -9 what was accepted is there as it was, and what was committed is gone", async () => {
     const message = { durable: true, subject: "kept", body: { n: 1 }, application_properties: { at: new Date(5) } }

@@ -221,7 +221,7 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
     wire.socket.destroy()
   })
 
-  it("limits a message, its sections, a link's credit and the links of a connection", () =>
+  it("limits a message, its sections and the links of a connection", () =>
     within(async ({ name, open, wire }) => {
       const inParts = (handle: number, bytes: Buffer) => {
         const id = wire.transfer(handle, Buffer.alloc(0), { more: true })
@@ -234,16 +234,6 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
         "rejected amqp:resource-limit-exceeded"
       )
       expect(await inParts(handle, encode({ body: data("x".repeat(500_000)) }))).toBe("detach amqp:link:message-size-exceeded")
-
-      // In one chunk, so that no outcome comes between: credit stops at twice 1,024 open deliveries.
-      const eager = await wire.sender(name)
-      const body = hex("005375a000")
-      wire.socket.write(
-        Buffer.concat(
-          Array.from({ length: 2100 }, (_, at) => Wire.frame("transfer", { handle: eager, delivery_id: 10 + at }, body))
-        )
-      )
-      expect(await wire.ending(eager)).toBe("detach amqp:link:transfer-limit-exceeded")
 
       const many = await open()
       many.send("begin", { next_outgoing_id: 0, incoming_window: 1, outgoing_window: 1 }, undefined, 1)

@@ -21,11 +21,27 @@ describe("RabbitMQ obeys the rules that EffectMQ is held to", () => {
 })
 
 const shown = ({ message, settled, text }: Received, isCounted: boolean) => {
-  const { application_properties: properties, delivery_count: failures, durable, first_acquirer: isFirst, priority, subject } = message
+  const {
+    application_properties: properties,
+    delivery_count: failures,
+    durable,
+    first_acquirer: isFirst,
+    priority,
+    subject
+  } = message
   const { "x-exchange": exchange, "x-first-death-reason": reason } = message.message_annotations ?? {}
   const header = { durable: durable === true, priority: priority ?? 4, isFirst: isFirst === true }
   // RabbitMQ's classic queues do not count failures.
-  return JSON.stringify({ text, settled, ...header, failures: isCounted ? (failures ?? 0) : 0, subject, properties, exchange, reason })
+  return JSON.stringify({
+    text,
+    settled,
+    ...header,
+    failures: isCounted ? (failures ?? 0) : 0,
+    subject,
+    properties,
+    exchange,
+    reason
+  })
 }
 
 /** What a client sees of one seed's operations. Messages are taken by draining, so that every step has an end. */
@@ -38,14 +54,26 @@ const observe = async (port: number, seed: number): Promise<ReadonlyArray<string
     const dead = await wire.queue(`${name}-dead`)
     const deadLetters = { "x-dead-letter-exchange": "", "x-dead-letter-routing-key": `${name}-dead` }
     const address = await wire.queue(name, { "x-queue-type": isQuorum ? "quorum" : "classic", ...deadLetters, ...limit })
-    await wire.manage("POST", "/bindings", { source: "amq.topic", destination_queue: name, binding_key: `${name}.a`, arguments: {} })
+    await wire.manage("POST", "/bindings", {
+      source: "amq.topic",
+      destination_queue: name,
+      binding_key: `${name}.a`,
+      arguments: {}
+    })
     const sender = await wire.sender(undefined)
     const receiver = await wire.receiver(address, 0, { snd_settle_mode: random.chance(0.2) ? 1 : 0 })
     const held: Array<number> = []
     for (let step = 0; step < 40; step++) {
       const operation = random.pick(["publish", "publish", "publish", "drain", "settle", "settle", "count"])
       if (operation === "publish") {
-        const to = random.pick([address, address, `/exchanges/amq.topic/${name}.a`, `/exchanges/amq.topic/${name}.b`, "/queues/none", "/x"])
+        const to = random.pick([
+          address,
+          address,
+          `/exchanges/amq.topic/${name}.a`,
+          `/exchanges/amq.topic/${name}.b`,
+          "/queues/none",
+          "/x"
+        ])
         const priority = isQuorum ? undefined : random.int(0, 6)
         const body = random.pick([data(`${step}`), `${step}`])
         const message = { to, body, durable: random.chance(0.5), subject: `s${step}`, application_properties: { step } }

@@ -4,7 +4,6 @@
  */
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
-import { indirectWork } from "@effectmq/network/ConnectionBudget"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { readProperties, type ScannedHeader, writeProperties } from "../codec/ContentHeader.js"
 import type { PublishHead } from "../codec/PublishReader.js"
@@ -14,9 +13,8 @@ import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
 import { divert } from "../internal/passMessage.js"
 import { PublishTarget, type RoutingChannel } from "../internal/ChannelConnection.js"
 import type { Confirms } from "./Confirms.js"
-import { checkLimit, limits } from "../internal/limits.js"
 import { replyAddress } from "./replies.js"
-import { checkKey, exchangeToPublish, give, pass } from "../internal/hostPublish.js"
+import { checkCopies, exchangeToPublish, give, pass } from "../internal/hostPublish.js"
 
 export { give, PublishTarget, replyAddress }
 
@@ -41,25 +39,6 @@ const targetOf = (channel: RoutingChannel, head: PublishHead): PublishTarget => 
   const target = new PublishTarget(head, exchange, host.epoch, connection.rightsEpoch, limitsKeys)
   connection.lastTarget = target
   return target
-}
-
-/** The keys in CC and BCC. */
-const checkCopies = (channel: RoutingChannel, message: AmqpMessage, limitsKeys: boolean): void => {
-  const routed = new RoutedMessage(message, message.routingKey)
-  for (const name of ["CC", "BCC"]) {
-    const type = routed.headers().get(name)?.type ?? "A"
-    if (type !== "A")
-      throw new AmqpError("preconditionFailed", `invalid message: {unacceptable_type_in_header,"${name}",${type}}`)
-  }
-  const routingKeys = routed.copyKeys()
-  checkLimit(routingKeys.length, limits.copyKeysMax, "keys in CC and BCC")
-  if (!limitsKeys) return
-  // A publish cannot yield midway.
-  const workBefore = indirectWork.units
-  for (const key of routingKeys) {
-    checkKey(channel, message.exchange, key)
-    checkLimit(indirectWork.units - workBefore, limits.copyKeysWorkMax, "units of work for the rights to keys in CC and BCC")
-  }
 }
 
 export const publish = (channel: PublishingChannel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {

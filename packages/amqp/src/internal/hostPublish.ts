@@ -11,8 +11,10 @@ import { RoutedMessage } from "../exchanges/RoutedMessage.js"
 import type { Publisher } from "../queue/Queue.js"
 import type { HostClient } from "./HostClient.js"
 import { type PassedMessage, passMessage, reachOf, routeTraced } from "./passMessage.js"
+import { checkLimit, limits } from "./limits.js"
+import { indirectWork } from "@effectmq/network/ConnectionBudget"
 
-export const checkKey = ({ connection, rights }: HostClient, exchange: string, key: string): void => {
+const checkKey = ({ connection, rights }: HostClient, exchange: string, key: string): void => {
   if (rights.writeKey?.(exchange, key) === false) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
 }
 
@@ -27,6 +29,25 @@ export const exchangeToPublish = (client: HostClient, name: string, routingKey: 
   if (!rights.writeTopic(name, routingKey)) throw connection.refused("write", `topic '${routingKey}' in exchange '${name}'`)
   checkKey(client, name, routingKey)
   return exchange
+}
+
+/** The keys in CC and BCC. */
+export const checkCopies = (client: HostClient, message: AmqpMessage, limitsKeys: boolean): void => {
+  const routed = new RoutedMessage(message, message.routingKey)
+  for (const name of ["CC", "BCC"]) {
+    const type = routed.headers().get(name)?.type ?? "A"
+    if (type !== "A")
+      throw new AmqpError("preconditionFailed", `invalid message: {unacceptable_type_in_header,"${name}",${type}}`)
+  }
+  const routingKeys = routed.copyKeys()
+  checkLimit(routingKeys.length, limits.copyKeysMax, "keys in CC and BCC")
+  if (!limitsKeys) return
+  // A publish cannot yield midway.
+  const workBefore = indirectWork.units
+  for (const key of routingKeys) {
+    checkKey(client, message.exchange, key)
+    checkLimit(indirectWork.units - workBefore, limits.copyKeysWorkMax, "units of work for the rights to keys in CC and BCC")
+  }
 }
 
 export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage): PassedMessage => {

@@ -146,10 +146,16 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
       if (performative.kind === "close") this.output.close("closed-by-broker")
     } else if (type === Frames.FrameType.sasl) this.opening.sasl(performative)
     else if (this.opened === undefined) this.opening.performative(performative)
-    else this.performative(this.opened, bytes.readUInt16BE(start + 6), session, performative)
+    else this.performative(this.opened, bytes.readUInt16BE(start + 6), session, performative, end - start)
   }
 
-  private performative({ host, rights }: OpenedHost, channel: number, session: Session | undefined, frame: Composite): void {
+  private performative(
+    { host, rights }: OpenedHost,
+    channel: number,
+    session: Session | undefined,
+    frame: Composite,
+    sizeBytes: number
+  ): void {
     if (frame.kind === "close") {
       // What the client had is gone before it hears of it, so that it may come back at once.
       this.end(false)
@@ -172,7 +178,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
       this.send(channel, composite("end", {}))
       this.resumeStalled()
     } else if (session.isEnded) return
-    else if (frame.kind === "attach") session.onAttach(frame)
+    else if (frame.kind === "attach") session.onAttach(frame, sizeBytes)
     else if (frame.kind === "flow") session.onFlow(frame)
     else if (frame.kind === "detach") session.onDetach(frame)
     else throw connectionError("amqp:illegal-state", `${frame.kind} does not come now`)

@@ -59,7 +59,7 @@ export class Opening {
   relayed({ client, open }: RelayedPeer): void {
     const { context, output } = this.peer
     this.peer.username = client.principal.user
-    this.loggedIn = context.relayed?.(client, output.remoteAddress)
+    this.loggedIn = context.relayed?.(client, output.remoteAddress, output.transport)
     this.stage = "open"
     const frame = Buffer.from(open, "base64")
     this.performative(compositeOf(readValue(new ByteReader(frame, frameHeadBytes))) as Composite, client.clientId)
@@ -107,6 +107,9 @@ export class Opening {
         )
       else if (peer.isClosed || this.stage !== "opening") opened.left()
       else {
+        // The name beside a token is not checked, and `user-id` is checked against this one.
+        const principal = opened.principal?.()
+        if (principal?.external !== undefined) peer.username = principal.user
         this.answerOpen(false)
         peer.begin(opened, open)
       }
@@ -193,6 +196,7 @@ export class Opening {
       mechanism,
       certificateCommonName,
       address: output.remoteAddress,
+      transport: output.transport,
       clientId
     }
     peer.username = username
@@ -215,7 +219,7 @@ export class Opening {
     // The frame that asked for it may still be being taken, and those behind it are not held yet.
     context.afterTick(() => {
       const { relay } = context
-      if (peer.isClosed || relay === undefined) return
+      if (peer.isClosed || relay === undefined || this.stage !== "opening") return
       const offer = { protocol: relayedProtocol, word, answered: () => {}, packetSizeAt: frameSizeAt }
       peer.handTo((first) => relay.pass(output, home, { ...offer, first }))
     })

@@ -21,6 +21,9 @@ import { SentDeliveries } from "./SentDeliveries.js"
 import { TransferWriter } from "./TransferWriter.js"
 
 const outgoingWindow = 0x7fffffff
+/** A link may keep its attach, decoded. One that is larger draws on the memory budget. */
+const usualAttachBytesMax = 1024
+const decodedFactor = 32
 
 export interface SessionPeer extends Peer {
   /** Links that were told that there is no room. */
@@ -39,6 +42,7 @@ export class Session implements LinkSession {
   private readonly writer: TransferWriter
   /** Links that wait for the window. */
   private readonly stalled = new Set<Link>()
+  private readonly heldBytesByHandle = new Map<number, number>()
   private nextIncomingId: number
   private incomingWindow: number = limits.sessionWindow
   /** Accepted in this turn and not told yet; -1: none. */
@@ -64,7 +68,7 @@ export class Session implements LinkSession {
     return [...this.linksByHandle.values()].filter((link) => link !== undefined)
   }
 
-  onAttach(attach: Composite<"attach">): void {
+  onAttach(attach: Composite<"attach">, sizeBytes: number): void {
     const { handle } = attach
     const { linksByHandle, peer } = this
     if (linksByHandle.has(handle)) throw new Amqp10Error("amqp:session:handle-in-use", `handle ${handle} is in use`, "session")
@@ -74,6 +78,10 @@ export class Session implements LinkSession {
     if (peer.linkCount >= limits.linksPerConnectionMax) {
       const why = `the limit of ${limits.linksPerConnectionMax} links on a connection is reached`
       throw new Amqp10Error("amqp:resource-limit-exceeded", why, "session")
+    }
+    if (sizeBytes > usualAttachBytesMax) {
+      peer.takeMemory(decodedFactor * sizeBytes)
+      this.heldBytesByHandle.set(handle, decodedFactor * sizeBytes)
     }
     linksByHandle.set(handle, undefined)
     peer.linkCount++
@@ -96,6 +104,7 @@ export class Session implements LinkSession {
     const link = this.linkAt(handle)
     this.linksByHandle.delete(handle)
     this.peer.linkCount--
+    this.giveMemory(handle)
     if (link === undefined) return
     this.endLink(link, false)
     this.send(composite("detach", { handle, closed }))
@@ -222,7 +231,13 @@ export class Session implements LinkSession {
     for (const link of this.links) this.endLink(link, failed)
     this.peer.linkCount -= this.linksByHandle.size
     this.linksByHandle.clear()
+    for (const handle of this.heldBytesByHandle.keys()) this.giveMemory(handle)
     this.peer.context.counters.channels--
+  }
+
+  private giveMemory(handle: number): void {
+    this.peer.budget.memory.give(this.heldBytesByHandle.get(handle) ?? 0)
+    this.heldBytesByHandle.delete(handle)
   }
 
   private linkAt(handle: number): Link | undefined {

@@ -93,13 +93,21 @@ export class Amqp10Connection {
   acknowledge(tag: number): void {
     const { transactionId } = this
     const accepted = composite(acceptedCode)
-    this.send(code.disposition, yes, uint(tag), nil, yes, transactionId ? composite(0x34, binary(transactionId), accepted) : accepted)
+    this.send(
+      code.disposition,
+      yes,
+      uint(tag),
+      nil,
+      yes,
+      transactionId ? composite(0x34, binary(transactionId), accepted) : accepted
+    )
     this.giveCredit()
   }
 
   async commit(): Promise<void> {
     this.transfer(coordinating, int8(0, 0x53, 0x77), composite(0x32, binary(this.transactionId as Buffer), no))
-    if (((await this.waitFor(code.disposition))[4] as Described)[0] !== acceptedCode) throw new Disconnected("the commit has failed")
+    if (((await this.waitFor(code.disposition))[4] as Described)[0] !== acceptedCode)
+      throw new Disconnected("the commit has failed")
     this.committedCount++
     await this.declare()
   }

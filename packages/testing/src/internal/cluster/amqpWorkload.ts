@@ -87,7 +87,8 @@ const publisher = (run: Run, name: string, isVersion10: boolean, isDeclared: () 
 
 export const amqpWorkload = (run: Run): Workload => {
   const receivers = queues.map((queue) => consumer(run, queue))
-  for (const name of ["sender1", "sender2"]) publisher(run, name, name === "sender2", () => receivers.every(({ isSubscribed }) => isSubscribed))
+  for (const name of ["sender1", "sender2"])
+    publisher(run, name, name === "sender2", () => receivers.every(({ isSubscribed }) => isSubscribed))
   return {
     missing: () => receivers.flatMap((receiver) => receiver.missing()),
     judge: () => {

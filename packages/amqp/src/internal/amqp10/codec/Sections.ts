@@ -66,6 +66,13 @@ export const readMark = (reader: ByteReader, code: number): number => {
   return mark
 }
 
+const copiesKey = Buffer.from("x-cc").readUInt32BE()
+
+const hasCopiesKey = (bytes: Buffer, start: number, end: number): boolean => {
+  for (let at = start; at + 4 <= end; at++) if (bytes[at] === 0x78 && bytes.readUInt32BE(at) === copiesKey) return true
+  return false
+}
+
 const scanner = new ByteReader()
 const cursor = new FieldCursor()
 
@@ -80,8 +87,8 @@ export class ScannedMessage {
   /** -1: none. */
   priority = -1
   ttlMs = -1
-  /** It has annotations or application properties. */
-  hasHeaders = false
+  /** Its annotations may have `x-cc`. */
+  mayHaveCopies = false
   userId: Value = nil
   to: Value = nil
   subject: Value = nil
@@ -89,7 +96,7 @@ export class ScannedMessage {
   /** `isAddressed`: `to` and `subject` are wanted. @throws BytesError */
   scan(bytes: Buffer, start: number, end: number, isAddressed: boolean): this {
     const reader = scanner.reset(bytes, start, end)
-    this.durable = this.hasHeaders = false
+    this.durable = this.mayHaveCopies = false
     this.priority = this.ttlMs = -1
     this.userId = this.to = this.subject = nil
     let before = 0
@@ -151,7 +158,7 @@ export class ScannedMessage {
     } else {
       const format = reader.buffer[at] as number
       if ((format & ~0x10) !== 0xc1 && format !== 0x40) throw new BytesError("a section of the message is not a map")
-      this.hasHeaders = true
+      if (code === codes.messageAnnotations) this.mayHaveCopies = hasCopiesKey(reader.buffer, at, reader.position)
     }
   }
 

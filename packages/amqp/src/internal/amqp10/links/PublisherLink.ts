@@ -7,7 +7,7 @@ import { AmqpMessage } from "../../../AmqpMessage.js"
 import { replyAddress, replyTakerOf } from "../../../connection/replies.js"
 import type { Exchange } from "../../../exchanges/Exchange.js"
 import type { Publisher } from "../../../queue/Queue.js"
-import { exchangeToPublish, give, pass } from "../../hostPublish.js"
+import { checkCopies, exchangeToPublish, give, pass } from "../../hostPublish.js"
 import { divert } from "../../passMessage.js"
 import { type Address, parseAddress } from "../Address.js"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
@@ -97,6 +97,9 @@ export class PublisherLink extends IncomingLink implements Publisher {
     const { counters, pipeline } = peer.context
     let message = this.messageOf(scanned.scan(bytes, start, end, this.isAddressed))
     const exchange = this.checkedExchange()
+    const { mayHaveCopies } = scanned
+    if (mayHaveCopies)
+      checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
     counters.published++
     counters.publishedBytes += message.bodySize
     const publisher = tag === settledTag ? undefined : this
@@ -110,8 +113,8 @@ export class PublisherLink extends IncomingLink implements Publisher {
       return this.answer(tag, acceptedOutcome, state)
     }
     message = passed?.message ?? message
-    // Only a delay is read from the headers here, and reading them costs a conversion.
-    const hasHeaders = exchange.isDelayed
+    // Only a delay and further keys are read from the headers here, and reading them costs a conversion.
+    const hasHeaders = exchange.isDelayed || mayHaveCopies
     if (transaction !== undefined) {
       if (this.lacksQueue())
         throw new Amqp10Error("amqp:not-found", `no queue '${this.routingKey}' in vhost '${client.host.name}'`)

@@ -13,6 +13,8 @@ import { fieldOf, isShortText, textOfBytes, uuidUrn } from "./FieldValues.js"
 /** The property `type` of a message whose body is AMQP 1.0's body sections. */
 export const encodedType = "amqp-1.0"
 export const typeAnnotation = "x-basic-type"
+/** More routing keys, as the header `CC` of 0.9.1. */
+export const copiesAnnotation = "x-cc"
 export const replyTopicHeader = "x-reply-to-topic"
 
 /** Said by the broker for each delivery. */
@@ -72,11 +74,11 @@ export const propertiesOfSections = ({ annotations, application, header, mark, p
   for (const [key, value] of annotations.toReversed()) {
     const name = textOf(key)
     if (name === undefined || !name.startsWith("x-") || deliveryAnnotations.has(name) || name === deathsHeader) continue
-    if (name === deathsAnnotation) headers.set(deathsHeader, headerOfDeaths(value))
-    else headers.set(name, fieldOf(value))
-    annotated.add(name === deathsAnnotation ? deathsHeader : name)
+    const header = name === deathsAnnotation ? deathsHeader : name === copiesAnnotation ? "CC" : name
+    headers.set(header, name === deathsAnnotation ? headerOfDeaths(value) : fieldOf(value))
+    annotated.add(header)
   }
-  // Application properties are simple values, so none can be the lists CC and BCC, which exchanges would route by.
+  // Application properties are simple values, so none can pass for the lists CC and BCC, whose keys need rights.
   for (const [key, value] of application) {
     const name = textOf(key)
     if (isSimple(value) && !annotated.has(name ?? "")) headers.set(name, fieldOf(value))

@@ -9,7 +9,7 @@ import { noSections, Property, type Sections } from "../codec/Sections.js"
 import { binary, boolean, integer, nil, type Pairs, string, symbol, type Value } from "../codec/Value.js"
 import { deathsAnnotation, deathsHeader, deathsOfHeader } from "./Deaths.js"
 import { valueOfField } from "./FieldValues.js"
-import { encodedType, replyTopicHeader, typeAnnotation } from "./propertiesOfSections.js"
+import { copiesAnnotation, encodedType, replyTopicHeader, typeAnnotation } from "./propertiesOfSections.js"
 
 const idHeaders = { messageId: "x-message-id", correlationId: "x-correlation-id" } as const
 const propertyHeaders: ReadonlySet<string> = new Set([...Object.values(idHeaders), replyTopicHeader])
@@ -56,9 +56,11 @@ export const withHeaderFields = (sections: Sections, headers: ReadonlyMap<string
   const application: Array<readonly [Value, Value]> = []
   const names = new Set(headers.keys())
   if (names.has(deathsHeader)) names.add(deathsAnnotation)
+  if (names.has("CC")) names.add(copiesAnnotation)
   for (const [name, field] of headers) {
-    if (field === undefined || propertyHeaders.has(name) || name === deathsAnnotation) continue
+    if (field === undefined || propertyHeaders.has(name) || name === deathsAnnotation || name === copiesAnnotation) continue
     if (name === deathsHeader) annotations.push([symbol(deathsAnnotation), deathsOfHeader(field)])
+    else if (name === "CC" && field.type === "A") annotations.push([symbol(copiesAnnotation), valueOfField(field)])
     else if (name.startsWith("x-")) annotations.push([symbol(name), valueOfField(field)])
     else if (field.type !== "A" && field.type !== "F") application.push([string(name), valueOfField(field)])
   }

@@ -1,0 +1,45 @@
+/**
+ * `effectmq connection`: the clients of Kafka and AMQP that are connected.
+ */
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import { ConnectionList } from "@effectmq/schemas/admin/Connections"
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { adminOptions, call } from "../AdminClient.js"
+import { date, done, list } from "../Output.js"
+
+const contains = Options.text("contains").pipe(Options.withDescription("only those with this text"), Options.optional)
+
+const listConnections = Command.make("list", { contains, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const query = { contains: Option.getOrUndefined(options.contains), limit: 1000 }
+    const { connections, more } = yield* call(options, { path: ["connections"], query }, ConnectionList)
+    yield* list(options.json, connections, ["id", "protocol", "client", "user", "address", "since"], (one) => [
+      one.id,
+      one.protocol,
+      one.clientId,
+      one.user ?? "",
+      one.address,
+      date(one.sinceMs)
+    ])
+    if (more) yield* Console.error("There are more. Narrow the list with --contains.")
+  })
+).pipe(Command.withDescription("list connected clients"))
+
+const id = Args.text({ name: "id" }).pipe(Args.withDescription("as the list shows it"))
+
+const closeConnection = Command.make("close", { id, ...adminOptions }, (options) =>
+  Effect.zipRight(
+    call(options, { method: "DELETE", path: ["connections", options.id] }, Schema.Undefined),
+    done(options.json, `Connection ${options.id} is closed.`)
+  )
+).pipe(Command.withDescription("close a connection; its client may come back"))
+
+export const connection = Command.make("connection").pipe(
+  Command.withDescription("connected clients of Kafka and AMQP"),
+  Command.withSubcommands([listConnections, closeConnection])
+)
