@@ -101,7 +101,8 @@ export const bundle = async () => {
     absWorkingDir: root,
     entryPoints: [
       { in: "services/cli/dist/main.js", out: "main" },
-      { in: "services/server/dist/Testing.js", out: "testing" }
+      { in: "services/server/dist/Testing.js", out: "testing" },
+      { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" }
     ],
     outdir: folder,
     bundle: true,

@@ -93,6 +93,8 @@ export const startInProcess = async (settings: Settings, onLog?: (line: string) 
       tlsPort: portOf("mqtt.tls"),
       kafkaPort: portOf("kafka.tcp"),
       amqpPort: portOf("amqp.tcp"),
+      registryPort: portOf("registry.http"),
+      context,
       stop
     }
   } catch (error) {

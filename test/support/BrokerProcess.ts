@@ -272,6 +272,7 @@ export class BrokerProcess {
       "mqtt.ws.port": this.wsPort,
       "admin.http.port": this.adminPort,
       ...(this.kafkaPort === 0 ? {} : { "kafka.tcp.port": this.kafkaPort, "amqp.tcp.port": this.amqpPort }),
+      ...(this.bin === undefined ? { "registry.http.port": 0 } : {}),
       ...(this.kafkaPort === 0 || this.bin !== undefined ? {} : { "amqp.http.port": 0 }),
       ...(tls === undefined
         ? {}

@@ -68,7 +68,7 @@ export const bearerOf = (request: Request): string | undefined =>
   /^Bearer +(.+)$/i.exec(request.headers["authorization"] ?? "")?.[1]
 
 /** Whether passwords may be sent this way. */
-const isPrivate = (request: Request, { signIn }: Gate): boolean =>
+export const isPrivate = (request: Request, { signIn }: Gate): boolean =>
   isOverTls(request) || isLoopback(addressOf(request)) || signIn.current.plainHttp
 
 /** A page names where it comes from; behind a proxy that may be `https` where we hear `http`. */

@@ -7,17 +7,14 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
-import { TopicPartitions } from "@effectmq/messaging/TopicPartitions"
+import { shardOf } from "@effectmq/messaging/TopicReader"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { keyTest } from "@effectmq/storage/KeyPatterns"
-import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as StoredShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { AdminError, badRequest } from "./AdminRequest.js"
 
 const readBytesMax = 256 * 1024
@@ -41,18 +38,6 @@ const unpacked = (batch: Uint8Array) =>
         error: "Unreadable",
         message: `what a producer has compressed at offset ${batchBaseOffset(batch)} cannot be unpacked: ${String(cause)}`
       })
-  })
-
-/** undefined for a partition that nothing was stored in yet: looking must not make it. */
-const shardOf = (topic: Topic, partition: number): Effect.Effect<Shard | undefined, StorageError, ShardEngines> =>
-  Effect.gen(function* () {
-    const partitions = yield* Effect.serviceOption(TopicPartitions)
-    if (Option.isSome(partitions) && !partitions.value.has(topic, partition))
-      return yield* partitions.value.look(topic, partition)
-    const engines = yield* ShardEngines
-    const engine = engines.all.find(({ name }) => name === topic.engine)
-    const id = (yield* StoredShards.list(engines, topic)).find((one) => one.partition === partition)
-    return id === undefined || engine === undefined ? undefined : yield* engine.open(id, shardOptionsOf(topic))
   })
 
 export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicPartition>, AdminError, ShardEngines> =>

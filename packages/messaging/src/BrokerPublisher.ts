@@ -9,6 +9,7 @@
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import * as Context from "effect/Context"
+import type { Refusal } from "./pipeline/Draft.js"
 
 export type Destination =
   | { readonly to: "mqtt"; readonly topic: string; readonly retain?: boolean | undefined }
@@ -104,3 +105,12 @@ export class BrokerPublisher extends Context.Tag("@effectmq/messaging/BrokerPubl
 export const payloadBytesMax = 10 * 1024 * 1024
 
 export const unavailable = (reason: string): PublishFailure => ({ code: "unavailable", reason })
+
+/** Answers for a message that the pipeline has stopped. One that was diverted is done once it is stored. */
+export const settleRefusal = ({ code, divert, reason }: Refusal, done: PublishDone): void => {
+  if (divert === undefined) return done({ code: code === "denied" ? code : "invalid", reason })
+  divert().then(
+    () => done(undefined),
+    () => done(unavailable("a diverted message was not stored"))
+  )
+}

@@ -20,11 +20,12 @@ import {
   type PublishDone,
   payloadBytesMax,
   type Sender,
+  settleRefusal,
   unavailable
 } from "./BrokerPublisher.js"
 import { PublishRules } from "./core/PublishRules.js"
 import { makeExchangeRoute } from "./internal/ExchangeRoute.js"
-import { failureOf, TopicWriters } from "./internal/TopicWriters.js"
+import { TopicWriters } from "./internal/TopicWriters.js"
 import { Message } from "./Message.js"
 import { propertiesOfHeaders } from "./MessageHeaders.js"
 import { Messaging, type MessagingService } from "./Messaging.js"
@@ -70,7 +71,7 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
     const refused = pipeline.intercept({ tenant, protocol: "mqtt", cause: "publish", destination: topic, clientId, user }, [
       draft
     ])
-    if (refused !== undefined) return done(failureOf(refused))
+    if (refused !== undefined) return settleRefusal(refused, done)
     message = draft.result()
   }
   const acknowledged = (_: number, error: StorageError | undefined) => done(error && unavailable(error.message))

@@ -81,6 +81,10 @@ export const atStartGroups: ReadonlyArray<Group> = [
     reason: "the node's ports are opened with it",
     keys: [
       ...ofProtocols(/^(tcp|tls|ws|wss|http|https|proxy)\./),
+      "registry.http.enabled",
+      "registry.http.host",
+      "registry.http.port",
+      "registry.https.port",
       "admin.http.host",
       "admin.http.port",
       "admin.tls.host",

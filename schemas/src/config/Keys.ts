@@ -15,6 +15,7 @@ import { mqttFeatureKeys } from "./MqttFeatureKeys.js"
 import { mqttLogKeys } from "./MqttLogKeys.js"
 import { mqttKeys } from "./MqttKeys.js"
 import { nodeKeys } from "./NodeKeys.js"
+import { registryKeys } from "./RegistryKeys.js"
 import { s3Keys } from "./S3Keys.js"
 import { tierKeys } from "./TierKeys.js"
 import { tracingKeys } from "./TracingKeys.js"
@@ -34,6 +35,7 @@ export const keys = {
   ...kafkaGroupKeys,
   ...kafkaTransactionKeys,
   ...amqpKeys,
+  ...registryKeys,
   ...limitKeys,
   ...tracingKeys,
   ...alarmKeys

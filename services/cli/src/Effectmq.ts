@@ -18,6 +18,7 @@ import { delayed, retained } from "./commands/Message.js"
 import { pub } from "./commands/Pub.js"
 import { role } from "./commands/Role.js"
 import { rule } from "./commands/Rule.js"
+import { schema } from "./commands/Schema.js"
 import { session } from "./commands/Session.js"
 import { start } from "./commands/Start.js"
 import { status } from "./commands/Status.js"
@@ -35,6 +36,7 @@ export const commands = [
   pub,
   sub,
   topic,
+  schema,
   group,
   queue,
   exchange,

@@ -86,8 +86,8 @@ export const argumentsOf = (
   forAll: ReadonlyArray<string> = []
 ): ReadonlyArray<string> => {
   const flags = Object.entries(settingsOf(node, nodes)).flatMap(([key, value]) => ["--set", `${key}=${value}`])
-  // The first node serves RabbitMQ's HTTP API for all.
-  const view = node.nodeId === 1 ? [] : ["--set", "amqp.http.enabled=false"]
+  // The first node serves RabbitMQ's HTTP API and the schema registry for all.
+  const view = node.nodeId === 1 ? [] : ["--set", "amqp.http.enabled=false", "--set", "registry.http.enabled=false"]
   return ["start", "--data-dir", node.dataDir, ...forAll, ...flags, ...view]
 }
 

@@ -15,6 +15,8 @@ const names: Readonly<Record<string, string>> = {
   "admin.tls": "Admin API over TLS",
   "amqp.http": "RabbitMQ's HTTP API",
   "amqp.https": "RabbitMQ's API over TLS",
+  "registry.http": "Schema registry",
+  "registry.https": "Schema registry, TLS",
   "cluster.rpc": "Other nodes"
 }
 
@@ -26,6 +28,8 @@ const schemeByName: Readonly<Record<string, string>> = {
   "admin.http": "http://",
   "admin.tls": "https://",
   "amqp.http": "http://",
+  "registry.http": "http://",
+  "registry.https": "https://",
   "amqp.https": "https://"
 }
 

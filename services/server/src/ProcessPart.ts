@@ -76,6 +76,7 @@ export const settingsOfPart = ({ settings, sources }: Resolved, { index, rpcPort
       "kafka.tcp.enabled": false,
       "kafka.tls.enabled": false,
       "amqp.http.enabled": false,
+      "registry.http.enabled": false,
       "admin.tls.certFile": undefined,
       "admin.tls.keyFile": undefined,
       "admin.http.host": "127.0.0.1",

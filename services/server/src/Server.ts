@@ -41,6 +41,9 @@ import * as Encryption from "./Encryption.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./MessagingSettings.js"
 import * as NodeState from "@effectmq/admin/NodeState"
+import * as RegistryServer from "@effectmq/registry/RegistryServer"
+import * as SchemaValidation from "@effectmq/registry/SchemaValidation"
+import * as SchemaAdmin from "./SchemaAdmin.js"
 import * as Security from "./Security.js"
 import { ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
 import { SharedStores } from "@effectmq/cluster/SharedStores"
@@ -125,10 +128,10 @@ const roles = (
       )
     ),
     Layer.provideMerge(Layer.merge(NodePublisher.started, Rules.admin)),
-    Layer.provideMerge(Layer.provide(Protocols.layer(protocols), Machine.network)),
+    Layer.provideMerge(Layer.provide(Protocols.layer(protocols), [Machine.network, SchemaValidation.deadLetters])),
     Layer.provideMerge(Layer.provideMerge(Rules.layer, NodePublisher.layer)),
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
-    Layer.provideMerge(TopicPartitions.layer),
+    Layer.provideMerge(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
     Layer.provideMerge(Layer.provideMerge(shared.following, Groups.layer(settings, shared))),
     Layer.provideMerge(replaced),
@@ -156,7 +159,9 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
   protocols?: ReadonlyArray<P>
 ) => {
   const { settings } = serverSettings.atStart
-  const whole = AdminApi.layer.pipe(
+  const whole = RegistryServer.layer.pipe(
+    Layer.provideMerge(AdminApi.layer),
+    Layer.provide(SchemaAdmin.layer),
     Layer.provideMerge(roles(serverSettings, replaced, protocols)),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
     Layer.provideMerge(common(serverSettings)),

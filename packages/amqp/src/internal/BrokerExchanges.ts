@@ -9,6 +9,7 @@ import {
   type PublishDone,
   type QueueConsumer,
   type Sender,
+  settleRefusal,
   unavailable
 } from "@effectmq/messaging/BrokerPublisher"
 import * as Effect from "effect/Effect"
@@ -24,7 +25,7 @@ import { nameRights } from "../NameRights.js"
 import type { Delivery } from "../queue/Queue.js"
 import { fromPlain, toPlain } from "./PlainProperties.js"
 import { fromHeaders, toHeaders } from "./PropertyHeaders.js"
-import { passMessage } from "./passMessage.js"
+import { passMessage, reachOf } from "./passMessage.js"
 
 type Context = NonNullable<AmqpServerService["operatorAccess"]>["context"]
 
@@ -65,8 +66,14 @@ const publish = (host: VirtualHost, context: Context, sender: Sender, given: Amq
   let message = given
   if (context.pipeline?.isActive === true && sender.skipsInterceptors !== true) {
     const from = { tenant, cause: "publish", clientId, user } as const
-    const { refusal, trace, ...passed } = passMessage(context.pipeline, given, from, { rewritten, mayUseKey, bodyBytesMax })
-    if (refusal !== undefined) return done({ code: refusal.code === "denied" ? "denied" : "invalid", reason: refusal.reason })
+    const reach = (routed: typeof given, key: string) => reachOf(host, routed, key)
+    const { refusal, trace, ...passed } = passMessage(context.pipeline, given, from, {
+      rewritten,
+      reach,
+      mayUseKey,
+      bodyBytesMax
+    })
+    if (refusal !== undefined) return settleRefusal(refusal, done)
     trace?.end(undefined)
     message = passed.message
   }

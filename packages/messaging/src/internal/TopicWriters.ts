@@ -10,14 +10,7 @@ import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import {
-  type Content,
-  type PublishDone,
-  type PublishFailure,
-  payloadBytesMax,
-  type Sender,
-  unavailable
-} from "../BrokerPublisher.js"
+import { type Content, type PublishDone, payloadBytesMax, type Sender, settleRefusal, unavailable } from "../BrokerPublisher.js"
 import { keyPartition } from "../core/keyPartition.js"
 import type { PublishRules } from "../core/PublishRules.js"
 import { streamTopicOf } from "../core/StreamTopic.js"
@@ -27,8 +20,6 @@ import { Draft, type Refusal } from "../pipeline/Draft.js"
 import { ShardWriter } from "../ShardWriter.js"
 import type { Time } from "../Time.js"
 import { mayWriteTopic } from "../TopicRights.js"
-
-export const failureOf = ({ code, reason }: Refusal): PublishFailure => ({ code: code === "denied" ? code : "invalid", reason })
 
 class OwnRecord extends Draft {
   constructor(
@@ -101,7 +92,7 @@ export class TopicWriters {
     if (refusal === undefined && pipeline.isActive && sender.skipsInterceptors !== true) {
       refusal = pipeline.intercept({ tenant, protocol: "kafka", cause: "publish", destination: name, clientId, user }, [record])
     }
-    if (refusal !== undefined) return done(failureOf(refusal))
+    if (refusal !== undefined) return settleRefusal(refusal, done)
     const partition = record.key === undefined ? this.turn % topic.partitions : keyPartition(record.key, topic.partitions)
     const slots = this.slotsByTopic.get(topic) ?? []
     const slot = slots[partition]

@@ -14,6 +14,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, payloadOf, record, table } from "../Output.js"
+import { exportTopic } from "./TopicExport.js"
 
 const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the topic"))
 
@@ -272,5 +273,5 @@ const deleteTopic = Command.make("delete", { name, ...adminOptions }, (options) 
 
 export const topic = Command.make("topic").pipe(
   Command.withDescription("stored topics"),
-  Command.withSubcommands([create, listTopics, showTopic, readTopic, alter, deleteTopic])
+  Command.withSubcommands([create, listTopics, showTopic, readTopic, exportTopic, alter, deleteTopic])
 )

@@ -1,5 +1,5 @@
 /**
- * Reading a tenant's registry from an image of the metadata.
+ * Finds stored schemas and versions in an image of the metadata.
  */
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"

@@ -1,0 +1,114 @@
+/**
+ * Encodes records as one file, piece by piece, in a worker thread. The same records and schema give the same bytes.
+ */
+import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { frameOf, withHeaderFrame } from "@effectmq/registry/Frame"
+import type { SchemaSource } from "@effectmq/registry/ParsedSchema"
+import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
+import type { ExportFormat } from "@effectmq/schemas/admin/Export"
+import { bindingName, type Framing, schemaBindings, storedSchemas, subjects } from "@effectmq/schemas/metadata/Registry"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { Scope } from "effect/Scope"
+import type { ExportRecord } from "./ExportRecord.js"
+import type { EncoderCall } from "./internal/EncoderCalls.js"
+import { EncoderWorker } from "./internal/EncoderWorker.js"
+
+export class ExportError extends Data.TaggedError("ExportError")<{ readonly message: string }> {}
+
+export interface ColumnOptions {
+  readonly tenant: string
+  /** Without `subject`, the columns come from the subject that is bound to this topic or to its filter, else from `<topic>-value`. */
+  readonly topic?: string | undefined
+  readonly subject?: string | undefined
+  /** Default: the binding's, else the latest. 0: no columns from a schema. */
+  readonly version?: number | undefined
+}
+
+export interface FileEncoder {
+  /** Answers the bytes to append. The records are in memory at once, and usually become one row group: give a few MiB. */
+  write(records: ReadonlyArray<ExportRecord>): Effect.Effect<Uint8Array, ExportError>
+  /** Answers the last bytes. */
+  readonly end: Effect.Effect<Uint8Array, ExportError>
+}
+
+export interface ColumnSchema {
+  readonly subject: string
+  readonly version: number
+  readonly id: number
+  readonly framing: Framing | undefined
+}
+
+/** undefined: the records have no known schema. Fails where a subject or version was asked for and is not there. */
+export const columnSchema = (image: Image, options: ColumnOptions): Effect.Effect<ColumnSchema | undefined, ExportError> => {
+  const { tenant, topic } = options
+  const boundTo = (target: "topic" | "filter", name: string | undefined) =>
+    name === undefined ? undefined : Definitions.get(image, schemaBindings, tenant, bindingName({ target, name }))?.value
+  const ofTopic = boundTo("topic", topic) ?? boundTo("filter", topicOf(image, tenant, topic ?? "")?.mqttFilter)
+  const subject = options.subject ?? ofTopic?.subject ?? `${topic}-value`
+  const binding = ofTopic?.subject === subject ? ofTopic : undefined
+  const version = options.version ?? binding?.version
+  const found = Definitions.get(image, subjects, tenant, subject)?.value.versions.findLast((one) =>
+    version === undefined ? one.deleted !== true : one.version === version
+  )
+  if (found !== undefined) return Effect.succeed({ subject, version: found.version, id: found.id, framing: binding?.framing })
+  if (version === 0 || (options.subject === undefined && version === undefined)) return Effect.succeed(undefined)
+  return Effect.fail(
+    new ExportError({ message: `there is no subject ${subject}${version === undefined ? "" : `, version ${version}`}` })
+  )
+}
+
+const asBuffer = (bytes: Uint8Array): Buffer =>
+  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+
+export const make = (
+  options: ColumnOptions & { readonly format: ExportFormat }
+): Effect.Effect<FileEncoder, ExportError, Metadata | Scope> =>
+  Effect.gen(function* () {
+    const { format, tenant } = options
+    const metadata = yield* Metadata
+    const codecs = SchemaCodecs.of(metadata)
+    const columns = yield* columnSchema(metadata.image(), options)
+    const schema = columns && codecs.source(tenant, columns.id)
+    const file = yield* Effect.acquireRelease(Effect.sync(EncoderWorker.openFile), ({ close }) => Effect.sync(close))
+    const call = (make: () => EncoderCall) =>
+      Effect.flatMap(
+        Effect.promise(() => file.call(make())),
+        (answer) => ("bytes" in answer ? Effect.succeed(answer.bytes) : Effect.fail(new ExportError({ message: answer.error })))
+      )
+    yield* call(() => ({ call: "open", format, schema, framing: columns?.framing }))
+
+    /** The subject's versions by id and by guid, less those that the thread has. */
+    const unsent = new Set<number | string>()
+    for (const { id } of (columns && Definitions.get(metadata.image(), subjects, tenant, columns.subject)?.value.versions) ??
+      []) {
+      unsent.add(id).add(Definitions.get(metadata.image(), storedSchemas, tenant, String(id))?.value.guid ?? id)
+    }
+
+    const packed = (records: ReadonlyArray<ExportRecord>): EncoderCall => {
+      const builder = new RecordBatchBuilder()
+      const schemas: Array<readonly [number | string, SchemaSource]> = []
+      for (const { headers = [], key, timestampMs, value } of records) {
+        builder.append(timestampMs, key, value, headers)
+        const named = value && unsent.size > 0 ? frameOf(withHeaderFrame(asBuffer(value), headers))?.schema : undefined
+        const source = named !== undefined && unsent.delete(named) ? codecs.source(tenant, named) : undefined
+        if (named !== undefined && source !== undefined) schemas.push([named, source])
+      }
+      const partitions = Int32Array.from(records, ({ partition }) => partition)
+      return {
+        call: "write",
+        batch: builder.finish(),
+        partitions,
+        offsets: Float64Array.from(records, ({ offset }) => offset),
+        schemas
+      }
+    }
+
+    return {
+      write: (records) => (records.length === 0 ? Effect.succeed(new Uint8Array(0)) : call(() => packed(records))),
+      end: call(() => ({ call: "end" }))
+    }
+  })

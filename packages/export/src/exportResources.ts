@@ -1,0 +1,140 @@
+/**
+ * `/topics/:name/export` of the admin API. What it needs is loaded by the first request.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { AdminError, audited, badRequest, notFound, ok, pathPart, query } from "@effectmq/admin/AdminRequest"
+import type { Resources } from "@effectmq/admin/Protocol"
+import { TenantQuery } from "@effectmq/admin/Queries"
+import { viewer } from "@effectmq/admin/Routes"
+import { topicOf } from "@effectmq/metadata/core/Image"
+import { isInternalTopic } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { ExportFormat, ExportPlan } from "@effectmq/schemas/admin/Export"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import type { PartitionRange } from "./TopicExport.js"
+
+const exportsMax = 4
+
+const whole = Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.nonNegative()))
+
+const PlanQuery = Schema.Struct({
+  ...TenantQuery.fields,
+  partition: whole,
+  from: whole,
+  to: whole,
+  sinceMs: whole,
+  untilMs: whole,
+  range: Schema.optional(
+    Schema.String.pipe(Schema.pattern(/^\d+:\d+-\d+(,\d+:\d+-\d+)*$/, { message: () => "expected 0:0-100,1:0-80" }))
+  ),
+  subject: Schema.optional(Schema.String),
+  version: whole
+})
+
+const ExportQuery = Schema.Struct({
+  ...PlanQuery.fields,
+  format: Schema.optionalWith(ExportFormat, { default: () => "parquet" as const })
+})
+
+const contentTypes = {
+  parquet: "application/vnd.apache.parquet",
+  arrow: "application/vnd.apache.arrow.stream",
+  jsonl: "application/x-ndjson"
+}
+
+const loaded = Effect.promise(() => import("./TopicExport.js"))
+
+const rangesOf = (topic: Topic, { range, ...bounds }: typeof PlanQuery.Type) =>
+  Effect.gen(function* () {
+    const exports = yield* loaded
+    const given = range?.split(",").map((part): PartitionRange => {
+      const [partition, from, to] = part.split(/[:-]/).map(Number)
+      return { partition, from, to }
+    })
+    const partitions = given?.map((one) => one.partition) ?? [bounds.partition ?? 0]
+    if (partitions.some((one) => one >= topic.partitions) || new Set(partitions).size < partitions.length) {
+      return yield* badRequest(`topic ${topic.name} has partitions 0 to ${topic.partitions - 1}; name each at most once`)
+    }
+    if (given === undefined) return yield* exports.rangesOf(topic, bounds)
+    if ((bounds.partition ?? bounds.from ?? bounds.to ?? bounds.sinceMs ?? bounds.untilMs) !== undefined) {
+      return yield* badRequest("a range goes without other bounds")
+    }
+    for (const { from, partition, to } of given) {
+      if (from > to) return yield* badRequest(`the range of partition ${partition} ends before it begins`)
+      const [held] = yield* exports.rangesOf(topic, { partition })
+      if (from === to || (from >= held.from && to <= held.to)) continue
+      const message = `partition ${partition} holds the offsets ${held.from} to ${held.to} now, not ${from} to ${to}`
+      return yield* new AdminError({ status: 409, error: "OffsetOutOfRange", message })
+    }
+    return given
+  }).pipe(Effect.catchTag("StorageError", ({ _tag, message }) => new AdminError({ status: 503, error: _tag, message })))
+
+const planOf = (wished: typeof PlanQuery.Type) =>
+  Effect.gen(function* () {
+    const name = yield* pathPart("name")
+    const image = (yield* Metadata).image()
+    const topic = isInternalTopic(name) ? undefined : topicOf(image, wished.tenant, name)
+    if (topic === undefined) return yield* notFound(`there is no topic ${name} in tenant ${wished.tenant}`)
+    const { columnSchema } = yield* Effect.promise(() => import("./FileEncoder.js"))
+    const columns = yield* Effect.mapError(columnSchema(image, { ...wished, topic: name }), ({ message }) => notFound(message))
+    const ranges = yield* rangesOf(topic, wished)
+    const range = ranges.map(({ from, partition, to }) => `${partition}:${from}-${to}`).join()
+    const plan: ExportPlan = { range, subject: columns?.subject, version: columns?.version ?? 0 }
+    return { topic, ranges, plan }
+  })
+
+export const exportResources: Effect.Effect<Resources, never, ShardEngines | Metadata> = Effect.map(
+  Effect.context<ShardEngines | Metadata>(),
+  (context) => {
+    let running = 0
+    const inNode = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+      Effect.mapInputContext(
+        effect,
+        (own: Context.Context<Exclude<R, ShardEngines>>) => Context.merge(context, own) as Context.Context<R>
+      )
+    const showPlan = Effect.map(Effect.flatMap(query(PlanQuery), planOf), ({ plan }) => ok(plan))
+    const download = Effect.gen(function* () {
+      const { format, ...wished } = yield* query(ExportQuery)
+      const { plan, ranges, topic } = yield* planOf(wished)
+      if (running >= exportsMax) {
+        return yield* new AdminError({ status: 503, error: "Busy", message: `this node runs ${exportsMax} exports already` })
+      }
+      // The request's scope ends with the response.
+      yield* Effect.acquireRelease(
+        Effect.sync(() => running++),
+        () => Effect.sync(() => running--)
+      )
+      yield* audited(topic.tenant, "topic-export", topic.name, plan.range.slice(0, 1000))
+      const content = (yield* loaded).stream(topic, ranges, { ...plan, format }).pipe(
+        Stream.tapError(({ message }) =>
+          Effect.annotateLogs(Effect.logError("an export failed"), { topic: topic.name, problem: message })
+        ),
+        Stream.provideContext(context)
+      )
+      const headers = { "content-disposition": `attachment; filename="${topic.name}.${format}"` }
+      return HttpServerResponse.stream(content, { contentType: contentTypes[format], headers })
+    })
+    return {
+      routes: {
+        "GET /topics/:name/export": viewer("A range of a topic as Parquet, Arrow or JSON Lines", {
+          query: ExportQuery,
+          contentType: "application/octet-stream"
+        }),
+        "GET /topics/:name/export/plan": viewer("The offsets and the schema that an export would have now", {
+          query: PlanQuery,
+          answer: ExportPlan
+        })
+      },
+      router: HttpRouter.empty.pipe(
+        HttpRouter.get("/topics/:name/export", inNode(download)),
+        HttpRouter.get("/topics/:name/export/plan", inNode(showPlan))
+      )
+    }
+  }
+)

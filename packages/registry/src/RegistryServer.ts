@@ -1,0 +1,39 @@
+/**
+ * Serves Confluent's Schema Registry API on the ports of `registry.http`, with the gate and the certificate of the admin API. Its code is
+ * loaded by the first request.
+ */
+import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import { AdminServer } from "@effectmq/admin/AdminServer"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+
+const title = "the schema registry"
+
+export const layer = Layer.scopedDiscard(
+  Effect.gen(function* () {
+    const { gate, listen } = yield* AdminServer
+    const { settings, sources } = (yield* ServerSettings).atStart
+    if (gate === undefined || listen === undefined) return
+    if (!settings["registry.http.enabled"] || !settings["node.roles"].includes("broker")) return
+    const loaded = Effect.flatMap(
+      Effect.promise(() => import("./internal/rest/restApp.js")),
+      ({ makeRestApp }) => makeRestApp(gate)
+    )
+    const app = Effect.flatten(yield* Effect.cached(Effect.uninterruptible(loaded)))
+    const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(app))
+    for (const key of ["registry.http.port", "registry.https.port"] as const) {
+      const isRequired = sources[key].kind !== "default"
+      // A broker that leaves its admin port to the system is one of several, as in tests.
+      const port = !isRequired && settings["admin.http.port"] === 0 ? 0 : settings[key]
+      const name = key.replace(".port", "")
+      const at = { name, host: settings["registry.http.host"], port, isTls: key === "registry.https.port", isRequired }
+      yield* Effect.catchIf(
+        listen(at, title, handler),
+        () => !isRequired,
+        ({ message }) => Effect.logWarning(`${message}; the node starts without it`)
+      )
+    }
+  })
+)

@@ -1,0 +1,117 @@
+/**
+ * Changes a tenant's registry: schemas, subjects, their settings and bindings. Any node may; all changes of a tenant are in one order.
+ */
+import type { Controller } from "@effectmq/metadata/Controller"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import { type SchemaBinding, type SubjectConfig, schemaCounter } from "@effectmq/schemas/metadata/Registry"
+import * as Effect from "effect/Effect"
+import { SubjectCatalog, type Registered } from "./internal/SubjectCatalog.js"
+import * as changes from "./internal/changes.js"
+import { decided } from "./internal/decided.js"
+import * as registration from "./internal/registration.js"
+import { type RegistryError, refusal } from "./RegistryError.js"
+import { SchemaCodecs } from "./SchemaCodecs.js"
+
+export type SchemaInput = registration.SchemaInput
+export type Change<A> = Effect.Effect<A, RegistryError | MetadataError, Metadata | Controller>
+
+/** One node's changes take turns, so only nodes race for a tenant's counter. */
+const turnsByNode = new WeakMap<MetadataService, Effect.Semaphore>()
+
+const change = <A>(tenant: string, decide: (catalog: SubjectCatalog, lastId: number) => registration.Decision<A>): Change<A> =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const turns = turnsByNode.get(metadata) ?? Effect.unsafeMakeSemaphore(1)
+    turnsByNode.set(metadata, turns)
+    const update = Definitions.update(tenant, (image) =>
+      decided(() => {
+        const { revision = 0, value: lastId = 0 } = Definitions.get(image, schemaCounter, tenant, "last") ?? {}
+        const { id = 0, result, steps } = decide(new SubjectCatalog(image, tenant), lastId)
+        const counted = Definitions.put(schemaCounter, "last", Math.max(id, lastId), revision)
+        return { result, steps: steps.length === 0 ? [] : [...steps, counted] }
+      })
+    )
+    return turns.withPermits(1)(update)
+  })
+
+const parsedIn = (metadata: MetadataService, tenant: string) => (id: number) => SchemaCodecs.of(metadata).parsed(tenant, id)
+
+/**
+ * Answers the version that has the schema, and adds one if there is none. `beforeAdding` is asked only then, and may throw a `RegistryError`.
+ * A schema that is registered already is found without a majority of the cluster.
+ */
+export const register = (
+  tenant: string,
+  subject: string,
+  input: SchemaInput,
+  beforeAdding?: (catalog: SubjectCatalog) => void
+): Change<Registered & { readonly isNew: boolean }> =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const look = (catalog: SubjectCatalog) => {
+      registration.checkSubject(subject)
+      const candidate = registration.candidateOf(catalog, subject, input)
+      const found = registration.lookUp(catalog, subject, candidate, false)
+      const isAsked =
+        found !== undefined && (input.id ?? found.id) === found.id && (input.version ?? found.version) === found.version
+      return { candidate, known: isAsked ? { ...found, isNew: false } : undefined }
+    }
+    const image = yield* Effect.orElseSucceed(metadata.sync, () => metadata.image())
+    const { known } = yield* decided(() => look(new SubjectCatalog(image, tenant)))
+    if (known !== undefined) return known
+    return yield* change(tenant, (catalog, lastId) => {
+      const { candidate, known } = look(catalog)
+      if (known !== undefined) return { result: known, steps: [] }
+      beforeAdding?.(catalog)
+      const decision = registration.register(catalog, subject, input, candidate, lastId, parsedIn(metadata, tenant))
+      return { ...decision, result: { ...decision.result, isNew: true } }
+    })
+  })
+
+/** The version of the subject that has this schema, by this node's image. */
+export const find = (tenant: string, subject: string, input: SchemaInput, withDeleted = false) =>
+  Effect.flatMap(Metadata, (metadata) =>
+    decided(() => {
+      const catalog = new SubjectCatalog(metadata.image(), tenant)
+      catalog.versions(subject, withDeleted)
+      const found = registration.lookUp(catalog, subject, registration.candidateOf(catalog, subject, input), withDeleted)
+      if (found === undefined) throw refusal("SchemaNotFound", "Schema not found.")
+      return found
+    })
+  )
+
+/** Why the schema could not be the subject's next version; with `version`, why it is incompatible with that one. Changes nothing. */
+export const check = (tenant: string, subject: string, input: SchemaInput, version?: string | number) =>
+  Effect.flatMap(Metadata, (metadata) =>
+    decided(() => {
+      const catalog = new SubjectCatalog(metadata.image(), tenant)
+      const candidate = registration.candidateOf(catalog, subject, input)
+      registration.verify(catalog, candidate)
+      const isFirst = version === "latest" && !SchemaCodecs.of(metadata).has(tenant, subject)
+      const only = version === undefined || isFirst ? undefined : catalog.version(subject, version, false)
+      return registration.problemsOf(catalog, subject, candidate, parsedIn(metadata, tenant), only)
+    })
+  )
+
+/** Answers the versions that were deleted: one, or without `version` all. A soft-deleted schema is still found by its id. */
+export const remove = (
+  tenant: string,
+  subject: string,
+  { isPermanent = false, version }: { readonly version?: string | number | undefined; readonly isPermanent?: boolean }
+): Change<ReadonlyArray<number>> => change(tenant, (catalog) => changes.deleteVersions(catalog, subject, version, isPermanent))
+
+/** Of a subject, or without one the tenant's defaults. A member that is undefined is unset. */
+export const configure = (
+  tenant: string,
+  subject: string | undefined,
+  config: SubjectConfig,
+  isForced = false
+): Change<SubjectConfig> => change(tenant, (catalog) => changes.configure(catalog, subject, config, isForced))
+
+/** Replaces the binding that its target has. */
+export const bind = (tenant: string, binding: SchemaBinding): Change<SchemaBinding> =>
+  change(tenant, (catalog) => changes.bind(catalog, binding))
+
+export const unbind = (tenant: string, which: Pick<SchemaBinding, "target" | "name">): Change<void> =>
+  change(tenant, (catalog) => changes.unbind(catalog, which))

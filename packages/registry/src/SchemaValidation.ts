@@ -1,0 +1,152 @@
+/**
+ * Enforces the bindings of subjects, as an interceptor. `layer` stands below `Messaging`, and `deadLetters` above the `BrokerPublisher`.
+ *
+ * Invariants
+ * - A message must fit every binding that holds for it. Of those it fails, the strictest decides: refuse, dead-letter, count.
+ * - While no binding exists, messages skip the pipeline and no schema library is loaded.
+ */
+import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
+import * as Interceptor from "@effectmq/messaging/Interceptor"
+import type { Image } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { Meters } from "@effectmq/metrics/Meters"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
+import type { SchemaCheckCount } from "@effectmq/schemas/admin/Registry"
+import { schemaBindings } from "@effectmq/schemas/metadata/Registry"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Runtime from "effect/Runtime"
+import { withHeaderFrame } from "./Frame.js"
+import { DeadLetters } from "./internal/DeadLetters.js"
+import { type Bound, TenantBindings } from "./internal/TenantBindings.js"
+import { PayloadError } from "./PayloadError.js"
+import { SchemaCodecs } from "./SchemaCodecs.js"
+
+export interface SchemaValidationService {
+  readonly interceptor: Interceptor.Interceptor
+  readonly deadLetters: Pick<DeadLetters, "publisher">
+  /** Of this node. */
+  counts(tenant: string): ReadonlyArray<SchemaCheckCount>
+}
+
+export class SchemaValidation extends Context.Tag("@effectmq/registry/SchemaValidation")<
+  SchemaValidation,
+  SchemaValidationService
+>() {}
+
+const strictness = { count: 0, "dead-letter": 1, refuse: 2 } as const
+
+const make = Effect.gen(function* () {
+  const metadata = yield* Metadata
+  const meters = yield* Meters
+  const run = Runtime.runFork(yield* Effect.runtime<never>())
+  const codecs = SchemaCodecs.of(metadata)
+  const deadLetters = new DeadLetters()
+  const lines = new ClientLines(() => performance.now())
+  const counter = (result: string) =>
+    meters.counter("effectmq_schema_messages_total", "Messages that were checked against a bound schema", { result })
+  const valid = counter("valid")
+  const invalid = { refuse: counter("refused"), "dead-letter": counter("dead-lettered"), count: counter("counted") }
+
+  const byTenant = new Map<string, TenantBindings>()
+  const index = (image: Image, tenants: Iterable<string>): void => {
+    for (const tenant of new Set(tenants)) {
+      if (Definitions.count(image, schemaBindings, tenant) === 0) byTenant.delete(tenant)
+      else byTenant.set(tenant, new TenantBindings(image, tenant, byTenant.get(tenant)))
+    }
+  }
+  index(metadata.image(), metadata.image().definitions.ofKind(schemaBindings.kind).keys())
+  const stop = metadata.onChange((delta) => {
+    const { added, changed, removed } = delta.topics
+    // A bound topic may have another filter now.
+    const topics = [...added.values(), ...removed.values(), ...Array.from(changed.values(), ({ after }) => after)]
+    const bound = topics.filter(({ name, tenant }) => byTenant.get(tenant)?.hasTopic(name) === true)
+    index(
+      delta.after,
+      [...bound, ...Definitions.changesOf(delta, schemaBindings)].map(({ tenant }) => tenant)
+    )
+  })
+  yield* Effect.addFinalizer(() => Effect.sync(stop))
+
+  /** undefined: it fits. */
+  const problemOf = (tenant: string, bound: Bound, payload: Buffer): string | undefined => {
+    try {
+      const { definitions } = metadata.image()
+      if (bound.codec === undefined || bound.codecOf !== definitions) bound.codec = codecs.subject(tenant, bound.binding)
+      bound.codecOf = definitions
+      bound.codec.decode(payload)
+      return undefined
+    } catch (error) {
+      if (!(error instanceof PayloadError)) throw error
+      return `schema ${bound.binding.subject}: ${error.message}`.slice(0, 1000)
+    }
+  }
+
+  const check = (source: Interceptor.MessageSource, message: Interceptor.MessageView, bounds: ReadonlyArray<Bound>): void => {
+    if (bounds.length === 0 || message.isTombstone) return
+    const payload = withHeaderFrame(message.payload as Buffer, message.headers)
+    let failed: Bound | undefined
+    let reason = ""
+    for (const bound of bounds) {
+      const problem = problemOf(source.tenant, bound, payload)
+      if (problem === undefined) {
+        bound.valid++
+        continue
+      }
+      bound.invalid++
+      bound.lastError = { atMs: Date.now(), clientId: source.clientId.slice(0, 256), reason: problem }
+      if (failed !== undefined && strictness[failed.binding.onInvalid] >= strictness[bound.binding.onInvalid]) continue
+      failed = bound
+      reason = problem
+    }
+    if (failed === undefined) return void valid.value++
+    const { binding } = failed
+    invalid[binding.onInvalid].value++
+    // The pipeline logs a refusal.
+    if (binding.onInvalid === "refuse") return message.refuse("invalid", reason)
+    if (binding.onInvalid === "dead-letter") message.divert(reason, deadLetters.prepare(source, message, binding, reason))
+    const { clientId, destination, protocol, tenant } = source
+    const count = lines.take(`${tenant} ${binding.subject}`, clientId)
+    const fields = { tenant, protocol, destination, clientId, reason, action: binding.onInvalid, count }
+    if (count > 0) run(Effect.annotateLogs(Effect.logInfo("a message does not fit its schema"), fields))
+  }
+
+  const boundsOf = (source: Interceptor.MessageSource) => byTenant.get(source.tenant)?.ofBatch(metadata.image(), source)
+
+  const service: SchemaValidationService = {
+    deadLetters,
+    interceptor: {
+      name: "schemas",
+      order: 100,
+      isActive: () => byTenant.size > 0,
+      appliesTo: (source) => boundsOf(source) !== undefined,
+      intercept: (batch) => {
+        const of = boundsOf(batch)
+        if (of !== undefined) for (const message of batch.messages) check(batch, message, of(message))
+      }
+    },
+    counts: (tenant) =>
+      Array.from(byTenant.get(tenant)?.all.values() ?? [], ({ binding: { name, target }, invalid, lastError, valid }) => ({
+        target,
+        name,
+        valid,
+        invalid,
+        lastError
+      }))
+  }
+  return service
+})
+
+export const layer: Layer.Layer<SchemaValidation, never, Metadata | Meters> = Layer.provideMerge(
+  Interceptor.layerEffect(Effect.map(SchemaValidation, ({ interceptor }) => interceptor)),
+  Layer.scoped(SchemaValidation, make)
+)
+
+/** Without it, a message that is to be dead-lettered fails as one that cannot be stored. */
+export const deadLetters: Layer.Layer<never, never, SchemaValidation | BrokerPublisher> = Layer.effectDiscard(
+  Effect.map(Effect.all([SchemaValidation, BrokerPublisher]), ([validation, publisher]) => {
+    validation.deadLetters.publisher = publisher
+  })
+)

@@ -1,0 +1,140 @@
+/**
+ * A stored topic whose messages an Effect `Schema` describes, for code that runs inside a composition. docs/schemas.md has an example.
+ *
+ * Opening it registers the encoded side as the JSON Schema of `<name>-value`, creates the topic, and binds the two, so that clients of
+ * every protocol are held to the same type.
+ */
+import { BrokerPublisher, type PublishFailure } from "@effectmq/messaging/BrokerPublisher"
+import type { TopicRecord } from "@effectmq/messaging/TopicReader"
+import type { Controller } from "@effectmq/metadata/Controller"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { bindingName, type Framing, schemaBindings } from "@effectmq/schemas/metadata/Registry"
+import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Chunk from "effect/Chunk"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as JSONSchema from "effect/JSONSchema"
+import type { ParseError } from "effect/ParseResult"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { framed, frameOf, withHeaderFrame } from "./Frame.js"
+import { type Acknowledged, ensureTopic, subscription, type TopicSettings } from "./internal/subscription.js"
+import type { RegistryError } from "./RegistryError.js"
+import * as SchemaRegistry from "./SchemaRegistry.js"
+
+export class PublishFailed extends Data.TaggedError("PublishFailed")<PublishFailure> {
+  override get message(): string {
+    return this.reason
+  }
+}
+
+export interface TypedTopicOptions<A> extends TopicSettings {
+  readonly tenant?: string
+  /** Messages with equal keys stay in order. */
+  readonly key?: (value: A) => string
+  /** Default `bare`: plain JSON. With `id`, Confluent's JSON deserializers read it. */
+  readonly framing?: Framing
+}
+
+export interface Delivery<A> {
+  readonly value: A
+  readonly key: string | undefined
+  readonly partition: number
+  readonly offset: number
+  readonly timestampMs: number
+  /** In any order. What is not acknowledged comes again to the group's next subscription. */
+  readonly ack: Effect.Effect<void>
+}
+
+export interface SubscribeOptions<E = never> {
+  /** Default: all that the topic has now. One subscription at a time may read a partition for a group. */
+  readonly partitions?: ReadonlyArray<number>
+  /** Per partition; the stream waits at that many. Default 10,000. */
+  readonly unacknowledgedMax?: number
+  /** For a record that is not of the type; it is acknowledged afterwards. Default: a warning in the log. */
+  readonly onInvalid?: (record: TopicRecord, error: ParseError) => Effect.Effect<void, E>
+}
+
+export interface TypedTopic<A> {
+  readonly subject: string
+  /** Of this Schema in the registry. */
+  readonly schemaId: number
+  /** Answers when the message is durable. */
+  publish(value: A): Effect.Effect<void, ParseError | PublishFailed>
+  /** At least once, from the group's position on; a new group begins at the start. Tombstones are passed over. */
+  subscribe<E = never>(group: string, options?: SubscribeOptions<E>): Stream.Stream<Delivery<A>, E | StorageError | MetadataError>
+}
+
+type Needs = Metadata | Controller | BrokerPublisher | ShardEngines
+
+/** Effect ignores excess properties, so the objects are open. Its own `$id`s may not occur twice in a document. */
+const jsonSchemaOf = ({ ast }: Schema.Schema.Any): string => {
+  const definitions = {}
+  const root = JSONSchema.fromAST(ast, { definitions, additionalPropertiesStrategy: "allow" })
+  const whole = { $schema: "http://json-schema.org/draft-07/schema#", ...root, $defs: definitions }
+  return JSON.stringify(whole, (key, value) => (key === "$id" && typeof value === "string" ? undefined : value))
+}
+
+/** Fails with `IncompatibleSchema` where the Schema has changed in a way that the subject does not allow. */
+export const open = <A, I>(
+  name: string,
+  schema: Schema.Schema<A, I>,
+  options: TypedTopicOptions<A> = {}
+): Effect.Effect<TypedTopic<A>, RegistryError | MetadataError, Needs> =>
+  Effect.gen(function* () {
+    const { framing = "bare", key, tenant = defaultTenant, ...settings } = options
+    const context = yield* Effect.context<Needs>()
+    const publisher = yield* BrokerPublisher
+    const subject = `${name}-value`
+    const { id } = yield* SchemaRegistry.register(tenant, subject, { type: "JSON", schema: jsonSchemaOf(schema) })
+    yield* ensureTopic(tenant, name, settings)
+    const target = { target: "topic", name } as const
+    if (Definitions.get((yield* Metadata).image(), schemaBindings, tenant, bindingName(target)) === undefined) {
+      yield* SchemaRegistry.bind(tenant, { ...target, subject, onInvalid: "refuse" })
+    }
+    const json = Schema.parseJson(schema)
+    const [encode, decode] = [Schema.encode(json), Schema.decode(json)]
+
+    const publish = (value: A) =>
+      Effect.flatMap(encode(value), (text) =>
+        Effect.async<void, PublishFailed>((resume) => {
+          const payload = framing === "id" ? framed(id, Buffer.from(text)) : Buffer.from(text)
+          const destination = { to: "topic", topic: name, key: key?.(value) } as const
+          publisher.publish({ tenant, clientId: "$code" }, destination, { payload, headers: [], isDurable: true }, (failure) =>
+            resume(failure === undefined ? Effect.void : Effect.fail(new PublishFailed(failure)))
+          )
+        })
+      )
+
+    const warn = ({ offset, partition }: TopicRecord, { message }: ParseError) =>
+      Effect.annotateLogs(Effect.logWarning("a record is not of its topic's type"), {
+        topic: name,
+        partition,
+        offset,
+        reason: message
+      })
+
+    const subscribe = <E>(group: string, { onInvalid = warn, ...reading }: SubscribeOptions<E> = {}) => {
+      const deliveries = ({ ack, record }: Acknowledged): Effect.Effect<ReadonlyArray<Delivery<A>>, E> => {
+        const { headers, offset, partition, timestampMs, value } = record
+        if (value === undefined) return Effect.as(ack, [])
+        const payload = withHeaderFrame(value, headers)
+        return Effect.matchEffect(decode(payload.toString("utf8", frameOf(payload)?.start)), {
+          onSuccess: (decoded) =>
+            Effect.succeed([{ value: decoded, key: record.key?.toString(), partition, offset, timestampMs, ack }]),
+          onFailure: (error) => Effect.as(Effect.zipRight(onInvalid(record, error), ack), [])
+        })
+      }
+      return subscription({ tenant, name, group, engine: settings.engine, ...reading }).pipe(
+        Stream.mapChunksEffect((chunk) =>
+          Effect.map(Effect.forEach(chunk, deliveries), (found) => Chunk.unsafeFromArray(found.flat()))
+        ),
+        Stream.provideContext(context)
+      )
+    }
+    return { subject, schemaId: id, publish, subscribe }
+  })

@@ -1,0 +1,182 @@
+/**
+ * The decisions on a new schema: whether it is valid, known already, and compatible, and which id and version it gets. They throw
+ * `RegistryError` or `InvalidSchema`.
+ */
+import { createHash } from "node:crypto"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import {
+  type SchemaReference,
+  type SchemaType,
+  type StoredSchema,
+  type SubjectVersion,
+  schemaIds,
+  storedSchemas,
+  subjects
+} from "@effectmq/schemas/metadata/Registry"
+import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { limits } from "../limits.js"
+import { InvalidSchema, type ParsedSchema } from "../ParsedSchema.js"
+import { parseSchema } from "../parseSchema.js"
+import { refusal } from "../RegistryError.js"
+import type { SubjectCatalog, Registered } from "./SubjectCatalog.js"
+import { guidOfHex, idOfGuid, isLive, schemaOf, sourceOf } from "./storedSchemas.js"
+
+export interface SchemaInput {
+  readonly type: SchemaType
+  readonly schema: string
+  /** The version -1 is the latest. */
+  readonly references?: ReadonlyArray<SchemaReference> | undefined
+  readonly metadata?: Json | undefined
+  readonly ruleSet?: Json | undefined
+  /** Store it in normal form. Lookups ignore how a schema is written in any case. */
+  readonly normalize?: boolean | undefined
+  readonly id?: number | undefined
+  readonly version?: number | undefined
+}
+
+export interface Candidate {
+  readonly stored: StoredSchema
+  readonly parsed: ParsedSchema
+}
+
+/** What a change writes. `id` is one that the counter must not give out again. */
+export interface Decision<A> {
+  readonly result: A
+  readonly steps: ReadonlyArray<Definitions.Step>
+  readonly id?: number
+}
+
+const idMax = 2 ** 31 - 1
+const problemsMax = 20
+
+export const checkSubject = (subject: string): void => {
+  if (subject.length === 0 || subject.length > limits.subjectLengthMax || /\p{Cc}/u.test(subject)) {
+    throw refusal("InvalidSubject", `A subject has 1 to ${limits.subjectLengthMax} characters, and no control characters.`)
+  }
+}
+
+export const checkWritable = (catalog: SubjectCatalog, subject: string): void => {
+  if (catalog.config(subject).mode.startsWith("READONLY"))
+    throw refusal("NotPermitted", `Subject ${subject} is in read-only mode.`)
+}
+
+export const candidateOf = (catalog: SubjectCatalog, subject: string, input: SchemaInput): Candidate => {
+  const { schema, type } = input
+  if (schema.length > limits.schemaLengthMax)
+    throw refusal("SchemaTooLarge", `A schema has at most ${limits.schemaLengthMax} characters.`)
+  const given = input.references ?? []
+  if (given.length > limits.dependenciesMax)
+    throw new InvalidSchema(`a schema refers to at most ${limits.dependenciesMax} others`)
+  const references = given.map((reference) => {
+    const found = catalog
+      .allVersions(reference.subject)
+      .findLast((one) => (reference.version === -1 ? isLive(one) : one.version === reference.version))
+    if (found !== undefined) return { name: reference.name, subject: reference.subject, version: found.version, id: found.id }
+    throw new InvalidSchema(
+      `the reference ${reference.name} is to version ${reference.version} of ${reference.subject}, which is not there`
+    )
+  })
+  const parsed = parseSchema(sourceOf(catalog.image, catalog.tenant, { type, schema, references }))
+  const text = (input.normalize ?? catalog.config(subject).normalize) === true ? parsed.normalText() : parsed.text
+  if (text.schema.length > limits.schemaLengthMax) throw refusal("SchemaTooLarge", "As text, the schema is too large.")
+  const [metadata, ruleSet] = [input.metadata, input.ruleSet].map((json) => (json === undefined ? undefined : stableJson(json)))
+  const identity = JSON.stringify([type, parsed.identity(), references.map((one) => stableJson(one)).sort(), metadata, ruleSet])
+  const guid = guidOfHex(createHash("sha256").update(identity).digest("hex").slice(0, 32))
+  return { parsed, stored: { type, ...text, references, guid, metadata, ruleSet } }
+}
+
+export const lookUp = (
+  catalog: SubjectCatalog,
+  subject: string,
+  { stored }: Candidate,
+  withDeleted: boolean
+): Registered | undefined => {
+  const equal = catalog.allVersions(subject).filter(({ id }) => catalog.schema(id).guid === stored.guid)
+  const found = equal.findLast(isLive) ?? (withDeleted ? equal.at(-1) : undefined)
+  return found && { subject, ...found }
+}
+
+/** Throws `InvalidSchema` where what would be stored could not be used. */
+export const verify = ({ image, tenant }: SubjectCatalog, { stored }: Candidate): void =>
+  parseSchema(sourceOf(image, tenant, stored)).verify?.()
+
+/** By the subject's level. `only`: against this version, whatever the level says of others. */
+export const problemsOf = (
+  catalog: SubjectCatalog,
+  subject: string,
+  { parsed }: Candidate,
+  parsedOf: (id: number) => ParsedSchema,
+  only?: SubjectVersion
+): ReadonlyArray<string> => {
+  const { compatibility, compatibilityPolicy } = catalog.config(subject)
+  if (compatibility === "NONE") return []
+  const live = catalog.allVersions(subject).filter(isLive)
+  const earlier = only === undefined ? live.slice(compatibility.endsWith("TRANSITIVE") ? 0 : -1).reverse() : [only]
+  const isStrict = compatibilityPolicy === "STRICT"
+  for (const { id, version } of earlier) {
+    const old = parsedOf(id)
+    if (old.type !== parsed.type) return [`version ${version} is of type ${old.type}, not ${parsed.type}`]
+    const backward = compatibility.startsWith("FORWARD") ? [] : parsed.problemsReading(old, isStrict)
+    const forward = compatibility.startsWith("BACKWARD") ? [] : old.problemsReading(parsed, isStrict)
+    const problems = [
+      ...backward.map((problem) => `the new schema cannot read version ${version}: ${problem}`),
+      ...forward.map((problem) => `version ${version} cannot read the new schema: ${problem}`)
+    ]
+    if (problems.length > 0) return problems.slice(0, problemsMax)
+  }
+  return []
+}
+
+const checkNumber = (what: string, value: number): number => {
+  if (!Number.isInteger(value) || value < 1 || value > idMax) throw new InvalidSchema(`${what} is a number from 1 to ${idMax}`)
+  return value
+}
+
+/** `lastId`: the highest so far. */
+export const register = (
+  catalog: SubjectCatalog,
+  subject: string,
+  input: SchemaInput,
+  candidate: Candidate,
+  lastId: number,
+  parsedOf: (id: number) => ParsedSchema
+): Decision<Registered> => {
+  const { image, tenant } = catalog
+  const { stored } = candidate
+  const versions = catalog.allVersions(subject)
+  const isImport = catalog.config(subject).mode === "IMPORT"
+  checkWritable(catalog, subject)
+  if (isImport !== (input.id !== undefined)) {
+    throw refusal(
+      "NotPermitted",
+      `Subject ${subject} is ${isImport ? "in import mode: a schema needs its id" : "not in import mode"}.`
+    )
+  }
+  const next = (versions.at(-1)?.version ?? 0) + 1
+  const version = checkNumber("a version", input.version ?? next)
+  if (!isImport && version !== next) throw new InvalidSchema(`the next version is ${next}, not ${version}`)
+  if (versions.some((one) => one.version === version))
+    throw refusal("NotPermitted", `Subject ${subject} has a version ${version}.`)
+  if (versions.length >= limits.versionsPerSubjectMax) {
+    throw refusal("NotPermitted", `A subject has at most ${limits.versionsPerSubjectMax} versions: delete some permanently.`)
+  }
+  verify(catalog, candidate)
+  const problems = isImport ? [] : problemsOf(catalog, subject, candidate, parsedOf)
+  if (problems.length > 0) {
+    const level = catalog.config(subject).compatibility
+    throw refusal("IncompatibleSchema", `The schema is incompatible with subject ${subject} (${level}): ${problems.join("; ")}`)
+  }
+
+  const knownId = idOfGuid(image, tenant, stored.guid)
+  const id = checkNumber("an id", input.id ?? knownId ?? lastId + 1)
+  const existing = schemaOf(image, tenant, id)
+  if (existing !== undefined && existing.guid !== stored.guid) throw refusal("NotPermitted", `Another schema has the id ${id}.`)
+  const steps = [
+    Definitions.put(subjects, subject, {
+      versions: [...versions, { version, id }].sort((left, right) => left.version - right.version)
+    }),
+    ...(existing === undefined ? [Definitions.put(storedSchemas, String(id), stored)] : []),
+    ...(knownId === undefined ? [Definitions.put(schemaIds, stored.guid, id)] : [])
+  ]
+  return { result: { subject, version, id }, steps, id }
+}

@@ -1,0 +1,127 @@
+/**
+ * Confluent's Schema Registry API as an HTTP app. `/tenants/NAME` before a path chooses the tenant.
+ */
+import * as FileSystem from "@effect/platform/FileSystem"
+import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { AdminCaller } from "@effectmq/admin/AdminCaller"
+import { addressOf, type Gate } from "@effectmq/admin/AdminGuard"
+import { AdminError, bodyBytesMax, knownTenant, ofMetadata } from "@effectmq/admin/AdminRequest"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { limits } from "../../limits.js"
+import { type RegistryError, refusal } from "../../RegistryError.js"
+import { decided } from "../decided.js"
+import { schemaOf } from "../storedSchemas.js"
+import { type Fields, isDeeper, isFields } from "../values.js"
+import { makeCallers } from "./Caller.js"
+import { RestRequest } from "./RestRequest.js"
+import { PlainText, restRoutes } from "./restRoutes.js"
+
+const contentType = "application/vnd.schemaregistry.v1+json"
+
+const patterns = Object.entries(restRoutes).map(([key, route]) => {
+  const [method, path] = key.split(" ")
+  return { key, method, words: path.split("/").filter((word) => word !== ""), route }
+})
+
+const targetOf = (url: string) => {
+  const [path, search = ""] = url.split(/\?(.*)/s)
+  try {
+    const words = path.split("/").flatMap((word) => (word === "" ? [] : [decodeURIComponent(word)]))
+    const hasTenant = words[0] === "tenants" && words.length > 1
+    return {
+      tenant: hasTenant ? words[1] : defaultTenant,
+      words: words.slice(hasTenant ? 2 : 0),
+      query: new URLSearchParams(search)
+    }
+  } catch {
+    throw refusal("BadRequest", "The path is not valid.")
+  }
+}
+
+const tooLarge = new AdminError({ status: 413, error: "BodyTooLarge", message: `A request has at most ${bodyBytesMax} bytes.` })
+
+const parsedBody = (text: string): Fields => {
+  try {
+    const json: unknown = isDeeper(Buffer.from(text), 0, limits.schemaDepthMax) ? undefined : JSON.parse(text || "{}")
+    if (isFields(json)) return json
+  } catch {}
+  throw refusal("BadRequest", "The body is no JSON object.")
+}
+
+const bodyOf = (request: HttpServerRequest.HttpServerRequest) =>
+  Effect.gen(function* () {
+    if (request.method !== "POST" && request.method !== "PUT") return {}
+    if (Number(request.headers["content-length"] ?? 0) > bodyBytesMax) return yield* tooLarge
+    const limited = HttpIncomingMessage.withMaxBodySize(request.text, Option.some(FileSystem.Size(bodyBytesMax)))
+    const text = yield* Effect.mapError(limited, () => tooLarge)
+    return yield* decided(() => parsedBody(text))
+  })
+
+const codeByStatus: Readonly<Record<number, number>> = { 401: 40101, 403: 40301, 500: 50001, 503: 50302, 507: 42205 }
+
+const refused = (error: RegistryError | AdminError) => {
+  const code = error._tag === "RegistryError" ? error.code : (codeByStatus[error.status] ?? error.status)
+  const status = Number(String(code).slice(0, 3))
+  const headers = {
+    ...(status === 401 && { "www-authenticate": 'Basic realm="EffectMQ"' }),
+    ...(status === 413 && { connection: "close" })
+  }
+  return HttpServerResponse.unsafeJson({ error_code: code, message: error.message }, { status, headers, contentType })
+}
+
+const internal = new AdminError({ status: 500, error: "Internal", message: "The request failed: see the log of the broker." })
+
+export const makeRestApp = (gate: Gate) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const callerIn = yield* makeCallers(gate)
+    const lines = new ClientLines(() => performance.now())
+
+    const answer = Effect.gen(function* () {
+      const request = yield* HttpServerRequest.HttpServerRequest
+      const { query, tenant, words } = yield* decided(() => targetOf(request.url))
+      const found = patterns.find(
+        (one) =>
+          one.method === request.method &&
+          one.words.length === words.length &&
+          one.words.every((word, at) => word === "*" || word === words[at])
+      )
+      // Before the login: clients ask for associations first, and give up at anything but 404.
+      if (found === undefined) return yield* refusal("NotFound", "HTTP 404 Not Found")
+      const parts = words.filter((_, at) => found.words[at] === "*")
+      // Another node may have just made the change. Without a majority, reads go by what this node knows; a schema never changes.
+      const isKnownId = found.key === "GET /schemas/ids/*" && schemaOf(metadata.image(), tenant, Number(parts[0])) !== undefined
+      const caller = yield* callerIn(tenant)
+      if (!isKnownId) yield* Effect.ignore(metadata.sync)
+      yield* knownTenant(tenant)
+      const rest = new RestRequest(tenant, caller, parts, query, yield* bodyOf(request), () => metadata.image())
+      // A change is audited even if its caller has gone.
+      const route = request.method === "GET" ? found.route(rest) : Effect.uninterruptible(found.route(rest))
+      const value = yield* Effect.provideService(route, AdminCaller, caller.admin)
+      return value instanceof PlainText
+        ? HttpServerResponse.text(value.text, { contentType })
+        : HttpServerResponse.unsafeJson(value, { contentType })
+    })
+
+    return answer.pipe(
+      Effect.mapError((error) => (error._tag === "RegistryError" || error._tag === "AdminError" ? error : ofMetadata(error))),
+      Effect.tapError(({ message, status }) =>
+        Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
+          const address = addressOf(request)
+          const count = status === 404 ? 0 : lines.take(String(status), address)
+          const line = Effect.logInfo("a request to the schema registry is refused")
+          return count === 0 ? Effect.void : Effect.annotateLogs(line, { address, status, reason: message, count })
+        })
+      ),
+      Effect.catchAllDefect((defect) =>
+        Effect.zipRight(Effect.logError("a request to the schema registry failed", defect), internal)
+      ),
+      Effect.catchAll((error) => Effect.succeed(refused(error)))
+    )
+  })

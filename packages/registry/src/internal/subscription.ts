@@ -1,0 +1,174 @@
+/**
+ * The records of a topic for a named group, with acknowledgements.
+ *
+ * Invariant: a stored position never passes a record that is not acknowledged. Positions are records of the compacted topic
+ * `<name>.positions`, written every second and when the stream ends.
+ */
+import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
+import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
+import { TopicReader, type TopicRecord } from "@effectmq/messaging/TopicReader"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { topicOf } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { InvalidField, UnknownTopic } from "@effectmq/schemas/errors/MetadataError"
+import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Chunk from "effect/Chunk"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+
+/** They count only where the topic does not exist yet. */
+export type TopicSettings = Pick<
+  CommandOf<"CreateTopic">,
+  "partitions" | "engine" | "mqttFilter" | "retentionMs" | "retentionBytes" | "cleanup"
+>
+
+export interface Acknowledged {
+  readonly record: TopicRecord
+  readonly ack: Effect.Effect<void>
+}
+
+interface Subscription {
+  readonly tenant: string
+  readonly name: string
+  readonly group: string
+  readonly engine: TopicSettings["engine"]
+  readonly partitions?: ReadonlyArray<number>
+  readonly unacknowledgedMax?: number
+}
+
+const idleMsMax = 100
+
+const existing = (tenant: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) =>
+    Effect.mapError(Effect.fromNullable(topicOf(metadata.image(), tenant, name)), () => new UnknownTopic({ tenant, name }))
+  )
+
+export const ensureTopic = (tenant: string, name: string, settings: TopicSettings) =>
+  Effect.gen(function* () {
+    if (isReservedTopic(name)) return yield* new InvalidField({ field: "name", value: name, reason: "it is the broker's own" })
+    const metadata = yield* Metadata
+    if (topicOf(metadata.image(), tenant, name) === undefined) {
+      const storage = yield* storageOfTopic(metadata.image(), yield* ShardEngines, { engine: settings.engine ?? "file" })
+      const created = (yield* Controller).submit({
+        _tag: "CreateTopic",
+        ...(yield* stamp),
+        tenant,
+        name,
+        ...settings,
+        ...storage
+      })
+      yield* Effect.catchTag(created, "TopicExists", () => metadata.sync)
+    }
+    return yield* existing(tenant, name)
+  })
+
+const isPassing = ({ reason }: StorageError): boolean => reason === "io" || reason === "not-owner"
+
+/** Waits out a failover, and goes on behind what retention has removed. */
+const readOn = (reader: TopicReader, from: number) =>
+  reader.read(from).pipe(
+    Effect.catchTag("OffsetOutOfRange", ({ startOffset }) =>
+      Effect.succeed({ records: [], nextOffset: Math.max(from, startOffset) })
+    ),
+    Effect.retry({ while: isPassing, schedule: Schedule.spaced("500 millis") })
+  )
+
+/** By key. */
+const storedPositions = (topic: Topic) =>
+  Effect.gen(function* () {
+    const reader = new TopicReader(topic, 0)
+    const positions = new Map<string, number>()
+    for (let from = 0; ; ) {
+      const { nextOffset, records } = yield* readOn(reader, from)
+      for (const { key, value } of records) positions.set(String(key), Math.max(0, Math.trunc(Number(String(value))) || 0))
+      if (nextOffset === from) return positions
+      from = nextOffset
+    }
+  })
+
+class Cursor {
+  /** In the order of their offsets. */
+  private readonly open = new Set<number>()
+  private readonly hasRoom = Effect.unsafeMakeLatch(true)
+  private readonly reader: TopicReader
+  private idleMs = 0
+  saved: number
+
+  constructor(
+    topic: Topic,
+    partition: number,
+    readonly key: string,
+    private next: number,
+    private readonly openMax: number
+  ) {
+    this.reader = new TopicReader(topic, partition)
+    this.saved = next
+  }
+
+  get position(): number {
+    return this.open.values().next().value ?? this.next
+  }
+
+  readonly pull = Effect.gen(this, function* () {
+    yield* this.hasRoom.await
+    if (this.idleMs > 0) yield* Effect.sleep(this.idleMs)
+    const { nextOffset, records } = yield* readOn(this.reader, this.next)
+    this.idleMs = nextOffset > this.next ? 0 : Math.min(idleMsMax, 2 * this.idleMs + 2)
+    const taken = records.slice(0, this.openMax - this.open.size)
+    for (const { offset } of taken) this.open.add(offset)
+    this.next = records[taken.length]?.offset ?? nextOffset
+    if (this.open.size >= this.openMax) this.hasRoom.unsafeClose()
+    return Chunk.unsafeFromArray(
+      taken.map((record): Acknowledged => ({ record, ack: Effect.sync(() => this.ack(record.offset)) }))
+    )
+  })
+
+  private ack(offset: number): void {
+    if (this.open.delete(offset)) this.hasRoom.unsafeOpen()
+  }
+}
+
+export const subscription = ({ engine, group, name, partitions, tenant, unacknowledgedMax = 10_000 }: Subscription) =>
+  Stream.unwrapScoped(
+    Effect.gen(function* () {
+      const publisher = yield* BrokerPublisher
+      const topic = yield* existing(tenant, name)
+      const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
+      const unknown = partitions?.find((partition) => !all.includes(partition))
+      if (unknown !== undefined)
+        return yield* new InvalidField({ field: "partitions", value: String(unknown), reason: "there is none such" })
+      const ofPositions = yield* ensureTopic(tenant, `${name}.positions`, { cleanup: "compact", engine })
+      const stored = yield* storedPositions(ofPositions)
+      const cursors = (partitions ?? all).map((partition) => {
+        // A topic that was deleted and created again has another id.
+        const key = `${topic.topicId}/${partition}/${group}`
+        return new Cursor(topic, partition, key, stored.get(key) ?? 0, Math.max(1, unacknowledgedMax))
+      })
+      /** After a failure it is written the next time. */
+      const saveOne = (cursor: Cursor) =>
+        Effect.async<void>((resume) => {
+          const { key, position } = cursor
+          if (position === cursor.saved) return resume(Effect.void)
+          const content = { payload: Buffer.from(String(position)), headers: [], isDurable: true }
+          const sender = { tenant, clientId: "$code", skipsInterceptors: true }
+          publisher.publish(sender, { to: "topic", topic: ofPositions.name, key }, content, (failure) => {
+            if (failure === undefined) cursor.saved = position
+            resume(
+              failure ? Effect.logWarning(`the position of ${group} in ${name} is not stored: ${failure.reason}`) : Effect.void
+            )
+          })
+        })
+      const save = Effect.forEach(cursors, saveOne, { concurrency: "unbounded", discard: true })
+      yield* Effect.addFinalizer(() => save)
+      yield* Effect.forkScoped(Effect.interruptible(Effect.repeat(save, Schedule.spaced("1 second"))))
+      return Stream.mergeAll(
+        cursors.map(({ pull }) => Stream.repeatEffectChunk(pull)),
+        { concurrency: "unbounded", bufferSize: 1 }
+      )
+    })
+  )

@@ -1,0 +1,247 @@
+/**
+ * `effectmq schema`: the schema registry, and where its subjects are enforced.
+ */
+import { extname } from "node:path"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as FileSystem from "@effect/platform/FileSystem"
+import * as Registry from "@effectmq/schemas/admin/Registry"
+import { TopicList } from "@effectmq/schemas/admin/Topics"
+import {
+  BindingTarget,
+  Compatibility,
+  Framing,
+  RegistryMode,
+  SchemaBinding,
+  SchemaType,
+  SubjectConfig
+} from "@effectmq/schemas/metadata/Registry"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { type AdminTarget, adminOptions, call } from "../AdminClient.js"
+import { failed, usage } from "../CliFailure.js"
+import { nameOptions, namesQuery } from "../NameOptions.js"
+import { done, json, line, list, record } from "../Output.js"
+import { textOf } from "../TextFile.js"
+
+const { getOrUndefined: given } = Option
+
+const subject = Args.text({ name: "subject" }).pipe(Args.withDescription("its name; Kafka's serializers use TOPIC-value"))
+
+const text = (name: string, description: string) =>
+  Options.text(name).pipe(Options.withDescription(description), Options.optional)
+const integer = (name: string, description: string) =>
+  Options.integer(name).pipe(Options.withDescription(description), Options.optional)
+const flag = (name: string, description: string) => Options.boolean(name).pipe(Options.withDescription(description))
+const oneOf = <A extends string>(name: string, schema: Schema.Schema<A>, description: string) =>
+  Options.text(name).pipe(
+    Options.withSchema(schema as unknown as Schema.Schema<A, string>),
+    Options.withDescription(description),
+    Options.optional
+  )
+
+/** `--version` is the command line's own. */
+const version = (description: string) => integer("schema-version", description)
+
+const typeByExtension: Readonly<Record<string, SchemaType>> = { ".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON" }
+
+const schemaOptions = {
+  subject,
+  file: Args.text({ name: "file" }).pipe(Args.withDescription("Avro (.avsc), Protobuf (.proto) or JSON Schema (.json)")),
+  type: oneOf("type", SchemaType, "AVRO, PROTOBUF or JSON, where the file's extension does not say"),
+  references: Options.text("reference").pipe(
+    Options.withDescription("NAME=SUBJECT or NAME=SUBJECT@VERSION: a schema that it imports; may be repeated"),
+    Options.repeated
+  )
+}
+
+const bodyOf = (options: { file: string; type: Option.Option<SchemaType>; references: ReadonlyArray<string> }) =>
+  Effect.gen(function* () {
+    const { file } = options
+    const type = given(options.type) ?? typeByExtension[extname(file)]
+    if (type === undefined) return yield* usage(`${file} is no .avsc, .proto or .json file: give --type`)
+    const references = yield* Effect.forEach(options.references, (reference) => {
+      const [, name, subject, version = "-1"] = /^(.+?)=(.+?)(?:@(\d+))?$/.exec(reference) ?? []
+      return name === undefined
+        ? Effect.fail(usage(`--reference ${reference}: expected NAME=SUBJECT@VERSION`))
+        : Effect.succeed({ name, subject, version: Number(version) })
+    })
+    const read = (yield* FileSystem.FileSystem).readFile(file)
+    const bytes = yield* Effect.mapError(read, (error) => usage(`${file} cannot be read: ${error.message}`))
+    return { type, references, schema: yield* textOf(file, bytes) }
+  })
+
+const register = Command.make(
+  "register",
+  {
+    ...schemaOptions,
+    normalize: flag("normalize", "store it in normal form"),
+    id: integer("id", "in the mode IMPORT: the id that it had"),
+    version: version("in the mode IMPORT: the version that it had"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const more = { normalize: options.normalize || undefined, id: given(options.id), version: given(options.version) }
+      const body = { ...(yield* bodyOf(options)), ...more }
+      const found = yield* call(
+        options,
+        { method: "POST", path: ["schemas", options.subject, "versions"], body },
+        Registry.SchemaVersion
+      )
+      yield* done(options.json, `The schema is version ${found.version} of ${found.subject}, with the id ${found.id}.`, found)
+    })
+).pipe(Command.withDescription("add a version to a subject, if it is compatible"))
+
+const check = Command.make("check", { ...schemaOptions, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const wish = { method: "POST", path: ["schemas", options.subject, "check"], body: yield* bodyOf(options) } as const
+    const answer = yield* call(options, wish, Registry.SchemaProblems)
+    if (options.json) yield* json(answer)
+    if (answer.problems.length > 0) return yield* failed(`the schema is incompatible: ${answer.problems.join("; ")}`)
+    if (!options.json) yield* line(`The schema is compatible with ${options.subject}.`)
+  })
+).pipe(Command.withDescription("fail unless a schema could be the next version"))
+
+const listSubjects = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const subjects = yield* call(options, { path: ["schemas"], query: namesQuery(options) }, Registry.SubjectList)
+    yield* list(options.json, subjects, ["subject", "type", "latest", "id", "compatibility", "mode"], (one) => [
+      one.subject,
+      one.type,
+      one.versions.at(-1) ?? "deleted",
+      one.id,
+      one.compatibility,
+      one.mode
+    ])
+  })
+).pipe(Command.withDescription("list subjects"))
+
+const show = Command.make("show", { subject, version: version("default: the latest"), ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const path = ["schemas", options.subject, "versions", String(given(options.version) ?? "latest")]
+    const found = yield* call(options, { path }, Registry.SchemaVersion)
+    yield* options.json ? json(found) : line(found.schema)
+  })
+).pipe(Command.withDescription("print a schema"))
+
+const remove = Command.make(
+  "delete",
+  {
+    subject,
+    version: version("only this one"),
+    permanent: flag("permanent", "for good, what was deleted before"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const one = given(options.version)
+      const path = ["schemas", options.subject, ...(one === undefined ? [] : ["versions", String(one)])]
+      yield* call(options, { method: "DELETE", path, query: { permanent: String(options.permanent) } }, Schema.Undefined)
+      const what = one === undefined ? `Subject ${options.subject}` : `Version ${one} of ${options.subject}`
+      yield* done(options.json, `${what} is deleted${options.permanent ? " for good" : "; its ids can still be read"}.`)
+    })
+).pipe(Command.withDescription("delete a subject or a version"))
+
+const config = Command.make(
+  "config",
+  {
+    subject: Args.optional(subject),
+    compatibility: oneOf("compatibility", Compatibility, "NONE, BACKWARD, FORWARD or FULL, the last three also with _TRANSITIVE"),
+    mode: oneOf("mode", RegistryMode, "READWRITE, READONLY or IMPORT"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const body = { subject: given(options.subject), compatibility: given(options.compatibility), mode: given(options.mode) }
+      const now = yield* call(options, { method: "PATCH", path: ["schema-config"], body }, SubjectConfig)
+      yield* record(options.json, now, Object.entries(now))
+    })
+).pipe(Command.withDescription("show or set a subject's settings, or the defaults"))
+
+const targetOptions = {
+  topic: text("topic", "a stored topic"),
+  filter: text("filter", "an MQTT topic filter"),
+  exchange: text("exchange", "an AMQP exchange")
+}
+
+const targetOf = (options: Readonly<Record<BindingTarget, Option.Option<string>>>) => {
+  const named = BindingTarget.literals.flatMap((target) => Option.toArray(options[target]).map((name) => [target, name] as const))
+  return named.length === 1 ? Effect.succeed(named[0]) : Effect.fail(usage("give one of --topic, --filter and --exchange"))
+}
+
+const ensureTopic = (target: AdminTarget, name: string) =>
+  Effect.flatMap(call(target, { path: ["topics"], query: { contains: name } }, TopicList), (topics) =>
+    topics.some((topic) => topic.name === name)
+      ? Effect.void
+      : call(target, { method: "PUT", path: ["topics", name] }, Schema.Unknown)
+  )
+
+const fateOf = ({ deadLetterTopic, onInvalid }: SchemaBinding): string =>
+  onInvalid === "refuse" ? "refused" : onInvalid === "count" ? "only counted" : `stored in ${deadLetterTopic}`
+
+const bind = Command.make(
+  "bind",
+  {
+    subject,
+    ...targetOptions,
+    deadLetter: text("dead-letter", "store invalid messages in this topic, which is created; default: refuse them"),
+    count: flag("count", "let invalid messages pass, and count them"),
+    framing: oneOf("framing", Framing, "id: payloads must name their schema; bare: they do not"),
+    version: version("for payloads that name no schema; default: the latest"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const [target, name] = yield* targetOf(options)
+      const deadLetterTopic = given(options.deadLetter)
+      if (options.count && deadLetterTopic !== undefined) return yield* usage("give --dead-letter or --count, not both")
+      yield* call(options, { path: ["schemas", options.subject] }, Registry.SubjectSummary)
+      if (deadLetterTopic !== undefined) yield* ensureTopic(options, deadLetterTopic)
+      const onInvalid = options.count ? "count" : deadLetterTopic === undefined ? "refuse" : "dead-letter"
+      const body = {
+        subject: options.subject,
+        onInvalid,
+        deadLetterTopic,
+        framing: given(options.framing),
+        version: given(options.version)
+      }
+      const binding = yield* call(options, { method: "PUT", path: ["schema-bindings", target, name], body }, SchemaBinding)
+      yield* done(
+        options.json,
+        `Messages for the ${target} ${name} must fit ${binding.subject}; others are ${fateOf(binding)}.`,
+        binding
+      )
+    })
+).pipe(Command.withDescription("check the messages of every protocol against a subject"))
+
+const unbind = Command.make("unbind", { ...targetOptions, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const [target, name] = yield* targetOf(options)
+    yield* call(options, { method: "DELETE", path: ["schema-bindings", target, name] }, Schema.Undefined)
+    yield* done(options.json, `Messages for the ${target} ${name} are no longer checked.`)
+  })
+).pipe(Command.withDescription("stop checking"))
+
+const bindings = Command.make("bindings", adminOptions, (options) =>
+  Effect.gen(function* () {
+    const all = yield* call(options, { path: ["schema-bindings"] }, Registry.SchemaBindingList)
+    const counts = yield* call(options, { path: ["schema-checks"] }, Registry.SchemaCheckCounts)
+    const rows = all.map((binding) => ({ ...binding, ...Registry.totalOf(counts, binding) }))
+    yield* list(options.json, rows, ["bound", "subject", "invalid are", "valid", "invalid", "last error"], (row) => [
+      `${row.target} ${row.name}`,
+      row.subject,
+      fateOf(row),
+      row.valid,
+      row.invalid,
+      row.lastError?.reason
+    ])
+  })
+).pipe(Command.withDescription("list bindings, with their counts and last errors"))
+
+export const schema = Command.make("schema").pipe(
+  Command.withDescription("the schema registry, and where its schemas are enforced"),
+  Command.withSubcommands([register, check, listSubjects, show, remove, config, bind, unbind, bindings])
+)

@@ -1,0 +1,93 @@
+/**
+ * `effectmq topic export`: a fixed range of a topic as a file.
+ */
+import { extname } from "node:path"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as FileSystem from "@effect/platform/FileSystem"
+import { ExportFormat, ExportPlan } from "@effectmq/schemas/admin/Export"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { adminOptions, call, receive } from "../AdminClient.js"
+import { CliFailure, failed, usage } from "../CliFailure.js"
+import { done } from "../Output.js"
+
+const { getOrUndefined: given } = Option
+
+const text = (name: string, description: string) =>
+  Options.text(name).pipe(Options.withDescription(description), Options.optional)
+const integer = (name: string, description: string) =>
+  Options.integer(name).pipe(Options.withDescription(description), Options.optional)
+
+const formatByExtension: Readonly<Record<string, ExportFormat>> = {
+  ".parquet": "parquet",
+  ".arrow": "arrow",
+  ".arrows": "arrow",
+  ".jsonl": "jsonl",
+  ".ndjson": "jsonl"
+}
+
+const timeOf = (option: string, time: string | undefined) => {
+  if (time === undefined) return Effect.succeed(undefined)
+  const timeMs = /^\d{4}-\d\d-\d\d/.test(time) ? Date.parse(time) : Number.NaN
+  return timeMs >= 0
+    ? Effect.succeed(timeMs)
+    : Effect.fail(usage(`--${option} ${time}: expected a time such as 2026-01-31T09:00:00Z`))
+}
+
+/** The file appears only once it is whole. Answers its size. */
+const save = (content: ReadableStream<Uint8Array>, file: string) =>
+  Effect.gen(function* () {
+    const files = yield* FileSystem.FileSystem
+    const partial = `${file}.partial`
+    const brokeOff = () => failed("the export broke off: the broker's log says why")
+    return yield* Stream.run(Stream.fromReadableStream({ evaluate: () => content, onError: brokeOff }), files.sink(partial)).pipe(
+      Effect.zipRight(files.rename(partial, file)),
+      Effect.zipRight(Effect.map(files.stat(file), ({ size }) => Number(size))),
+      Effect.mapError((error) => (error instanceof CliFailure ? error : failed(`${file} cannot be written: ${error.message}`))),
+      Effect.onError(() => Effect.ignore(files.remove(partial)))
+    )
+  })
+
+export const exportTopic = Command.make(
+  "export",
+  {
+    name: Args.text({ name: "name" }).pipe(Args.withDescription("name of the topic")),
+    file: Args.text({ name: "file" }).pipe(Args.withDescription("to write: .parquet, .arrow or .jsonl")),
+    format: Options.choice("format", ExportFormat.literals).pipe(
+      Options.withDescription("where the file's extension does not say"),
+      Options.optional
+    ),
+    partition: integer("partition", "only this one"),
+    from: integer("from", "first offset, in each partition"),
+    to: integer("to", "the offset behind the last"),
+    since: text("since", "from this time on, such as 2026-01-31T09:00:00Z"),
+    until: text("until", "up to this time"),
+    range: text("range", "exactly these offsets, as an earlier export printed them"),
+    subject: text("subject", "that gives the columns; default: the bound one, else NAME-value"),
+    version: integer("schema-version", "of that subject; default: the latest; 0: no columns from a schema"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const { file, name } = options
+      const format = given(options.format) ?? formatByExtension[extname(file)]
+      if (format === undefined) return yield* usage(`${file} is no .parquet, .arrow or .jsonl file: give --format`)
+      const query = {
+        partition: given(options.partition),
+        from: given(options.from),
+        to: given(options.to),
+        sinceMs: yield* timeOf("since", given(options.since)),
+        untilMs: yield* timeOf("until", given(options.until)),
+        range: given(options.range),
+        subject: given(options.subject),
+        version: given(options.version)
+      }
+      const plan = yield* call(options, { path: ["topics", name, "export", "plan"], query }, ExportPlan)
+      const bytes = yield* save(yield* receive(options, { path: ["topics", name, "export"], query: { ...plan, format } }), file)
+      const again = `--range ${plan.range}${plan.subject === undefined ? "" : ` --subject ${plan.subject}`} --schema-version ${plan.version}`
+      yield* done(options.json, `${file} has ${bytes} bytes. For the same file again: ${again}`, { file, format, bytes, ...plan })
+    })
+).pipe(Command.withDescription("write a range of a topic as Parquet, Arrow or JSON Lines"))

@@ -1,0 +1,19 @@
+/**
+ * Adds the registry's and the export's resources to those of the protocols. A node without protocols passes such requests on to a broker.
+ */
+import { ServedProtocols } from "@effectmq/admin/Protocol"
+import { exportResources } from "@effectmq/export/exportResources"
+import { registryResources } from "@effectmq/registry/registryResources"
+import { SchemaValidation } from "@effectmq/registry/SchemaValidation"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+
+export const layer = Layer.effect(
+  ServedProtocols,
+  Effect.gen(function* () {
+    const served = yield* ServedProtocols
+    if (served.size === 0) return served
+    const registry = { resources: registryResources(yield* SchemaValidation) }
+    return new Map([...served, ["registry", registry], ["export", { resources: yield* exportResources }]])
+  })
+)

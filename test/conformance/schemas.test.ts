@@ -1,0 +1,187 @@
+/**
+ * Bound schemas as publishers of every protocol meet them, typed topics, and exports.
+ */
+import { once } from "node:events"
+import * as TypedTopic from "@effectmq/registry/TypedTopic"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
+import { firstOrder } from "../../services/server/test/composing.typedTopic.js"
+import { until } from "../support/Until.js"
+import { startInProcess } from "./broker.js"
+import { clientsOf, confirmed } from "./PipelineClients.js"
+
+let broker: Awaited<ReturnType<typeof startInProcess>>
+let clients: ReturnType<typeof clientsOf>
+
+const reading = { type: "object", properties: { celsius: { type: "number" } }, required: ["celsius"] }
+const [good, bad] = ['{"celsius":21.5}', '{"celsius":"warm"}']
+const reason = "schema reading: /celsius: must be number"
+
+const register = (subject: string, type: string, schema: object) =>
+  clients.api("POST", `schemas/${subject}/versions`, { type, schema: JSON.stringify(schema) })
+const bind = (target: string, name: string, more: object = {}) =>
+  clients.api("PUT", `schema-bindings/${target}/${encodeURIComponent(name)}`, {
+    subject: "reading",
+    onInvalid: "refuse",
+    ...more
+  })
+const request = (path: string, method = "GET") => fetch(`http://127.0.0.1:${broker.adminPort}/api/v1/${path}`, { method })
+const exported = async (topic: string, query = "") =>
+  (await (await request(`topics/${topic}/export?format=jsonl${query}`)).text())
+    .split("\n")
+    .flatMap((line) => (line === "" ? [] : [JSON.parse(line)]))
+
+beforeAll(async () => {
+  broker = await startInProcess({ "kafka.tcp.port": 0, "amqp.tcp.port": 0, "amqp.http.port": 0 })
+  clients = clientsOf(broker)
+  await register("reading", "JSON", reading)
+})
+afterEach(() => clients.close())
+afterAll(() => broker?.stop())
+
+describe("a binding", () => {
+  it.each(["topic", "filter"])("of a %s refuses in every protocol, with the failing path", async (target) => {
+    await clients.api("PUT", `topics/${target}`, { mqttFilter: `${target}/#` })
+    await bind(target, target === "topic" ? target : `${target}/#`)
+    const [mqtt, amqp, kafka] = [await clients.mqtt(), await clients.amqp(), await clients.producer()]
+    const produce = (value: string | null) => kafka.send({ topic: target, messages: [{ key: "k", value }] })
+    const told: Array<unknown> = []
+    mqtt.on("packetreceive", (packet) => packet.cmd === "puback" && told.push(packet.properties?.reasonString))
+    await expect(mqtt.publishAsync(`${target}/m`, bad, { qos: 1 })).rejects.toMatchObject({ code: 0x99 })
+    expect(told).toEqual([reason])
+    await expect(produce(bad)).rejects.toMatchObject({ type: "INVALID_RECORD" })
+    expect(await confirmed(amqp, "amq.topic", `${target}.a`, bad)).toBe(false)
+    const plain = await (await clients.amqpConnection()).createChannel()
+    plain.publish("amq.topic", `${target}.a`, Buffer.from(bad))
+    expect(String(await once(plain, "error"))).toContain(reason)
+
+    await mqtt.publishAsync(`${target}/m`, good, { qos: 1 })
+    expect(await confirmed(amqp, "amq.topic", `${target}.a`, good, { persistent: true })).toBe(true)
+    await produce(good)
+    await produce(null)
+    await mqtt.publishAsync("elsewhere", bad, { qos: 1 })
+    expect((await exported(target)).map(({ celsius }) => celsius)).toEqual([21.5, 21.5, 21.5, undefined])
+  })
+
+  it("holds where AMQP's bindings lead: an exchange behind another, and a stream", async () => {
+    const channel = await clients.amqp()
+    for (const name of ["front", "back"]) await channel.assertExchange(name, "direct")
+    await channel.bindExchange("back", "front", "behind")
+    await channel.assertQueue("streamed", { arguments: { "x-queue-type": "stream" } })
+    await channel.bindQueue("streamed", "front", "stream")
+    await bind("exchange", "back")
+    await bind("topic", "streamed")
+    for (const key of ["behind", "stream"]) {
+      expect([await confirmed(channel, "front", key, bad), await confirmed(channel, "front", key, good)]).toEqual([false, true])
+    }
+    expect(await confirmed(channel, "front", "other", bad, { CC: ["behind"] })).toBe(false)
+    expect(await confirmed(channel, "front", "other", bad)).toBe(true)
+  })
+
+  it("stores a dead letter before it acknowledges, and fails the publish where it cannot", async () => {
+    await clients.api("PUT", "topics/lenient", { mqttFilter: "lenient/#" })
+    await clients.api("PUT", "topics/rejects", {})
+    await bind("topic", "lenient", { onInvalid: "dead-letter", deadLetterTopic: "rejects" })
+    const [mqtt, amqp, kafka] = [await clients.mqtt(), await clients.amqp(), await clients.producer()]
+    await mqtt.publishAsync("lenient/m", bad, { qos: 1 })
+    expect(await confirmed(amqp, "amq.topic", "lenient.a", bad)).toBe(true)
+    await kafka.send({ topic: "lenient", messages: [bad, good].map((value) => ({ key: "k", value })) })
+    const letters = await exported("rejects")
+    expect(letters.map(({ _key, _value }) => [_key, _value])).toEqual(["lenient/m", "lenient.a", "k"].map((key) => [key, bad]))
+    expect(letters[0]._headers).toContainEqual({ name: "dead-letter-reason", value: reason })
+    expect(await exported("lenient")).toMatchObject([{ celsius: 21.5, _offset: 1 }])
+
+    await clients.api("DELETE", "topics/rejects")
+    await expect(mqtt.publishAsync("lenient/m", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x83 })
+    expect(await confirmed(amqp, "amq.topic", "lenient.a", bad)).toBe(false)
+  })
+
+  it("only counts on request, follows new versions, and keeps its subject from deletion", async () => {
+    await register("loose", "JSON", reading)
+    await bind("filter", "counted", { subject: "loose", onInvalid: "count" })
+    const packets = await clients.subscribe("counted")
+    const mqtt = await clients.mqtt()
+    await mqtt.publishAsync("counted", bad, { qos: 1 })
+    await register("loose", "JSON", { type: "object" })
+    await mqtt.publishAsync("counted", bad, { qos: 1 })
+    await until(() => packets.length === 2, "both messages")
+    expect(await clients.api("GET", "schema-checks")).toContainEqual(
+      expect.objectContaining({ name: "counted", valid: 1, invalid: 1 })
+    )
+    expect((await request("schemas/loose", "DELETE")).status).toBe(422)
+    await clients.api("DELETE", "schema-bindings/filter/counted")
+    await clients.api("DELETE", "schemas/loose")
+  })
+
+  it("of Avro takes only the ids of its subject, in the frame or in the header", async () => {
+    const { id } = await register("count", "AVRO", { type: "record", name: "R", fields: [{ name: "n", type: "long" }] })
+    await clients.api("PUT", "topics/avro", {})
+    await bind("topic", "avro", { subject: "count" })
+    const kafka = await clients.producer()
+    const produce = (bytes: ReadonlyArray<number>, headers = {}) =>
+      kafka.send({ topic: "avro", messages: [{ value: Buffer.from(bytes), headers }] })
+    await produce([0, 0, 0, 0, id, 2])
+    await produce([4], { __value_schema_id: Buffer.from([0, 0, 0, 0, id]) })
+    for (const bytes of [[2], [0, 0, 0, 0, 1, 0x31], [0, 0, 0, 0, id, 2, 2]]) {
+      await expect(produce(bytes)).rejects.toMatchObject({ type: "INVALID_RECORD" })
+    }
+    expect((await exported("avro")).map(({ n }) => n)).toEqual([1, 2])
+  })
+})
+
+describe("a typed topic", () => {
+  const run = <A, E>(effect: Effect.Effect<A, E, Effect.Effect.Context<typeof firstOrder>>) =>
+    Effect.runPromise(Effect.provide(effect, broker.context))
+
+  it("runs the manual's example, and holds other publishers to its type", async () => {
+    expect(Option.getOrThrow(await run(firstOrder)).value).toEqual({ customer: "ann", cents: 1200, at: expect.any(Date) })
+    const messages = [{ value: '{"customer":"bob","cents":-1,"at":"2026-01-01"}' }]
+    await expect((await clients.producer()).send({ topic: "orders", messages })).rejects.toMatchObject({ type: "INVALID_RECORD" })
+    const changed = await run(Effect.flip(TypedTopic.open("orders", Schema.Struct({ cents: Schema.String }))))
+    expect(changed.message).toContain("/cents: integer cannot be read as string")
+  })
+
+  it("gives a group again what it has not acknowledged", () =>
+    run(
+      Effect.gen(function* () {
+        const numbers = yield* TypedTopic.open("numbers", Schema.Int, { framing: "id" })
+        yield* Effect.forEach([1, 2, 3, 4], numbers.publish)
+        const read = (group: string, count: number, unacknowledged?: number) =>
+          numbers.subscribe(group, { unacknowledgedMax: 2 }).pipe(
+            Stream.tap(({ ack, value }) => (value === unacknowledged ? Effect.void : ack)),
+            Stream.take(count),
+            Stream.runFold("", (all, { value }) => all + value)
+          )
+        expect([yield* read("a", 4, 3), yield* read("a", 2), yield* read("b", 1)]).toEqual(["1234", "34", "1"])
+      })
+    ))
+})
+
+describe("an export", () => {
+  it("is the same for the same range, keeps what does not fit, and refuses a range that is not there", async () => {
+    await clients.api("PUT", "topics/history", { partitions: 2 })
+    const kafka = await clients.producer()
+    const messages = [good, bad, good].map((value, at) => ({
+      value,
+      partition: 0,
+      timestamp: String(Date.now() - 3000 + at * 1000)
+    }))
+    await kafka.send({ topic: "history", messages })
+    const plan = await clients.api("GET", `topics/history/export/plan?subject=reading&sinceMs=${messages[1].timestamp}`)
+    expect(plan).toEqual({ range: "0:1-3,1:0-0", subject: "reading", version: 1 })
+    const file = async () =>
+      Buffer.from(await (await request(`topics/history/export?${new URLSearchParams(plan)}`)).arrayBuffer())
+    const first = await file()
+    await kafka.send({ topic: "history", messages })
+    expect(await file()).toEqual(first)
+    expect(first.subarray(-4).toString()).toBe("PAR1")
+    expect(await exported("history", "&subject=reading&from=1&to=3")).toMatchObject([{ _value: bad }, { celsius: 21.5 }])
+    const statusOf = async (query: string) => (await request(`topics/history/export?${query}`)).status
+    expect(await Promise.all(["range=0:0-99", "range=2:0-1", "subject=none", "format=csv"].map(statusOf))).toEqual([
+      409, 400, 404, 400
+    ])
+  })
+})
