@@ -197,7 +197,7 @@ describe("Protobuf", () => {
     expect(() => schema.decode(Buffer.from([0x58, 1]), 0, false)).toThrow("shop.Order has no field 11")
     expect(() => schema.decode(Buffer.from([0x52, 2, 0x08, 1]), 0, false)).toThrow("/next/order_id: has wire type 0, not 2")
     expect(() => schema.decode(Buffer.from([0x48, 1]), 0, false)).not.toThrow()
-    const importing = 'syntax = "proto3"; import "b.proto"; message A { b.B b = 1; }'
+    const importing = 'syntax = "proto3"; package a; /* b */ import "b.proto"; message A { b.B b = 1; }'
     expect(() => parse("PROTOBUF", importing)).toThrow("the import b.proto is not among the references")
     const linked = parse("PROTOBUF", importing, { "b.proto": 'syntax = "proto3"; package b; message B { uint32 n = 1; }' })
     expect(() => linked.encode({ b: { n: -1 } }, false)).toThrow("/b/n: must be uint32")
