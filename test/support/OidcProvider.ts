@@ -17,7 +17,7 @@ export interface TokenWish {
 }
 
 const clients = ["sensor", "other", "root", "broker"] as const
-const secret = "a secret: of+the tests"
+export const clientSecret = "a secret: of+the tests"
 
 const wishOf = (context: { get(name: string): string }): TokenWish => JSON.parse(context.get("x-wish") || "{}")
 
@@ -27,14 +27,14 @@ export class OidcProvider {
     private readonly server: Server
   ) {}
 
-  static async start(redirectUris: ReadonlyArray<string> = ["http://127.0.0.1/"]): Promise<OidcProvider> {
+  static async start(redirectUris: ReadonlyArray<string> = ["http://127.0.0.1/"], { seconds = 600 } = {}): Promise<OidcProvider> {
     const port = await freePort()
     const issuer = `http://127.0.0.1:${port}`
     const key = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })
-    const machine = { client_secret: secret, grant_types: ["client_credentials"], redirect_uris: [], response_types: [] }
+    const machine = { client_secret: clientSecret, grant_types: ["client_credentials"], redirect_uris: [], response_types: [] }
     const provider = new Provider(issuer, {
       jwks: { keys: [key] },
-      cookies: { keys: [secret] },
+      cookies: { keys: [clientSecret] },
       clients: [
         ...clients.map((client_id) => ({ client_id, ...machine })),
         { client_id: "dashboard", token_endpoint_auth_method: "none", redirect_uris: redirectUris }
@@ -48,7 +48,7 @@ export class OidcProvider {
       }),
       extraTokenClaims: (context: Parameters<typeof wishOf>[0]) => wishOf(context).claims,
       ttl: {
-        ClientCredentials: (context: Parameters<typeof wishOf>[0]) => wishOf(context).seconds ?? 600,
+        ClientCredentials: (context: Parameters<typeof wishOf>[0]) => wishOf(context).seconds ?? seconds,
         ...Object.fromEntries(["AccessToken", "IdToken", "Interaction", "Session", "Grant"].map((name) => [name, 600]))
       },
       features: {
@@ -58,6 +58,8 @@ export class OidcProvider {
         revocation: { enabled: true, allowedPolicy: () => true },
         resourceIndicators: {
           enabled: true,
+          defaultResource: (_: unknown, { clientId }: { clientId: string }) =>
+            clientId === "dashboard" ? undefined : "urn:effectmq",
           getResourceServerInfo: (context: Parameters<typeof wishOf>[0]) => {
             const { audience = "effectmq", isOpaque } = wishOf(context)
             return { scope: "", audience, accessTokenFormat: isOpaque === true ? "opaque" : "jwt" }
@@ -91,13 +93,13 @@ export class OidcProvider {
       "auth.token.issuer": this.issuer,
       "auth.token.audience": "effectmq",
       "auth.token.introspection.clientId": "broker",
-      "auth.token.introspection.clientSecret": secret,
+      "auth.token.introspection.clientSecret": clientSecret,
       "auth.token.dashboard.clientId": "dashboard"
     }
   }
 
   async token(client: (typeof clients)[number], wish: TokenWish = {}): Promise<string> {
-    const answer = await this.post("token", client, { grant_type: "client_credentials", resource: "urn:effectmq" }, wish)
+    const answer = await this.post("token", client, { grant_type: "client_credentials" }, wish)
     return ((await answer.json()) as { readonly access_token: string }).access_token
   }
 
@@ -112,7 +114,10 @@ export class OidcProvider {
   }
 
   private async post(path: string, client: string, form: Record<string, string>, wish: TokenWish = {}): Promise<Response> {
-    const headers = { authorization: `Basic ${btoa(`${client}:${encodeURIComponent(secret)}`)}`, "x-wish": JSON.stringify(wish) }
+    const headers = {
+      authorization: `Basic ${btoa(`${client}:${encodeURIComponent(clientSecret)}`)}`,
+      "x-wish": JSON.stringify(wish)
+    }
     const answer = await fetch(`${this.issuer}/${path}`, { method: "POST", headers, body: new URLSearchParams(form) })
     if (!answer.ok) throw new Error(await answer.text())
     return answer

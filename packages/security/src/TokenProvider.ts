@@ -37,6 +37,8 @@ export class TokenProvider extends Context.Tag("@effectmq/security/TokenProvider
 /** By which the issuer's clock may be ahead. An expiry gets no grace. */
 const skewSeconds = 30
 
+const opaqueLengthMax = 8192
+
 const invalid = (message: string) => new AuthenticationFailed({ reason: "bad-credentials", message })
 
 const expired = "the token has expired"
@@ -157,6 +159,8 @@ export const make = (options: TokenProviderOptions, nowMs: () => number = Date.n
     identify: ({ explain, password }) => {
       const token = Buffer.from(password).toString("latin1")
       if (isJwt(token)) return attempt(() => byJwt(token, explain))
+      // What a server might answer by dropping the connection would count as an outage, for everybody.
+      if (token.length > opaqueLengthMax || !/^[!-~]+$/.test(token)) return Effect.succeed(undefined)
       if (introspection !== undefined)
         return remote.identify({ name, password, explain }, () => byIntrospection(introspection, token, explain))
       explain?.(name, "it is no JWT, and introspection is not configured")

@@ -17,7 +17,7 @@ describe.runIf(needs("logins in a cluster", "slapd", "openssl"))("in a cluster",
   let ldap: LdapServer
   const first = loginClients(() => cluster.node(1))
   const nodes = [first, loginClients(() => cluster.node(2)), loginClients(() => cluster.node(3))]
-  const claims = { groups: ["staff"] }
+  const claims = { groups: ["staff"], org: "default" }
 
   /** Its session is on node 1, so the others relay it. */
   const kept = async (clientId: string, token: string) => {
@@ -30,7 +30,13 @@ describe.runIf(needs("logins in a cluster", "slapd", "openssl"))("in a cluster",
   beforeAll(async () => {
     provider = await OidcProvider.start()
     ldap = await LdapServer.start()
-    const settings = { ...provider.settings, ...ldap.settings, "auth.defaultAcl": "deny", "admin.token": adminToken }
+    const settings = {
+      ...provider.settings,
+      ...ldap.settings,
+      "auth.token.tenantClaim": "org",
+      "auth.defaultAcl": "deny",
+      "admin.token": adminToken
+    }
     cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true, settings })
     await first.role("line", { adminRole: "viewer" })
     await first.set("PUT", "roles/line/grants/group/staff")
@@ -56,7 +62,7 @@ describe.runIf(needs("logins in a cluster", "slapd", "openssl"))("in a cluster",
         node.accepted("meter", device.secret)
       ]
       expect((await Promise.all(logins)).flat()).not.toContain(false)
-      expect((await node.api("GET", "queues", undefined, jwt)).status).toBe(200)
+      expect((await node.api("GET", "amqp/queues", undefined, jwt)).status).toBe(200)
       const producer = node
         .kafka(
           oauthBearer(() => jwt),
@@ -66,6 +72,23 @@ describe.runIf(needs("logins in a cluster", "slapd", "openssl"))("in a cluster",
       onTestFinished(() => producer.disconnect())
       await producer.connect()
       await producer.send({ topic: "line", messages: [0, 1, 2].map((partition) => ({ partition, value: "x" })) })
+    }
+  })
+
+  it("a token is for the tenant of its claim, and has no rights by the groups of another", async () => {
+    await first.set("PUT", "tenants/shop")
+    await everywhere()
+    const [shop, nowhere] = [
+      await provider.token("sensor", { claims: { ...claims, org: "shop" } }),
+      await provider.token("sensor", { claims: { org: "nowhere" } })
+    ]
+    for (const node of nodes) {
+      await node.amqp("", shop, "shop")
+      await expect(node.amqp("", shop)).rejects.toThrow(/ConnectionClose/)
+      await expect((await node.mqtt(byBearer(shop))).subscribeAsync("line/#")).rejects.toThrow(/Not authorized/)
+      await expect(node.mqtt({ username: "default:x", password: shop })).rejects.toMatchObject({ code: 0x87 })
+      await expect(node.mqtt(byBearer(nowhere))).rejects.toMatchObject({ code: 0x87 })
+      expect((await node.api("GET", "users", undefined, shop)).status).toBe(403)
     }
   })
 

@@ -154,7 +154,7 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
       return (username: string, password = `${username}-secret`) =>
         Effect.runPromise(
           Effect.match(provider.identify({ ...others, username, password: Buffer.from(password) }), {
-            onSuccess: (identity) => identity?.user ?? "unknown",
+            onSuccess: (identity) => identity?.expiresAtMs ?? identity?.user ?? "unknown",
             onFailure: ({ reason }) => reason
           })
         )
@@ -170,6 +170,10 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
         logIn("bob)(uid=*", "bob-secret")
       ]
       expect(await Promise.all(outcomes)).toEqual(["bob", "bad-credentials", "unknown", "unknown", "unknown"])
+    })
+
+    it("gives a login an end, if it is told to", async () => {
+      expect(await providerOf({ loginMinutes: 2 }, () => 1000)("bob")).toBe(121_000)
     })
 
     it("trusts only its authorities, and tries the next server", async () => {

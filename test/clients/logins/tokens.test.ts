@@ -6,6 +6,7 @@ import { Partitioners } from "kafkajs"
 import { chromium } from "playwright-core"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
+import { isFull } from "../../support/Full.js"
 import { OidcProvider } from "../../support/OidcProvider.js"
 import { needs, Tool } from "../../support/Tool.js"
 import { until } from "../../support/Until.js"
@@ -53,7 +54,12 @@ describe("a token", () => {
   })
 
   it("is a password in every protocol: a JWT with any name, an opaque one as oauth2", async () => {
-    const [jwt, opaque] = [await provider.token("sensor"), await provider.token("sensor", { isOpaque: true })]
+    const groups = Array.from({ length: 150 }, (_, at) => `${at}`.padEnd(60, "g"))
+    const [jwt, opaque] = [
+      await provider.token("sensor", { claims: { groups } }),
+      await provider.token("sensor", { isOpaque: true })
+    ]
+    expect(jwt.length).toBeGreaterThan(12_000)
     expect(await Promise.all([accepted("whoever", jwt), accepted("oauth2", opaque), accepted("whoever", opaque)])).toEqual([
       all,
       all,
@@ -196,26 +202,29 @@ producer.flush(20)`
     expect(await Tool.run("/usr/bin/python3", ["-c", script, `127.0.0.1:${broker.kafkaPort}`, token])).toContain("error None")
   })
 
-  it.runIf(needs("single sign-on in a browser", "chromium"))("signs people in to the dashboard, with PKCE", async () => {
-    const browser = await chromium.launch({ executablePath: "/usr/bin/chromium" })
-    onTestFinished(() => browser.close())
-    const signOn = async (name: string) => {
-      const page = await browser.newPage()
-      await page.goto(`${broker.adminUrl}/#/access`)
-      await page.getByRole("button", { name: "Use single sign-on" }).click()
-      await page.getByLabel("Name", { exact: true }).fill(name)
-      await page.getByRole("button", { name: "Continue" }).click()
-      return page
+  it.runIf(isFull && needs("single sign-on in a browser", "chromium"))(
+    "signs people in to the dashboard, with PKCE",
+    async () => {
+      const browser = await chromium.launch({ executablePath: "/usr/bin/chromium" })
+      onTestFinished(() => browser.close())
+      const signOn = async (name: string) => {
+        const page = await browser.newPage()
+        await page.goto(`${broker.adminUrl}/#/access`)
+        await page.getByRole("button", { name: "Use single sign-on" }).click()
+        await page.getByLabel("Name", { exact: true }).fill(name)
+        await page.getByRole("button", { name: "Continue" }).click()
+        return page
+      }
+      const page = await signOn("watcher")
+      await page.getByText("watcher, viewer").waitFor()
+      await page.getByText("group plant").waitFor()
+      expect(page.url()).toBe(`${broker.adminUrl}/#/access`)
+      await (await signOn("stranger")).getByText("this user has no role").waitFor()
+      await page.goto(`${broker.adminUrl}/?code=of-another&state=tab`)
+      await page.getByText("this sign-in was not begun here").waitFor()
+      expect((await api("POST", "sign-in/oidc", { redirectUri: "https://example.com/" }, "")).status).toBe(400)
     }
-    const page = await signOn("watcher")
-    await page.getByText("watcher, viewer").waitFor()
-    await page.getByText("group plant").waitFor()
-    expect(page.url()).toBe(`${broker.adminUrl}/#/access`)
-    await (await signOn("stranger")).getByText("this user has no role").waitFor()
-    await page.goto(`${broker.adminUrl}/?code=of-another&state=tab`)
-    await page.getByText("this sign-in was not begun here").waitFor()
-    expect((await api("POST", "sign-in/oidc", { redirectUri: "https://example.com/" }, "")).status).toBe(400)
-  })
+  )
 
   it("leaves its groups with sessions, wills, delayed messages and bindings, over kill -9", async () => {
     const token = await provider.token("sensor", { claims: member })

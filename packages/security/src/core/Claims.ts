@@ -19,6 +19,8 @@ export interface ClaimMapping {
   readonly tenant?: string | undefined
 }
 
+const dateMsMax = 8.64e15
+
 const own = (holder: unknown, name: string): unknown =>
   typeof holder === "object" && holder !== null && Object.hasOwn(holder, name) ? (holder as Claims)[name] : undefined
 
@@ -48,6 +50,6 @@ export const identityOf = (claims: Claims, mapping: ClaimMapping): Identity | st
     groups: textsOf(claimOf(claims, groupsClaim)),
     // As scopes are written.
     roles: typeof roles === "string" ? roles.split(" ").filter((role) => role !== "") : textsOf(roles),
-    expiresAtMs: Math.min(exp * 1000, Number.MAX_SAFE_INTEGER)
+    expiresAtMs: Math.min(exp * 1000, dateMsMax)
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Follows the rules, roles and grants that have a validity, and tells whose rights change as time passes or roles are edited.
  *
- * All permissions are judged by `clock`, which is replaced when an answer, a rule or a role has changed: a message never reads the wall clock. The timer
+ * All permissions are judged by `clock`, which is replaced when an answer, a validity or a role has changed: a message never reads the wall clock. The timer
  * runs only while something has a validity. It polls, so that a jump of the wall clock is noticed as fast as an end.
  */
 import type { Delta } from "@effectmq/metadata/core/Delta"
@@ -63,8 +63,11 @@ export class Timetable {
     const [ofRoles, ofGrants] = [Definitions.changesOf(delta, roles), Definitions.changesOf(delta, roleGrants)]
     if (added.size + changed.size + removed.size + ofRoles.length + ofGrants.length === 0) return
     this.check()
-    // What is new may have begun or ended since the last change.
-    this.clock = new ValidityClock(this.nowMs())
+    const lists = [...added.values(), ...Array.from(changed.values(), ({ after }) => after)]
+    // What is new may have begun or ended since the clock was set. A new clock makes every client forget its decisions.
+    if (ofRoles.length + ofGrants.length > 0 || lists.some((rules) => rules.some(({ validity }) => validity !== undefined))) {
+      this.clock = new ValidityClock(this.nowMs())
+    }
     for (const tenant of removed.keys()) this.setRules(tenant, [])
     for (const [tenant, rules] of added) this.setRules(tenant, rules)
     for (const [tenant, { after }] of changed) this.setRules(tenant, after)
