@@ -10,7 +10,7 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
     meters.observableCounter(`effectmq_amqp_${name}_total`, help, read)
   const sum = (of: (counts: QueueCounts) => number) => () => {
     let total = 0
-    for (const [, host] of hosts.all()) for (const { queue } of host.topology.queuesByName.values()) total += of(queue.counts())
+    for (const queue of hosts.storedQueues()) total += of(queue.counts())
     return total
   }
   gauge("connections", "AMQP connections now", () => counters.connections)

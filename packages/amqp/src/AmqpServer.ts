@@ -49,6 +49,8 @@ import { Amqp10Connection } from "./internal/amqp10/Amqp10Connection.js"
 import { type RelayedPeer, relayedProtocol } from "./internal/amqp10/Opening.js"
 import type { Amqp10Context } from "./internal/amqp10/Peer.js"
 import type { ServedConnection } from "./internal/ServedConnection.js"
+import { replyTakerOf } from "./connection/replies.js"
+import type { VirtualHost } from "./exchanges/VirtualHost.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
 export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
@@ -110,9 +112,15 @@ const make = (given: AmqpServerOptions) =>
     const queues = yield* Queues
     const pipeline = yield* makePipeline
     const common = { pipeline, defaultTenant, run: runFork, random: Math.random, authorizer: yield* Authorizer }
-    const hosts = yield* NodeHosts.make(common, (left) => {
+    const repliesByName: ConnectionContext["repliesByName"] = new Map()
+    const leave = (left: ReadonlySet<VirtualHost>): void => {
       for (const connection of connections)
         if (connection.opened !== undefined && left.has(connection.opened.host)) connection.onShutdown()
+    }
+    const hosts = yield* NodeHosts.make(common, {
+      leave,
+      locator: () => options.current.queueLocator ?? "balanced",
+      reply: (host, message) => replyTakerOf({ repliesByName }, host, message.routingKey)?.reply(message)
     })
     const homes = { of: hosts.home }
     const relay = Option.getOrUndefined(yield* Effect.serviceOption(Relay))
@@ -129,6 +137,7 @@ const make = (given: AmqpServerOptions) =>
         defaultTenant: () => defaultTenant,
         nowMs,
         homes,
+        mirror: hosts.mirror,
         host: (tenant) => hosts.openLive(tenant)
       },
       runtime
@@ -158,7 +167,7 @@ const make = (given: AmqpServerOptions) =>
       login,
       relayed,
       relay,
-      repliesByName: new Map(),
+      repliesByName,
       pressure: queues.pressure,
       blockedBy,
       log: (level, message, fields) => {
@@ -175,6 +184,7 @@ const make = (given: AmqpServerOptions) =>
     const stopRights = onChange(({ tenant }) => {
       if (tenant !== undefined) hosts.get(tenant)?.topology.reviewRights()
       else for (const [, host] of hosts.all()) host.topology.reviewRights()
+      for (const [its, host] of hosts.mirrors()) if ((tenant ?? its) === its) host.topology.reviewRights()
       for (const connection of connections) connection.reviewRights()
     })
     const stopTracing = context.packets?.onChange((clientId) => {

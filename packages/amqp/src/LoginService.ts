@@ -30,6 +30,8 @@ export interface LoginParts extends LoginPorts {
   readonly defaultTenant: () => string
   /** Where the virtual hosts are; all of them here where it is not given. */
   readonly homes?: Pick<HostHomes, "of">
+  /** Whether `host` has a mirror of a virtual host that is elsewhere. Without one the client is relayed. */
+  readonly mirror?: (tenant: string) => Effect.Effect<boolean>
   /** Opens the virtual host of a tenant; undefined: it cannot be opened. */
   readonly host: (tenant: string) => Effect.Effect<VirtualHost | undefined>
 }
@@ -99,7 +101,10 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       const name = hostOfTenant(tenant, parts.defaultTenant())
       const later = (why: string) => Effect.succeed({ refused: `vhost '${name}' ${why}: try again later`, isPassing: true })
       if (home.is === "here") return Effect.succeed(undefined)
-      if (home.is === "there") return Effect.succeed({ home: home.target, principal })
+      if (home.is === "there")
+        return Effect.map(parts.mirror?.(tenant) ?? Effect.succeed(false), (is) =>
+          is ? undefined : { home: home.target, principal }
+        )
       if (home.is === "lost") return later(`is on node ${home.nodeId}, which is lost`)
       if (waitedMs >= undecidedMsMax) return later("has no node yet")
       return Effect.delay(elsewhere(tenant, principal, waitedMs + againMs), againMs)

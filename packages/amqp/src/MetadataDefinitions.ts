@@ -35,8 +35,8 @@ export const toStored = (definition: Definition, withBinders = true): AmqpDefini
       return { kind: "exchange", name, type, autoDelete, internal, arguments: tableText(given) }
     }
     case "queue": {
-      const { arguments: given, autoDelete, name } = definition.queue
-      return { kind: "queue", name, autoDelete, arguments: tableText(given) }
+      const { arguments: given, autoDelete, name, placement } = definition.queue
+      return { kind: "queue", name, autoDelete, arguments: tableText(given), ...(placement && { placement }) }
     }
     case "binding": {
       const { arguments: given, binders, ...binding } = definition.binding
@@ -77,6 +77,9 @@ const order: ReadonlyArray<AmqpDefinition["kind"]> = ["operator-policy", "policy
 
 const inOrder = (stored: Iterable<AmqpDefinition>): ReadonlyArray<AmqpDefinition> =>
   [...stored].sort((left, right) => order.indexOf(left.kind) - order.indexOf(right.kind))
+
+/** Another one means that the queue was deleted and declared again. */
+const idOf = (stored: AmqpDefinition) => (stored.kind === "queue" ? stored.placement?.id : undefined)
 
 const tenantOfKey = (key: string): string => key.slice(0, key.indexOf("/"))
 
@@ -182,6 +185,10 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
         }
         for (const tenant of tenants.removed.keys()) changesByTenant.set(tenant, [])
         add("deleted", amqp.removed)
+        add(
+          "deleted",
+          [...amqp.changed].flatMap(([key, { after, before }]) => (idOf(after) === idOf(before) ? [] : [[key, before] as const]))
+        )
         add("put", amqp.added)
         add(
           "put",

@@ -21,7 +21,7 @@ import type { Exchange } from "./exchanges/Exchange.js"
 import { findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
 import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
-import { QueueHandover } from "./internal/QueueHandover.js"
+import { type KeepFor, QueueHandover } from "./internal/QueueHandover.js"
 import { noProgress } from "./queue/Progress.js"
 import type { Progress, Publisher, Queue } from "./queue/Queue.js"
 import { filterOfKey, fromTopicMessage, toTopicMessage, topicOfKey } from "./TopicMessage.js"
@@ -76,7 +76,7 @@ class Joined implements SharedTopics {
   private readonly handover: QueueHandover
   private readonly dueMessages: DueMessages
   private droppedCount = 0
-  private warnedAtMs = Number.NEGATIVE_INFINITY
+  private readonly warnedAtMsByLine = new Map<string, number>()
 
   constructor(
     private readonly space: TenantSpace,
@@ -177,7 +177,7 @@ class Joined implements SharedTopics {
       const taken = fromTopicMessage(message, this.space.time.nowMs())
       const route = routeOfTopic(host, message.topic, taken)
       if (message.origin?.startsWith(delayedPrefix) === true) this.deliverDelayed(message, taken, route, pending)
-      else if (pending?.isAccepted === true) this.handover.deliver(taken, route.queues, new Taken(pending))
+      else if (pending?.isAccepted === true) this.handOver(taken, route, pending)
       else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
       const high = route.queues.length === 0 ? undefined : this.pressure?.takeHigh()
       if (high !== undefined) this.space.streams.noteCongested(message.publisher, { isCongested: () => high.isHigh })
@@ -185,6 +185,19 @@ class Joined implements SharedTopics {
       this.isTaking = false
       indirectWork.units += work.units - workBefore
     }
+  }
+
+  /** Its publisher is on another node and cannot be refused. So a copy waits for each full queue; without room for that, the source waits. */
+  private handOver(message: AmqpMessage, { queues }: Route, pending: PendingTake): void {
+    const keepFor: KeepFor = ({ name }, done) => {
+      const nowMs = this.space.time.nowMs()
+      const settled = (_: number, isKept: boolean): void => {
+        if (!isKept) this.warn("messages of other nodes are held up by a full queue", { queue: name })
+        done(isKept)
+      }
+      this.schedule(toWaiting(sharedExchange, message, fullQueue, [name], nowMs), nowMs + firstRetryMs, { settled }, 0)
+    }
+    this.handover.deliver(message, queues, new Taken(pending), pending.isOnlyCopy === true ? keepFor : undefined)
   }
 
   /** A message of a delayed exchange has waited for long enough. */
@@ -246,14 +259,18 @@ class Joined implements SharedTopics {
   }
 
   private dropped({ exchange, routingKey }: AmqpMessage): void {
+    this.warn("delayed messages of QoS 0 that cannot be kept for a queue are dropped", {
+      exchange,
+      routingKey,
+      total: ++this.droppedCount
+    })
+  }
+
+  private warn(line: string, fields: Readonly<Record<string, unknown>>): void {
     const nowMs = this.space.time.nowMs()
-    this.droppedCount++
-    if (Math.abs(nowMs - this.warnedAtMs) < warningEveryMs) return
-    this.warnedAtMs = nowMs
-    const fields = { vhost: this.host?.name, exchange, routingKey, total: this.droppedCount }
-    this.run(
-      Effect.annotateLogs(Effect.logWarning("delayed messages of QoS 0 that cannot be kept for a queue are dropped"), fields)
-    )
+    if (Math.abs(nowMs - (this.warnedAtMsByLine.get(line) ?? Number.NEGATIVE_INFINITY)) < warningEveryMs) return
+    this.warnedAtMsByLine.set(line, nowMs)
+    this.run(Effect.annotateLogs(Effect.logWarning(line), { vhost: this.host?.name, ...fields }))
   }
 }
 

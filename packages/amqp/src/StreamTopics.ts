@@ -4,7 +4,7 @@
  * - A stream is a topic of one partition. Declaring one whose name a topic has gives that topic to AMQP clients.
  * - What its arguments and policies say of how much is kept is the topic's retention; what is changed there later holds.
  * - A topic that was made for a stream goes with it, and a stream with its topic.
- * - In a cluster the topic is on the node of its virtual host.
+ * - In a cluster the topic and its stream are in one shard group.
  */
 import { Controller, type ControllerService, stamp } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
@@ -23,6 +23,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { QueueSettings } from "./queue/QueueSettings.js"
+import { canSpread } from "./internal/spread/canSpread.js"
 
 /** Names of topics have fewer characters than those of queues. */
 export const streamTopicOf = (queue: string): string =>
@@ -123,7 +124,9 @@ export class StreamTopics {
     const refused = (why: string) =>
       new AmqpError("preconditionFailed", `queue '${queue}' cannot be a stream: the topic '${topic.name}' ${why}`)
     if (topic.partitions !== 1) throw refused(`has ${topic.partitions} partitions, and a stream has one`)
-    if (!has(this.metadata.image(), this.nodeOfHost(tenant), topic, 0)) throw refused("is on another node than the virtual host")
+    const image = this.metadata.image()
+    if (canSpread(image) && ownerOf(image, topic, 0) !== undefined) return
+    if (!has(image, this.nodeOfHost(tenant), topic, 0)) throw refused("is on another node than the virtual host")
   }
 
   /** `ended`: told when the topic was deleted. */

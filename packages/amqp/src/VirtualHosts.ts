@@ -9,9 +9,9 @@ import { AmqpError } from "./codec/ReplyCode.js"
 import type { DefinitionsService } from "./Definitions.js"
 import type { Binding } from "./exchanges/Binding.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
-import { type TopicsLoad, VirtualHost } from "./exchanges/VirtualHost.js"
+import { type HostPorts, type TopicsLoad, VirtualHost } from "./exchanges/VirtualHost.js"
 import { nameRights, unknownPublisher } from "./NameRights.js"
-import type { Publisher } from "./queue/Queue.js"
+import type { Publisher, Queue } from "./queue/Queue.js"
 import { layerMemory, Queues, type QueuesService } from "./Queues.js"
 import { hostOfTenant } from "./VirtualHostName.js"
 import * as Deferred from "effect/Deferred"
@@ -20,6 +20,7 @@ import { declarationOf } from "./queue/QueueArguments.js"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import { mayBind } from "./internal/Binders.js"
 import { passDeadLetter, reachOf } from "./internal/passMessage.js"
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -55,7 +56,13 @@ export interface VirtualHostsParts {
   readonly authorizer?: AuthorizerService
   /** For dead letters. */
   readonly pipeline?: Pipeline
+  /** For a kind of its own. */
+  readonly makeHost?: MakeHost<VirtualHost> | undefined
 }
+
+type MakeHost<Host> = (name: string, ports: HostPorts, tenant: string) => Host
+
+const plainHost: MakeHost<VirtualHost> = (name, ports) => new VirtualHost(name, ports)
 
 const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
 
@@ -63,7 +70,7 @@ export class VirtualHosts {
   private readonly hostsByTenant = new Map<string, VirtualHost>()
   private readonly openingByTenant = new Map<string, Deferred.Deferred<VirtualHost>>()
 
-  constructor(private readonly parts: VirtualHostsParts) {}
+  constructor(protected readonly parts: VirtualHostsParts) {}
 
   get(tenant: string): VirtualHost | undefined {
     return this.hostsByTenant.get(tenant)
@@ -71,6 +78,18 @@ export class VirtualHosts {
 
   all(): Iterable<readonly [tenant: string, host: VirtualHost]> {
     return this.hostsByTenant
+  }
+
+  /** Copies of virtual hosts whose home is elsewhere. */
+  mirrors(): Iterable<readonly [tenant: string, host: VirtualHost]> {
+    return []
+  }
+
+  /** The queues whose messages are here, wherever their virtual host is. */
+  storedQueues(): ReadonlyArray<Queue> {
+    return [...this.hostsByTenant.values()].flatMap(({ topology }) =>
+      [...topology.queuesByName.values()].flatMap(({ queue }) => (queue instanceof RemoteQueue ? [] : [queue]))
+    )
   }
 
   /** Takes changes that are kept. Of a tenant that is not open, all is read when it is. */
@@ -104,7 +123,7 @@ export class VirtualHosts {
   private make(tenant: string): Effect.Effect<VirtualHost> {
     return Effect.gen(this, function* () {
       const topics = yield* this.parts.topics(tenant)
-      const host = this.hostOf(tenant, topics)
+      const host = this.hostOf(tenant, topics, this.parts.makeHost ?? plainHost)
       // From here on changes are taken as they come; what was read before is made in its order.
       this.hostsByTenant.set(tenant, host)
       yield* this.restore(tenant, host)
@@ -121,7 +140,7 @@ export class VirtualHosts {
   detached(tenant: string): Effect.Effect<VirtualHost> {
     return Effect.gen(this, function* () {
       const { queues } = this.parts
-      const host = this.hostOf(tenant, noTopics, {
+      const host = this.hostOf(tenant, noTopics, this.parts.makeHost ?? plainHost, {
         ...(yield* Effect.provide(Queues, layerMemory)),
         declaration: (definition, policy) => queues.declaration(definition, policy),
         check: (_, declaration) => {
@@ -143,7 +162,12 @@ export class VirtualHosts {
     )
   }
 
-  private hostOf(tenant: string, topics: SharedTopics, queues = this.parts.queues): VirtualHost {
+  protected hostOf<Host extends VirtualHost>(
+    tenant: string,
+    topics: SharedTopics,
+    make: MakeHost<Host>,
+    queues = this.parts.queues
+  ): Host {
     const { authorizer, definitions, defaultTenant, pipeline, random, run } = this.parts
     /** A queue stays declared although the node has lost the engine that it names. */
     const declared: QueuesService["declaration"] = (definition, policy) => {
@@ -155,7 +179,7 @@ export class VirtualHosts {
     }
     const prepare = ({ change, definition }: DefinitionChange) =>
       (change === "put" && definition.kind === "queue" && queues.prepare?.(tenant, definition.queue.name)) || Effect.void
-    const host: VirtualHost = new VirtualHost(hostOfTenant(tenant, defaultTenant), {
+    const ports: HostPorts = {
       random,
       openQueue: (definition, policy, queueHost, done) => {
         const open = queues.open(tenant, declared(definition, policy), queueHost)
@@ -212,7 +236,8 @@ export class VirtualHosts {
       anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),
       mayBind: authorizer && mayBind(authorizer, tenant),
       changed: (binding, change) => topics.follow(host, binding, change)
-    })
+    }
+    const host = make(hostOfTenant(tenant, defaultTenant), ports, tenant)
     return host
   }
 }

@@ -249,6 +249,7 @@ export class Streams {
   private received(publish: PendingPublish): PendingTake {
     return {
       isAccepted: true,
+      isOnlyCopy: true,
       done: (error) => {
         const isRefused = error !== undefined && this.engines.all.every((engine) => engine.fenced() === undefined)
         if (isRefused) this.takers.refusedCount++

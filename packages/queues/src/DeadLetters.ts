@@ -2,7 +2,7 @@
  * What leaves a queue for its exchange for dead letters, in order.
  *
  * At most once: a letter is handed over and forgotten. At least once: it stays in the queue, and counts in its length, until every queue
- * that it came to has it; what is refused is tried again.
+ * that it came to has it; what is refused is tried again. Between shard groups a letter of the first kind stays too, and is tried again after a failure.
  */
 import type { Time } from "./Time.js"
 import type { QueueMessage } from "./QueueMessage.js"
@@ -17,7 +17,7 @@ import { work, workUnits } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
 
 /** Letters on their way at a time, at least once. */
-const sentMax = 64
+const sentMax = 512
 /** Letters that wait to be sent before no more messages expire. */
 const waitingMax = 1024
 /** Refused letters, which are held in memory, before no others are tried. */
@@ -95,9 +95,10 @@ export class DeadLetters implements Publisher {
         return
       }
       this.waiting.shift()
-      const isAwaited = deadLetterAtLeastOnce && letter.entry !== undefined
+      const isAwaited = (deadLetterAtLeastOnce || this.host.confirmsDeadLetters === true) && letter.entry !== undefined
       if (isAwaited) {
         letter.progress ??= noProgress()
+        letter.progress.hasFailed = false
         this.sentByTag.set(++this.nextTag, letter)
       }
       this.hand(letter.message, letter, nowMs, isAwaited ? this.nextTag : 0)
@@ -130,7 +131,16 @@ export class DeadLetters implements Publisher {
     }
     const death = { queue: this.owner.name, reason, timeMs, routingKey, deadLetterExchange }
     const { message: buried, routingKeys, deaths } = this.owner.formats.bury(message, death)
-    const letter = { message: buried, routingKeys, progress, mayEnter: (queue: string) => mayEnter(deaths, queue) }
+    const barred = deaths.map(({ queue }) => queue).filter((queue) => !mayEnter(deaths, queue))
+    const isAtMostOnce = !this.owner.settings.deadLetterAtLeastOnce
+    const letter = {
+      message: buried,
+      routingKeys,
+      progress,
+      isAtMostOnce,
+      barred,
+      mayEnter: (queue: string) => !barred.includes(queue)
+    }
     this.host.deadLetter(letter, tag === 0 ? undefined : this, tag)
   }
 
@@ -152,7 +162,8 @@ export class DeadLetters implements Publisher {
     const letter = this.sentByTag.get(tag)
     if (letter === undefined) return
     this.sentByTag.delete(tag)
-    if (accepted) this.owner.settle(letter.entry as Entry)
+    const isGivenUp = !this.owner.settings.deadLetterAtLeastOnce && letter.progress?.hasFailed !== true
+    if (accepted || isGivenUp) this.owner.settle(letter.entry as Entry)
     else {
       if (this.refused.length === 0) this.time.after(retryMs, () => this.retry())
       this.refused.push(letter)

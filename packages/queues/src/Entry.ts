@@ -3,26 +3,19 @@
  */
 import type { QueueMessage } from "./QueueMessage.js"
 import type { Delivery } from "./Queue.js"
+import { type Claim, claimState as entryState } from "./core/Claims.js"
+import type { QueueSubscription } from "./QueueSubscription.js"
 
-export const entryState = {
-  ready: 0,
-  /** A consumer or a get has it. */
-  held: 1,
-  /** It is on its way to where dead letters go, and stays until it has arrived. */
-  dying: 2,
-  gone: 3,
-  /** It came back, and is not given out again yet. */
-  resting: 4
-} as const
+export { entryState }
 
-export class Entry implements Delivery {
+export class Entry implements Delivery, Claim<QueueSubscription> {
   state: number = entryState.ready
   deliveryCount = 0
   /** How often it came back because something went wrong. */
   failures = 0
   /** Undefined for a get. */
-  holder: { unsettled: number } | undefined = undefined
-  heldSinceMs = 0
+  holder: QueueSubscription | undefined = undefined
+  timedAt = -1
   /** Of the lane's store; -1: it is in memory alone. */
   offset = -1
 

@@ -37,7 +37,8 @@ import { QueueTimer } from "./QueueTimer.js"
 import { Receipts } from "./Receipts.js"
 import { restMsOf, RestingEntries } from "./RestingEntries.js"
 import type { Turns, TurnTaker } from "./Turns.js"
-import { ConsumerTimeouts } from "./internal/ConsumerTimeouts.js"
+import { Claims } from "./core/Claims.js"
+import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
@@ -66,7 +67,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private readonly resting = new RestingEntries()
   private readyCount = 0
   private readyBytes = 0
-  private heldCount = 0
   private heldBytes = 0
   private isMarked = false
   private isRemoved = false
@@ -76,7 +76,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private redeliveredCount = 0
   private acknowledgedCount = 0
   private observers: Observers | undefined
-  private readonly timeouts: ConsumerTimeouts
+  private readonly claims = new Claims<QueueSubscription, Entry>()
 
   constructor(
     readonly declaration: QueueDeclaration,
@@ -90,7 +90,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.kind = declaration.kind
     this.settings = declaration.settings
     this.consumers = new Consumers(this.settings.singleActiveConsumer, this.kind === "quorum")
-    this.timeouts = new ConsumerTimeouts(this, this.consumers)
     this.deadLetters = new DeadLetters(this, host, turns.time, turns.pressure)
     this.timer = new QueueTimer(turns.time, () => this.wake())
     this.timer.used(turns.now())
@@ -101,7 +100,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   counts(): QueueCounts {
     return {
       ready: this.readyCount + this.late.length,
-      unacknowledged: this.heldCount,
+      unacknowledged: this.claims.heldCount + this.resting.count,
       consumers: this.consumers.count,
       readyBytes: this.readyBytes
     }
@@ -198,7 +197,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.isMarked = false
     const wasBehind = this.deadLetters.isBehind && !this.isRemoved
     if (!this.isRemoved && this.host.isRestoring !== true) {
-      this.resting.takeDue(nowMs, this.giveBackRested)
+      this.resting.takeDue(nowMs, this.giveBack)
       this.serve(nowMs)
       while (this.late.length > 0) this.admit(this.late.shift() as Late, nowMs)
       this.keepWithinLimits(nowMs)
@@ -273,13 +272,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   private hold(entry: Entry, subscription: QueueSubscription | undefined, nowMs: number): void {
-    entry.state = entryState.held
-    entry.holder = subscription
-    this.heldCount++
-    if (subscription !== undefined) {
-      subscription.unsettled++
-      this.timeouts.held(entry, subscription, nowMs)
-    }
+    const timeoutMs = subscription && (subscription.options.timeoutMs ?? this.settings.consumerTimeoutMs)
+    this.claims.give(entry, subscription, timeoutMs === undefined ? undefined : nowMs + timeoutMs)
+    if (subscription !== undefined) subscription.unsettled++
     // What is stored is read again if it comes back.
     if (entry.offset !== -1) entry.message = undefined
     else {
@@ -303,6 +298,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     const { overflow, lengthMax = Number.POSITIVE_INFINITY, lengthBytesMax = Number.POSITIVE_INFINITY } = this.settings
     if (overflow !== "drop-head" || this.deadLetters.isBehind) return
     while (this.readyCount > lengthMax || this.readyBytes > lengthBytesMax) {
+      if (this.host.confirmsDeadLetters === true && !this.deadLetters.hasRoom()) return
       const before = this.readyCount
       const entry = this.first(nowMs)
       if (entry === undefined) return
@@ -317,16 +313,11 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY) this.timer.at(head.expiresAtMs, nowMs)
     const { dueMs: restedMs } = this.resting
     if (restedMs !== Number.POSITIVE_INFINITY) this.timer.at(restedMs, nowMs)
-    this.timeouts.check(nowMs)
-    this.timer.at(this.timeouts.dueMs, nowMs)
-    const { expiresMs } = this.settings
-    const isIdle = this.consumers.count === 0
-    if (isIdle && this.declaration.autoDelete && this.hadConsumer) this.host.ended(this)
-    else if (isIdle && expiresMs !== undefined) {
-      const dueMs = this.timer.usedAtMs + expiresMs
-      if (dueMs <= nowMs) this.host.ended(this)
-      else this.timer.at(dueMs, nowMs)
-    }
+    if (this.claims.dueMs <= nowMs) cancelOverdue(this, this.claims, nowMs)
+    this.timer.at(this.claims.dueMs, nowMs)
+    if (this.consumers.count > 0) return
+    const idleMsMax = this.declaration.autoDelete && this.hadConsumer ? Number.NEGATIVE_INFINITY : this.settings.expiresMs
+    if (idleMsMax !== undefined && this.timer.hasIdled(idleMsMax, nowMs)) this.host.ended(this)
   }
 
   // Consumers
@@ -337,6 +328,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     const subscription = new QueueSubscription(consumer, options, this)
     consumers.add(subscription)
     this.hadConsumer = true
+    if (this.isRemoved) this.turns.add({ takeTurn: () => subscription.isActive && consumer.cancelled("deleted") })
     this.wake()
     return subscription
   }
@@ -391,31 +383,23 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   release(delivery: Delivery, failed: boolean): void {
     const entry = delivery as Entry
     if (!this.takeBack(entry)) return
-    const { deliveryLimit } = this.settings
-    if (failed) {
-      entry.failures++
-      if (deliveryLimit !== undefined && entry.failures > deliveryLimit) {
-        this.bury(entry, "delivery_limit")
-        return
-      }
-      if (entry.offset !== -1) this.laneWith(entry).store?.failed(entry.offset, entry.failures)
-    }
+    if (failed && !this.claims.fail(entry, this.settings.deliveryLimit)) return this.bury(entry, "delivery_limit")
+    if (failed && entry.offset !== -1) this.laneWith(entry).store?.failed(entry.offset, entry.failures)
     const restMs = restMsOf(this.settings, entry.failures, failed)
-    if (restMs === 0) {
-      this.giveBack(entry)
-      return
-    }
+    if (restMs === 0) return this.giveBack(entry)
     entry.state = entryState.resting
-    this.heldCount++
     this.resting.add(entry, restMs, this.turns.now())
   }
 
-  private readonly giveBackRested = (entry: Entry): void => {
-    this.heldCount--
+  recall(delivery: Delivery): boolean {
+    const entry = delivery as Entry
+    if (!this.takeBack(entry)) return false
+    entry.deliveryCount--
     this.giveBack(entry)
+    return true
   }
 
-  private giveBack(entry: Entry): void {
+  private readonly giveBack = (entry: Entry): void => {
     this.laneWith(entry).giveBack(entry)
     this.readyCount++
     this.readyBytes += entry.bodySize
@@ -423,8 +407,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   /** Whoever held the entry no longer does; false where nobody did. */
   private takeBack(entry: Entry): boolean {
-    if (entry.state !== entryState.held || this.isRemoved) return false
-    this.heldCount--
+    if (this.isRemoved || !this.claims.takeBack(entry)) return false
     if (entry.message !== undefined) this.heldBytes -= entry.bodySize
     if (entry.holder !== undefined) entry.holder.unsettled--
     this.wake()
@@ -463,6 +446,10 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   touch(): void {
     this.timer.used(this.turns.now())
+  }
+
+  spare(durationMs: number): void {
+    this.timer.sparedUntilMs = this.turns.now() + durationMs
   }
 
   configure(settings: QueueSettings): void {

@@ -150,6 +150,10 @@ export interface Queue {
   reject(delivery: Delivery): void
   /** The message goes back to its old place. `failed`: it counts towards the delivery limit (not after nack or a plain close). */
   release(delivery: Delivery, failed: boolean): void
+  /** The message goes back as if it had not been given out: its consumer never got it. False where the queue cannot do that. */
+  recall?(delivery: Delivery): boolean
+  /** For so long it does not end for lack of consumers: they are expected back. */
+  spare?(durationMs: number): void
   /** Calls back when a restart would know all that was settled before, or false where the disk fails: for tx.commit. */
   whenSettled(callback: (isDurable: boolean) => void): void
   /** Drops what is ready; answers how many there were. */
@@ -186,6 +190,10 @@ export interface DeadLetter {
   readonly routingKeys: ReadonlyArray<string>
   /** Of a letter that is sent at least once: the same at each try. */
   readonly progress?: Progress | undefined
+  /** It is tried again only after a failure, not where a queue is full or missing. */
+  readonly isAtMostOnce?: boolean
+  /** The queues for which `mayEnter` is false. */
+  readonly barred?: ReadonlyArray<string>
   /** False for a queue in which the message has died already without anybody rejecting it: it would go round for ever. */
   mayEnter(queueName: string): boolean
 }
@@ -194,6 +202,8 @@ export interface DeadLetter {
 export interface QueueHost {
   /** Its queues and bindings are not all there yet, so nothing may expire. The host calls `Queue.configure` when they are. */
   readonly isRestoring?: boolean
+  /** Dead letters may go to another shard group, which fails apart: each stays in its queue until it is answered. */
+  readonly confirmsDeadLetters?: boolean
   /**
    * Routes a dead letter. The publisher, where there is one, is told once all queues that it came to have it: true, or false where one
    * refused, or there was no exchange or no queue. Without one, what has nowhere to go is dropped.

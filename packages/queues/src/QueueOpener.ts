@@ -42,6 +42,9 @@ export class QueueOpener {
       get isRestoring() {
         return host.isRestoring === true
       },
+      get confirmsDeadLetters() {
+        return host.confirmsDeadLetters === true
+      },
       deadLetter: (letter, publisher, tag) => host.deadLetter(letter, publisher, tag),
       ended: (queue) => host.ended(standIn ?? queue)
     }

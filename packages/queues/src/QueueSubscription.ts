@@ -1,8 +1,6 @@
 /**
- * A consumer of a queue, with what it holds.
+ * A consumer of a queue.
  */
-import { type Entry, entryState } from "./Entry.js"
-import { Fifo } from "./core/Fifo.js"
 import type { Consumer, ConsumeOptions, Subscription } from "./Queue.js"
 
 /** What a subscription needs of its queue. */
@@ -17,8 +15,6 @@ export class QueueSubscription implements Subscription {
   /** The consumer said that it has no room, and nothing else since. */
   private isFull = false
   isActive = true
-  /** In the order given out; kept only where the queue looks at how long they are held. Settled ones stay for a while. */
-  private readonly held = new Fifo<Entry>()
 
   constructor(
     readonly consumer: Consumer,
@@ -48,23 +44,5 @@ export class QueueSubscription implements Subscription {
     if (!this.isActive) return
     this.isActive = false
     this.owner.left(this)
-  }
-
-  remember(entry: Entry): void {
-    if (this.held.length > this.unsettled * 2 + 1024) this.held.filter((one) => this.holds(one))
-    this.held.push(entry)
-  }
-
-  /** What it has held for the longest time. */
-  oldest(): Entry | undefined {
-    for (let entry = this.held.at(0); entry !== undefined; entry = this.held.at(0)) {
-      if (this.holds(entry)) return entry
-      this.held.shift()
-    }
-    return undefined
-  }
-
-  private holds(entry: Entry): boolean {
-    return entry.state === entryState.held && entry.holder === this
   }
 }

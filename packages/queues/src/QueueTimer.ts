@@ -7,6 +7,8 @@ import type { Time } from "./Time.js"
 export class QueueTimer {
   /** When the queue was last used. */
   usedAtMs = 0
+  /** Until then it is not idle. */
+  sparedUntilMs = 0
   private dueMs = Number.POSITIVE_INFINITY
   private cancel: (() => void) | undefined
 
@@ -28,6 +30,13 @@ export class QueueTimer {
       this.cancel = undefined
       this.wake()
     })
+  }
+
+  /** Whether the queue has been unused for so long. If not, it looks again when it will have been. */
+  hasIdled(durationMs: number, nowMs: number): boolean {
+    const dueMs = Math.max(this.usedAtMs + durationMs, this.sparedUntilMs)
+    if (dueMs > nowMs) this.at(dueMs, nowMs)
+    return dueMs <= nowMs
   }
 
   stop(): void {

@@ -19,6 +19,7 @@ export const restMsOf = ({ retryDelay }: QueueSettings, failures: number, failed
 }
 
 export class RestingEntries {
+  count = 0
   private readonly rowByRestMs = new Map<number, Fifo<Resting>>()
 
   /** When the next one is due; Infinity: none is. */
@@ -34,12 +35,13 @@ export class RestingEntries {
       row = new Fifo()
       this.rowByRestMs.set(restMs, row)
     }
+    this.count++
     row.push({ entry, dueMs: nowMs + restMs })
   }
 
   takeDue(nowMs: number, take: (entry: Entry) => void): void {
     for (const [restMs, row] of this.rowByRestMs) {
-      while (row.length > 0 && (row.at(0) as Resting).dueMs <= nowMs) take((row.shift() as Resting).entry)
+      for (; row.length > 0 && (row.at(0) as Resting).dueMs <= nowMs; this.count--) take((row.shift() as Resting).entry)
       if (row.length === 0) this.rowByRestMs.delete(restMs)
     }
   }

@@ -82,6 +82,10 @@ export const amqpKeys = {
     fallback: "fsync",
     doc: "When a persistent message in a classic queue is confirmed: once it is synced, within `storage.wal.syncIntervalMs`, or once it is written. Quorum queues always sync."
   }),
+  "amqp.queues.locator": oneOf(["balanced", "client-local", "home"], {
+    fallback: "balanced",
+    doc: "Where a cluster puts a new durable queue that has no `x-queue-leader-locator`: in the shard group with the fewest, on the node of its client, or with its virtual host [queue_leader_locator]. With `home` clients are also relayed there."
+  }),
   "amqp.queues.nackCountsAsFailure": flag({
     fallback: false,
     doc: "Whether `basic.nack` with `requeue` counts towards the delivery limit of a quorum queue, as in RabbitMQ before 4.3."

@@ -21,7 +21,9 @@ export const AmqpQueue = Schema.Struct({
   kind: kind("queue"),
   name: Schema.String,
   autoDelete: Schema.Boolean,
-  arguments: Schema.String
+  arguments: Schema.String,
+  /** Its shard group, and an id that no other queue has. Absent: it is in the group of its virtual host. */
+  placement: Schema.optional(Schema.Struct({ group: Schema.Int, id: Schema.String }))
 })
 export const AmqpBinding = Schema.Struct({
   kind: kind("binding"),

@@ -77,11 +77,13 @@ const user = kind<UserLike>([firstRelease, "0.4.0"], ({ role, scram512 }) =>
 interface AmqpLike {
   readonly kind: string
   readonly binders?: unknown
+  readonly placement?: unknown
 }
 /** The release that first stored who made a binding. */
 export const bindersSince = "0.6.0"
 const amqpReleases = ["0.3.0", "0.4.0", bindersSince]
-const amqpForm = ({ binders, kind }: AmqpLike): number => (binders !== undefined ? 3 : kind === "operator-policy" ? 2 : 1)
+const amqpForm = ({ binders, kind, placement }: AmqpLike): number =>
+  (binders ?? placement) !== undefined ? 3 : kind === "operator-policy" ? 2 : 1
 const amqpPut = kind<{ readonly definition: AmqpLike }>(amqpReleases, ({ definition }) => amqpForm(definition))
 const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(amqpReleases, ({ put }) => Math.max(1, ...put.map(amqpForm)))
 const amqp = kind(["0.3.0"], () => 1)

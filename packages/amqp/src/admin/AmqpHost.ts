@@ -20,9 +20,17 @@ const detachedHosts = new WeakSet<VirtualHost>()
 /** Whether it stands in for a virtual host that is not on this node: what is not durable ends with the request. */
 export const isDetached = (host: VirtualHost): boolean => detachedHosts.has(host)
 
+/** Brings the counts of its queues in other shard groups up to date. */
+export const refreshed = (host: VirtualHost | undefined): Effect.Effect<void> =>
+  Effect.async((resume) =>
+    host?.peers?.refresh === undefined ? resume(Effect.void) : host.peers.refresh(() => resume(Effect.void))
+  )
+
 const hostAt = (server: AmqpServerService, tenant: string): Effect.Effect<VirtualHost> => {
   const isHere = server.hosts.get(tenant) !== undefined || (server.home?.(tenant).is ?? "here") === "here"
-  return isHere ? server.hosts.open(tenant) : Effect.tap(server.hosts.detached(tenant), (host) => detachedHosts.add(host))
+  return isHere
+    ? Effect.tap(server.hosts.open(tenant), refreshed)
+    : Effect.tap(server.hosts.detached(tenant), (host) => detachedHosts.add(host))
 }
 
 /** The tenant's virtual host, opened where it was not. Of one that is not on this node, only its durable definitions. */

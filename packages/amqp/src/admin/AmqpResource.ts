@@ -26,6 +26,8 @@ import { audited, body, created, done, knownTenant, notFound, ok, pathPart, quer
 import { firstOf, namesOf } from "@effectmq/admin/NamePages"
 import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
 import * as Schema from "effect/Schema"
+import { purgeQueue as purge } from "@effectmq/queues/Queue"
+import { AmqpError } from "../codec/ReplyCode.js"
 
 const condition = Schema.optional(Schema.BooleanFromString)
 export const DeleteExchangeQuery = Schema.Struct({ ...TenantQuery.fields, ifUnused: condition })
@@ -98,7 +100,11 @@ const deleteQueue = Effect.gen(function* () {
 const purgeQueue = Effect.gen(function* () {
   const { definition, queue } = yield* queueNamed(yield* host, yield* pathPart("name"))
   if (queue.kind === "stream") return yield* preconditionFailed(`${definition.name} is a stream, which cannot be purged`)
-  const messages = queue.purge()
+  const messages = yield* asked<number>((done) =>
+    purge(queue, (count) =>
+      done(count === undefined ? new AmqpError("resourceError", `${definition.name} is out of reach`) : undefined, count)
+    )
+  )
   yield* audited(yield* tenant, "amqp-queue-purge", definition.name)
   return ok({ messages })
 })

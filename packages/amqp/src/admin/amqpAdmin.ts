@@ -18,6 +18,7 @@ import * as AmqpLabelsResource from "./AmqpLabelsResource.js"
 import * as AmqpMessagesResource from "./AmqpMessagesResource.js"
 import * as AmqpResource from "./AmqpResource.js"
 import * as AmqpUsersResource from "./AmqpUsersResource.js"
+import { refreshed } from "./AmqpHost.js"
 
 const router = HttpRouter.concatAll(
   AmqpResource.router,
@@ -131,7 +132,7 @@ export const amqpAdmin = (server: AmqpServerService): ProtocolAdmin => ({
   },
   clients: (tenant) => server.clients?.(tenant) ?? [],
   backlog: (tenant, add) =>
-    Effect.suspend(() =>
+    Effect.flatMap(refreshed(server.hosts.get(tenant)), () =>
       lookThrough(server.hosts.get(tenant)?.topology.queuesByName.values() ?? [], turnMax, ({ definition, queue }) => {
         add("queue", definition.name, queue.counts().ready)
         return true

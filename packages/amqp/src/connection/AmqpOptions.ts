@@ -23,6 +23,8 @@ export interface AmqpOptions {
   readonly external?: boolean | undefined
   /** basic.nack with `requeue` counts towards the delivery limit, as basic.reject does. */
   readonly nackCounts?: boolean | undefined
+  /** Where a cluster puts new queues; `balanced` where it is missing. */
+  readonly queueLocator?: "balanced" | "client-local" | "home" | undefined
   /** The virtual host `/`. */
   readonly defaultTenant: string
 }

@@ -6,8 +6,17 @@ import type { ConnectionContext, ReplyTaker } from "./ConnectionContext.js"
 
 export const replyAddress = "amq.rabbitmq.reply-to"
 
-export const newReplyName = (context: Pick<ConnectionContext, "randomName">, _host: VirtualHost): string =>
-  `${replyAddress}.${context.randomName()}`
+/** In a cluster it ends in the shard group of its client. */
+export const newReplyName = (context: Pick<ConnectionContext, "randomName">, { peers }: VirtualHost): string => {
+  const group = peers?.group()
+  return `${replyAddress}.${context.randomName()}${group === undefined ? "" : `.g${group}`}`
+}
+
+const takerElsewhere = ({ peers }: VirtualHost, name: string): ReplyTaker | undefined => {
+  const group = Number(/\.g(\d{1,9})$/.exec(name)?.[1])
+  const reply = Number.isNaN(group) || group === peers?.group() ? undefined : peers?.replyTo(group)
+  return reply && { reply }
+}
 
 /** Who waits for replies under this name, in this virtual host. */
 export const replyTakerOf = (
@@ -16,5 +25,6 @@ export const replyTakerOf = (
   name: string
 ): ReplyTaker | undefined => {
   const taker = repliesByName.get(name)
-  return (taker?.host ?? host) === host ? taker : undefined
+  if (taker === undefined) return takerElsewhere(host, name)
+  return (taker.host ?? host) === host ? taker : undefined
 }

@@ -5,12 +5,15 @@
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
 import type { ExchangeDeclaration } from "./Exchange.js"
+import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
 
 export interface QueueDefinition {
   readonly name: string
   readonly durable: boolean
   readonly autoDelete: boolean
   readonly arguments: FieldTable
+  /** Absent: it is in the shard group of its virtual host. */
+  readonly placement?: QueuePlacement | undefined
 }
 
 /** Arguments for the objects whose names match; one counts per object: of the highest priority. */

@@ -30,6 +30,8 @@ export class RecentHistoryMatcher implements Matcher {
   private readonly length: number
   private readonly messages: Array<AmqpMessage> = []
   private bytes = 0
+  /** Where another shard group keeps the history. */
+  passOn: ((message: AmqpMessage) => void) | undefined
 
   constructor(given: FieldTable) {
     this.length = lengthOf(given)
@@ -60,6 +62,10 @@ export class RecentHistoryMatcher implements Matcher {
     const { messages } = this
     // Its route may be looked for twice.
     if (messages.at(-1) === message) return
+    if (this.passOn !== undefined) {
+      messages[0] = message
+      return this.passOn(message)
+    }
     messages.push(message)
     this.bytes += message.sizeBytes
     while (messages.length > this.length || (this.bytes > bytesMax && messages.length > 1)) {

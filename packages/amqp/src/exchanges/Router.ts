@@ -178,8 +178,16 @@ export class Router {
     const delayMs = exchange?.isDelayed === true ? new RoutedMessage(message, message.routingKey).delayMs() : 0
     if (delayMs === 0) return this.routeDeadLetter(letter, publisher, tag)
     // Nobody would try it again: where it cannot wait, early is better than lost.
-    const early: Publisher = { settled: (_, accepted) => accepted || this.routeDeadLetter(letter, undefined, 0) }
-    this.ports.delay(message.exchange, message, delayMs, publisher ?? early, tag)
+    const early: Publisher = {
+      settled: (_, accepted) => (accepted ? publisher?.settled(tag, true) : this.routeDeadLetter(letter, publisher, tag))
+    }
+    this.ports.delay(
+      message.exchange,
+      message,
+      delayMs,
+      publisher === undefined || letter.isAtMostOnce === true ? early : publisher,
+      tag
+    )
   }
 
   private routeDeadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {

@@ -6,7 +6,7 @@
  */
 import type { Queue } from "../queue/Queue.js"
 import { type Binding, bindingKey } from "./Binding.js"
-import type { QueueDefinition } from "./Definitions.js"
+import type { DefinitionChange, QueueDefinition } from "./Definitions.js"
 import { Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import type { Topology as Routes } from "./Route.js"
 import type { Field, FieldTable } from "../codec/FieldTable.js"
@@ -47,6 +47,8 @@ const argumentBytesOf = (table: FieldTable): number => {
 
 export class Topology implements Routes {
   epoch = 1
+  /** Told of each change, once it is made. */
+  watcher: ((change: DefinitionChange, hosted?: HostedQueue) => void) | undefined = undefined
   bindingCount = 0
   /** Of all objects, by `argumentBytesOf`. */
   argumentBytes = 0
@@ -87,6 +89,7 @@ export class Topology implements Routes {
     const known = this.exchange(binding.source)?.bindingsByKey.get(bindingKey(binding))
     if (known === undefined || JSON.stringify(known.binders) === JSON.stringify(binding.binders)) return
     known.binders = binding.binders
+    this.watcher?.({ change: "put", definition: { kind: "binding", binding: known } })
     this.epoch++
   }
 
@@ -95,6 +98,7 @@ export class Topology implements Routes {
     this.exchangesByName.set(declaration.name, exchange)
     this.argumentBytes += argumentBytesOf(declaration.arguments)
     this.epoch++
+    this.watcher?.({ change: "put", definition: { kind: "exchange", exchange: declaration } })
     return exchange
   }
 
@@ -104,6 +108,7 @@ export class Topology implements Routes {
     const { owner } = hosted
     if (owner !== undefined) this.queuesByOwner.set(owner, (this.queuesByOwner.get(owner) ?? new Set<HostedQueue>()).add(hosted))
     this.epoch++
+    this.watcher?.({ change: "put", definition: { kind: "queue", queue: hosted.definition } }, hosted)
   }
 
   /** The exclusive queues of a connection. */
@@ -130,6 +135,7 @@ export class Topology implements Routes {
     this.exchangesByName.delete(name)
     this.argumentBytes -= argumentBytesOf(exchange.declaration.arguments)
     this.epoch++
+    this.watcher?.({ change: "deleted", definition: { kind: "exchange", exchange: exchange.declaration } })
     return gone
   }
 
@@ -146,6 +152,7 @@ export class Topology implements Routes {
     const gone = this.bindingsTo("queue", name)
     for (const binding of gone) this.unbind(binding)
     this.epoch++
+    this.watcher?.({ change: "deleted", definition: { kind: "queue", queue: hosted.definition } }, hosted)
     return gone
   }
 
@@ -164,6 +171,7 @@ export class Topology implements Routes {
     this.bindingCount++
     this.argumentBytes += argumentBytesOf(binding.arguments)
     this.epoch++
+    this.watcher?.({ change: "put", definition: { kind: "binding", binding } })
     return true
   }
 
@@ -176,6 +184,7 @@ export class Topology implements Routes {
     this.argumentBytes -= argumentBytesOf(binding.arguments)
     if (bindings?.size === 0) this.bindingsByDestination.delete(key)
     this.epoch++
+    this.watcher?.({ change: "deleted", definition: { kind: "binding", binding } })
     return true
   }
 }

@@ -17,6 +17,7 @@ import { checkPolicy, isSamePolicy, policyFor } from "./Policies.js"
 import { type Route, sharedExchange } from "./Route.js"
 import { Router, type RouterPorts } from "./Router.js"
 import { type HostedQueue, Topology } from "./Topology.js"
+import type { HostPeers } from "./HostPeers.js"
 
 export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
 
@@ -66,6 +67,8 @@ export class VirtualHost implements QueueHost {
   readonly router: Router
   readonly policies: Array<Policy> = []
   isRestoring = false
+  /** In a cluster. */
+  readonly peers?: HostPeers
   /** Queues that are being opened, with who waits for them. */
   private readonly openingByName = new Map<string, Array<Done<HostedQueue>>>()
   /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
@@ -77,7 +80,7 @@ export class VirtualHost implements QueueHost {
   constructor(
     /** As clients say it: `/` for the tenant `default`. */
     readonly name: string,
-    private readonly ports: HostPorts
+    protected readonly ports: HostPorts
   ) {
     this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind))
     this.router = new Router(this.topology, ports)

@@ -16,6 +16,7 @@ export const amqpOptions = (settings: Settings): AmqpOptions => ({
   messageSizeMax: settings["amqp.maxMessageBytes"],
   transactionBytesMax: settings["amqp.transactionBytesMax"],
   nackCounts: settings["amqp.queues.nackCountsAsFailure"],
+  queueLocator: settings["amqp.queues.locator"],
   anonymous: settings["amqp.anonymous"],
   external: settings["auth.certificateUsers"],
   defaultTenant: settings["amqp.tenant"]

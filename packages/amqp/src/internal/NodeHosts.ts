@@ -2,7 +2,7 @@
  * AMQP's controller: opens the virtual hosts of each shard group on this node, and presents them as one set.
  */
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
-import { type Activations, type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
+import { type Activations, type ActiveGroup, areMoving, register } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { amqpHomesTopic, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -18,10 +18,13 @@ import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import { Queues } from "../Queues.js"
 import { openTopics } from "../SharedTopics.js"
 import { VirtualHosts, type VirtualHostsParts } from "../VirtualHosts.js"
+import { Controller } from "@effectmq/metadata/Controller"
+import { canSpread } from "./spread/canSpread.js"
+import { GroupHosts, type SpreadPorts } from "./spread/GroupHosts.js"
+import { HomeHost } from "./spread/HomeHost.js"
+import { PlacingHost } from "./spread/PlacingHost.js"
 
 type CommonParts = Omit<VirtualHostsParts, "definitions" | "queues" | "topics">
-/** Ends the connections of these virtual hosts. */
-type Leave = (hosts: ReadonlySet<VirtualHost>) => void
 
 const partsOf = (common: CommonParts) =>
   Effect.map(
@@ -34,11 +37,13 @@ const partsOf = (common: CommonParts) =>
     })
   )
 
-const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataService | undefined, leave: Leave) =>
+const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataService | undefined, spread: SpreadPorts) =>
   Effect.gen(function* () {
     const parts = yield* partsOf(common)
     const { definitions } = parts
-    const hosts = new VirtualHosts(parts)
+    const spanning =
+      metadata !== undefined && (yield* areMoving) ? yield* GroupHosts.make(group, parts, metadata, spread) : undefined
+    const hosts = spanning ?? new VirtualHosts(parts)
     const run = yield* FiberSet.makeRuntime<never>()
     /** Elsewhere nobody may gather messages in its queues. */
     const isOwn = (tenant: string) =>
@@ -57,8 +62,11 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
       const isNew = hosts.get(tenant) === undefined && isOwn(tenant) && changes.some(({ change }) => change === "put")
       if (isNew) run(Effect.zipRight(Effect.yieldNow(), hosts.open(tenant)))
     })
-    const leaveWhere = (isLeaving: (tenant: string) => boolean) =>
-      leave(new Set([...hosts.all()].flatMap(([tenant, host]) => (isLeaving(tenant) ? [host] : []))))
+    const leaveWhere = (isLeaving: (tenant: string) => boolean) => {
+      const leaving = [...hosts.all()].flatMap(([tenant, host]) => (isLeaving(tenant) ? [host] : []))
+      spread.leave(new Set(leaving))
+      for (const host of leaving) if (host instanceof HomeHost) host.closeMirrors()
+    }
     const stopSlots = metadata?.onChange(({ after, before }) => {
       if (topicOf(after, defaultTenant, amqpHomesTopic) === topicOf(before, defaultTenant, amqpHomesTopic)) return
       leaveWhere((tenant) => (hostGroupOf(after, tenant) ?? group.groupId) !== group.groupId)
@@ -70,7 +78,10 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
         stopSlots?.()
       })
     )
-    group.onLeave(() => leaveWhere(() => true))
+    group.onLeave(() => {
+      leaveWhere(() => true)
+      spanning?.stop()
+    })
     yield* openOwn
     return hosts
   })
@@ -80,18 +91,22 @@ export class NodeHosts extends VirtualHosts {
     parts: VirtualHostsParts,
     private readonly groups: Activations<VirtualHosts>,
     private readonly metadata: MetadataService | undefined,
-    private readonly nodeId: number | undefined
+    private readonly nodeId: number | undefined,
+    private readonly spread: SpreadPorts
   ) {
     super(parts)
   }
 
-  static make(common: CommonParts, leave: Leave) {
+  static make(common: CommonParts, spread: SpreadPorts) {
     return Effect.gen(function* () {
       const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
       const nodeId = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))?.nodeId
-      const groups = yield* register((group) => activate(group, common, metadata, leave))
+      const groups = yield* register((group) => activate(group, common, metadata, spread))
       if (nodeId !== undefined) yield* FixedPlacement.start(nodeId)
-      return new NodeHosts(yield* partsOf(common), groups, metadata, nodeId)
+      const controller = Option.getOrUndefined(yield* Effect.serviceOption(Controller))
+      const placing = metadata && controller && { metadata, controller, run: common.run, locator: spread.locator }
+      const makeHost: VirtualHostsParts["makeHost"] = placing && ((...given) => new PlacingHost(...given, placing))
+      return new NodeHosts({ ...(yield* partsOf(common)), makeHost }, groups, metadata, nodeId, spread)
     })
   }
 
@@ -108,13 +123,40 @@ export class NodeHosts extends VirtualHosts {
     return this.groups.all().flatMap((hosts) => [...hosts.all()])
   }
 
+  override mirrors(): Iterable<readonly [tenant: string, host: VirtualHost]> {
+    return this.groups.all().flatMap((hosts) => [...hosts.mirrors()])
+  }
+
+  override storedQueues() {
+    return this.groups.all().flatMap((hosts) => hosts.storedQueues())
+  }
+
+  /** Whether this node can serve a client of a virtual host that is elsewhere. A limit of connections is counted at the home. */
+  readonly mirror = (tenant: string): Effect.Effect<boolean> =>
+    Effect.suspend(() => {
+      const [first] = this.groups.all()
+      const isWanted = this.spread.locator() !== "home" && this.parts.definitions.connectionsMax(tenant) === undefined
+      if (!isWanted || !(first instanceof GroupHosts) || this.metadata === undefined || !canSpread(this.metadata.image()))
+        return Effect.succeed(false)
+      return Effect.map(first.openMirror(tenant), () => this.mirrorOf(tenant) !== undefined)
+    })
+
   override open(tenant: string): Effect.Effect<VirtualHost> {
     return Effect.suspend(() => this.groupOf(tenant)?.open(tenant) ?? this.detached(tenant))
   }
 
   /** For a client: undefined if it has left this node meanwhile. */
   openLive(tenant: string): Effect.Effect<VirtualHost | undefined> {
-    return Effect.map(this.open(tenant), (host) => (this.get(tenant) === host ? host : undefined))
+    return Effect.suspend(() =>
+      this.groupOf(tenant) === undefined
+        ? Effect.succeed(this.mirrorOf(tenant))
+        : Effect.map(this.open(tenant), (host) => (this.get(tenant) === host ? host : undefined))
+    )
+  }
+
+  private mirrorOf(tenant: string): VirtualHost | undefined {
+    const [first] = this.groups.all()
+    return first instanceof GroupHosts ? first.mirrorOf(tenant) : undefined
   }
 
   private groupOf(tenant: string): VirtualHosts | undefined {

@@ -11,6 +11,13 @@ import { work, workUnits } from "./Work.js"
 
 const retryMs = 1000
 
+/** Stores the message until the queue has room. */
+export type KeepFor = (queue: Queue, done: (isKept: boolean) => void) => void
+
+/** Whether its refusal is for lack of room, and leaves the message nowhere. */
+const dropsWhenFull = ({ kind, settings }: Queue): boolean =>
+  kind !== "stream" && (settings.overflow !== "reject-publish-dlx" || settings.deadLetterExchange === undefined)
+
 class Handover implements Publisher {
   private openCount: number
   private isAccepted = true
@@ -19,14 +26,18 @@ class Handover implements Publisher {
     private readonly owner: QueueHandover,
     readonly message: AmqpMessage,
     readonly queues: ReadonlyArray<Queue>,
-    private readonly source: Publisher
+    private readonly source: Publisher,
+    private readonly keepFor: KeepFor | undefined
   ) {
     this.openCount = queues.length
   }
 
   /** The tag is the queue's index. */
   settled(index: number, accepted: boolean, isByRule?: boolean): void {
-    if (accepted || isByRule === true) {
+    const queue = this.queues[index] as Queue
+    if (!accepted && isByRule === true && this.keepFor !== undefined && dropsWhenFull(queue)) {
+      this.keepFor(queue, (isKept) => this.settled(index, isKept))
+    } else if (accepted || isByRule === true) {
       this.isAccepted &&= accepted
       if (--this.openCount === 0) this.source.settled(0, this.isAccepted)
     } else this.owner.retryLater(this, index)
@@ -46,10 +57,10 @@ export class QueueHandover {
     this.tasks = new PacedTasks(time, isStopped, pressure)
   }
 
-  /** `source` is told once, when each queue has the message or has refused it by a rule of its own. */
-  deliver(message: AmqpMessage, queues: ReadonlyArray<Queue>, source: Publisher): void {
+  /** `source` is told once, when each queue has the message or has refused it by a rule of its own. With `keepFor`, being full is no such rule. */
+  deliver(message: AmqpMessage, queues: ReadonlyArray<Queue>, source: Publisher, keepFor?: KeepFor): void {
     if (queues.length === 0) source.settled(0, true)
-    const handover = new Handover(this, message, queues, source)
+    const handover = new Handover(this, message, queues, source, keepFor)
     this.tasks.run(() => {
       work.units += (workUnits.enqueue + (message.bodySize >> 10)) * queues.length
       for (let index = 0; index < queues.length; index++) (queues[index] as Queue).publish(message, handover, index)

@@ -19,6 +19,8 @@ export { matchOf, topicHash }
 export interface PendingTake {
   /** Its publisher cannot be refused any more: the taker retries what it fails to store, and reports only refusals by a rule. */
   readonly isAccepted?: boolean
+  /** It is accepted and stored nowhere else: the taker keeps it for a queue that is full. */
+  readonly isOnlyCopy?: boolean
   done(error: StorageError | undefined): void
 }
 

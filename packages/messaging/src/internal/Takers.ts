@@ -18,6 +18,10 @@ class AllTaken implements PendingTake {
     return this.pending.isAccepted === true
   }
 
+  get isOnlyCopy(): boolean {
+    return this.pending.isOnlyCopy === true
+  }
+
   done(error: StorageError | undefined): void {
     this.error ??= error
     if (--this.openCount === 0) this.pending.done(this.error)

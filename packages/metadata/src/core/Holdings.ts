@@ -12,7 +12,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 export interface Holdings {
   /** Each as `topic/partition`, with the tenant before it where that is not the default one. */
   readonly partitions: ReadonlyArray<string>
-  /** Tenants with durable exchanges or queues, whose virtual host is there. */
+  /** Tenants with durable exchanges or queues, whose virtual host or one of whose queues is there. */
   readonly virtualHosts: ReadonlyArray<string>
 }
 
@@ -44,8 +44,12 @@ export const holdingsOfGroups = (
   }
 
   const tenants = new Set(Array.from(image.amqpByKey.keys(), (key) => key.slice(0, key.indexOf("/"))))
-  const virtualHosts = [...tenants].filter((tenant) => groupIds.includes(hostGroupOf(image, tenant)))
-  return { partitions, virtualHosts: virtualHosts.sort() }
+  const virtualHosts = new Set([...tenants].filter((tenant) => groupIds.includes(hostGroupOf(image, tenant))))
+  for (const [key, definition] of image.amqpByKey) {
+    const placement = definition.kind === "queue" ? definition.placement : undefined
+    if (placement !== undefined && groupIds.includes(placement.group)) virtualHosts.add(key.slice(0, key.indexOf("/")))
+  }
+  return { partitions, virtualHosts: [...virtualHosts].sort() }
 }
 
 /** Named in full; the rest is counted. */

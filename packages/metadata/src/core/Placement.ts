@@ -37,8 +37,12 @@ export const amqpHomesTopic = "__amqp_homes"
 /** Slots of consumer groups, in the default tenant too. Kafka's own name: tools that read it find what they know. */
 export const offsetsTopic = "__consumer_offsets"
 
+/** With a number behind it, in the default tenant: its partitions name the groups for queues that ask for so many replicas. */
+export const queueGroupsTopic = "__effectmq_queues_"
+
 /** Topics that say who has what, and are none that users made. */
-export const isInternalTopic = (name: string): boolean => name === amqpHomesTopic || name === offsetsTopic
+export const isInternalTopic = (name: string): boolean =>
+  name === amqpHomesTopic || name === offsetsTopic || name.startsWith(queueGroupsTopic)
 
 /** Of both kinds. */
 export const slotCount = 60

@@ -18,6 +18,13 @@ const wrongText = (definition: AmqpDefinition) => {
   return undefined
 }
 
+/** A queue that two nodes declare at once stays where the first has put it. */
+const placedAs = (known: AmqpDefinition | undefined, definition: AmqpDefinition): AmqpDefinition => {
+  if (known?.kind !== "queue" || definition.kind !== "queue") return definition
+  const { placement: _, ...unplaced } = definition
+  return known.placement === undefined ? unplaced : { ...unplaced, placement: known.placement }
+}
+
 export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, put, tenant }) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   const events: Array<MetadataEvent> = []
@@ -30,8 +37,10 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, put, tenan
   for (const definition of put) {
     const wrong = wrongText(definition)
     if (wrong !== undefined) return refuse(wrong)
-    if (!image.amqpByKey.has(nameKey(tenant, amqpDefinitionKey(definition)))) size++
-    events.push({ _tag: "AmqpPut", tenant, definition })
+    const key = amqpDefinitionKey(definition)
+    const known = image.amqpByKey.get(nameKey(tenant, key))
+    if (known === undefined) size++
+    events.push({ _tag: "AmqpPut", tenant, definition: deleted.includes(key) ? definition : placedAs(known, definition) })
   }
   if (put.length > 0 && size > limits.amqpDefinitionsMax) {
     return refuse(new LimitReached({ what: "exchanges, queues, bindings and policies", max: limits.amqpDefinitionsMax }))

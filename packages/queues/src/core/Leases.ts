@@ -1,5 +1,5 @@
 /**
- * Competing consumers of one log, who hold records for a time. It knows offsets, not records: the caller reads the log from `nextOffset`,
+ * `Claims` to the records of one log, which consumers hold for a time. It knows offsets, not records: the caller reads the log from `nextOffset`,
  * and says what it found with `acquire` and `skip`.
  *
  *     new -> leased -> settled: accepted, rejected, or returned once too often
@@ -10,6 +10,7 @@
  * - A record has one holder at a time, and is never given out once it is settled.
  * - Every outstanding record of the ledger is either leased or returned. Returned ones are given out first, in their order.
  */
+import { type Claim, Claims, claimState } from "./Claims.js"
 import { OffsetLedger } from "./OffsetLedger.js"
 import { Returned } from "./Returned.js"
 
@@ -49,16 +50,17 @@ const addTo = (runs: Array<DeliveredRun>, offset: number, deliveryCount: number)
   else runs.push({ from: offset, to: offset + 1, deliveryCount })
 }
 
+interface Outstanding extends Claim<string> {
+  readonly offset: number
+}
+
 export class Leases {
-  /** When `expire` may have something to do. */
-  wakeMs = Number.POSITIVE_INFINITY
   /** Records that were given up at the delivery limit. */
   droppedCount = 0
   private readonly ledger: OffsetLedger
-  private readonly returned = new Returned<number>((offset) => offset)
-  private readonly leasesByOffset = new Map<number, Lease>()
-  /** Deliveries that have ended. */
-  private readonly failuresByOffset = new Map<number, number>()
+  private readonly claims = new Claims<string, Outstanding>()
+  private readonly returned = new Returned<Outstanding>(({ offset }) => offset)
+  private readonly recordsByOffset = new Map<number, Outstanding>()
 
   constructor(
     { end, runs }: LeasesState,
@@ -66,13 +68,14 @@ export class Leases {
   ) {
     this.ledger = new OffsetLedger(runs[0]?.from ?? end)
     for (const { deliveryCount, from, to } of runs) {
-      for (let offset = from; offset < to; offset++) {
-        this.ledger.hold(offset)
-        this.returned.push(offset)
-        if (deliveryCount > 0) this.failuresByOffset.set(offset, deliveryCount)
-      }
+      for (let offset = from; offset < to; offset++) this.returned.push(this.enter(offset, deliveryCount))
     }
     this.ledger.settle(this.ledger.end, end)
+  }
+
+  /** When `expire` may have something to do. */
+  get wakeMs(): number {
+    return this.claims.dueMs
   }
 
   get outstandingCount(): number {
@@ -86,12 +89,12 @@ export class Leases {
 
   /** Where to read; undefined while nothing may be given out. */
   nextOffset(): number | undefined {
-    return this.returned.peek() ?? (this.outstandingCount < this.limits.outstandingMax ? this.end : undefined)
+    return this.returned.peek()?.offset ?? (this.outstandingCount < this.limits.outstandingMax ? this.end : undefined)
   }
 
   /** The next record has one delivery left. It is given out alone, so that a record that kills its consumer takes no others with it. */
   get isLastAttemptNext(): boolean {
-    const failures = this.failuresByOffset.get(this.returned.peek() ?? -1) ?? 0
+    const failures = this.returned.peek()?.failures ?? 0
     return failures >= 2 && failures + 1 >= this.limits.deliveryCountMax
   }
 
@@ -101,25 +104,23 @@ export class Leases {
     for (let offset = this.nextOffset(); offset !== undefined && offset >= from && offset < to; offset = this.nextOffset()) {
       const isAlone = this.isLastAttemptNext
       if (count >= countMax || (isAlone && runs.length > 0)) break
-      if (this.returned.shift() === undefined) this.ledger.hold(offset)
-      this.leasesByOffset.set(offset, lease)
-      addTo(runs, offset, (this.failuresByOffset.get(offset) ?? 0) + 1)
+      const record = this.returned.shift() ?? this.enter(offset, 0)
+      this.claims.give(record, lease.holder, lease.dueMs)
+      addTo(runs, offset, record.failures + 1)
       count++
       if (isAlone) break
     }
-    if (count > 0) this.wakeMs = Math.min(this.wakeMs, lease.dueMs)
     return count
   }
 
   /** The log has nothing to give out in `[from, to)`. What is leased there stays with its holder. */
   skip(from: number, to: number): void {
     for (
-      let offset = this.returned.peek();
-      offset !== undefined && offset >= from && offset < to;
-      offset = this.returned.peek()
-    ) {
-      this.settle(this.returned.shift() as number)
-    }
+      let next = this.returned.peek();
+      next !== undefined && next.offset >= from && next.offset < to;
+      next = this.returned.peek()
+    )
+      this.settle(this.returned.shift() as Outstanding)
     if (from <= this.end) this.ledger.settle(this.end, to)
   }
 
@@ -128,62 +129,62 @@ export class Leases {
     const { lowest } = this.ledger
     for (const { from, to } of settlements) {
       for (let offset = Math.max(from, lowest); offset < to; offset++) {
-        if (this.leasesByOffset.get(offset)?.holder !== lease.holder) return false
+        const record = this.recordsByOffset.get(offset)
+        if (record?.state !== claimState.held || record.holder !== lease.holder) return false
       }
     }
     for (const { from, outcome, to } of settlements) {
       for (let offset = Math.max(from, lowest); offset < to; offset++) {
-        if (outcome === "renew") this.leasesByOffset.set(offset, lease)
-        else if (outcome === "release") this.giveBack(offset)
-        else this.settle(offset)
+        const record = this.recordsByOffset.get(offset)
+        if (record === undefined || !this.claims.takeBack(record)) continue
+        if (outcome === "renew") this.claims.give(record, lease.holder, lease.dueMs)
+        else if (outcome === "release") this.giveBack(record)
+        else this.settle(record)
       }
-      if (outcome === "renew") this.wakeMs = Math.min(this.wakeMs, lease.dueMs)
     }
     return true
   }
 
   /** The holder is gone. Answers whether it held anything. */
   releaseAll(holder: string): boolean {
-    return this.endLeases((lease) => lease.holder === holder)
+    return this.endLeases(this.claims.heldBy(new Set([holder])))
   }
 
   /** Answers whether a lease has ended. */
   expire(nowMs: number): boolean {
-    return nowMs >= this.wakeMs && this.endLeases(({ dueMs }) => dueMs <= nowMs)
+    return this.endLeases(this.claims.overdue(nowMs))
   }
 
   /** A delivery that is under way does not count: its holder may never have got the record. */
   state(): LeasesState {
     const runs: Array<DeliveredRun> = []
-    for (const offset of this.ledger.outstanding()) addTo(runs, offset, this.failuresByOffset.get(offset) ?? 0)
+    for (const offset of this.ledger.outstanding()) addTo(runs, offset, this.recordsByOffset.get(offset)?.failures ?? 0)
     return { end: this.end, runs }
   }
 
-  private endLeases(isOver: (lease: Lease) => boolean): boolean {
-    const before = this.leasesByOffset.size
-    this.wakeMs = Number.POSITIVE_INFINITY
-    for (const [offset, lease] of this.leasesByOffset) {
-      if (isOver(lease)) this.giveBack(offset)
-      else this.wakeMs = Math.min(this.wakeMs, lease.dueMs)
-    }
-    return this.leasesByOffset.size < before
+  private enter(offset: number, failures: number): Outstanding {
+    const record = { offset, failures, state: claimState.ready, holder: undefined, timedAt: -1 }
+    this.ledger.hold(offset)
+    this.recordsByOffset.set(offset, record)
+    return record
   }
 
-  private giveBack(offset: number): void {
-    const failures = (this.failuresByOffset.get(offset) ?? 0) + 1
-    if (failures >= this.limits.deliveryCountMax) {
-      this.droppedCount++
-      this.settle(offset)
-      return
+  private endLeases(records: ReadonlyArray<Outstanding>): boolean {
+    for (const record of [...records].sort((left, right) => left.offset - right.offset)) {
+      this.claims.takeBack(record)
+      this.giveBack(record)
     }
-    this.leasesByOffset.delete(offset)
-    this.failuresByOffset.set(offset, failures)
-    this.returned.giveBack(offset)
+    return records.length > 0
   }
 
-  private settle(offset: number): void {
-    this.leasesByOffset.delete(offset)
-    this.failuresByOffset.delete(offset)
+  private giveBack(record: Outstanding): void {
+    if (this.claims.fail(record, this.limits.deliveryCountMax - 1)) return this.returned.giveBack(record)
+    this.droppedCount++
+    this.settle(record)
+  }
+
+  private settle({ offset }: Outstanding): void {
+    this.recordsByOffset.delete(offset)
     this.ledger.settle(offset)
   }
 }

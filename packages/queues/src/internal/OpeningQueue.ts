@@ -154,6 +154,14 @@ export class OpeningQueue implements Queue {
     this.queue?.release(delivery, failed)
   }
 
+  recall(delivery: Delivery): boolean {
+    return this.queue?.recall?.(delivery) === true
+  }
+
+  spare(durationMs: number): void {
+    this.queue?.spare?.(durationMs)
+  }
+
   whenSettled(callback: (isDurable: boolean) => void): void {
     if (this.queue === undefined) callback(true)
     else this.queue.whenSettled(callback)

@@ -1,0 +1,138 @@
+/**
+ * What lets virtual hosts span shard groups, for one group: its queues and links, the homes that it has, and its mirrors of other homes.
+ */
+import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import { Controller } from "@effectmq/metadata/Controller"
+import { hostGroupOf } from "@effectmq/metadata/core/Placement"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { streamed } from "@effectmq/network/NodeStream"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import type { WritePressure } from "@effectmq/queues/WritePressure"
+import { hostLinkChannel } from "@effectmq/schemas/rpc/HostLink"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import type { AmqpMessage } from "../../AmqpMessage.js"
+import type { VirtualHost } from "../../exchanges/VirtualHost.js"
+import { VirtualHosts, type VirtualHostsParts } from "../../VirtualHosts.js"
+import { GroupQueues } from "./GroupQueues.js"
+import { HomeHost } from "./HomeHost.js"
+import { MirrorHost } from "./MirrorHost.js"
+import { MirrorSession } from "./MirrorSession.js"
+import type { PlacingPorts } from "./PlacingHost.js"
+
+export interface SpreadPorts {
+  readonly locator: () => string
+  /** Gives a direct reply to a client of this node. */
+  readonly reply: (host: VirtualHost, message: AmqpMessage) => void
+  /** Ends the connections of these virtual hosts. */
+  readonly leave: (hosts: ReadonlySet<VirtualHost>) => void
+}
+
+/** A client whose mirror is not ready by then is relayed. */
+const mirrorMsMax = 5000
+
+export class GroupHosts extends VirtualHosts {
+  private readonly mirrorsByTenant = new Map<string, MirrorHost>()
+  private readonly mirroringByTenant = new Map<string, Deferred.Deferred<void>>()
+  private readonly pressure: WritePressure
+
+  private constructor(
+    parts: VirtualHostsParts,
+    private readonly group: GroupQueues,
+    private readonly spread: SpreadPorts
+  ) {
+    super(parts)
+    this.pressure = group.pressure.branch()
+  }
+
+  /** undefined where the node has nothing to reach other groups by. */
+  static make(active: ActiveGroup, parts: VirtualHostsParts, metadata: MetadataService, spread: SpreadPorts) {
+    return Effect.gen(function* () {
+      const services = Option.all(yield* Effect.all([Effect.serviceOption(NodeTransport), Effect.serviceOption(Controller)]))
+      if (Option.isNone(services)) return undefined
+      const [transport, controller] = services.value
+      const group = yield* GroupQueues.make(active, metadata, transport)
+      const { run, time } = group
+      const placing: PlacingPorts = {
+        metadata,
+        controller,
+        run,
+        locator: spread.locator,
+        prepare: (to, tenant, name, waitMs, done) =>
+          group.link(to).call({ is: "prepare", tenant, name }, waitMs, (answer) => done(answer?.isDone === true))
+      }
+      const hosts = new GroupHosts({ ...parts, makeHost: (...given) => new HomeHost(...given, placing, group) }, group, spread)
+      const open = (tenant: string, done: (host: HomeHost | undefined) => void): void => {
+        if (hostGroupOf(metadata.image(), tenant) !== active.groupId) return done(undefined)
+        run(Effect.map(hosts.open(tenant), (host) => done(host as HomeHost)))
+      }
+      yield* transport.accept(
+        hostLinkChannel,
+        streamed((stream) => new MirrorSession(stream, { time, open, reply: spread.reply }).wire)
+      )
+      return hosts
+    })
+  }
+
+  mirrorOf(tenant: string): VirtualHost | undefined {
+    return this.mirrorsByTenant.get(tenant)
+  }
+
+  override mirrors(): Iterable<readonly [tenant: string, host: VirtualHost]> {
+    return this.mirrorsByTenant
+  }
+
+  override storedQueues() {
+    return [...super.storedQueues(), ...this.group.server.kept()]
+  }
+
+  /** Tries to make `mirrorOf` answer. */
+  openMirror(tenant: string): Effect.Effect<void> {
+    return Effect.gen(this, function* () {
+      if (this.mirrorsByTenant.has(tenant)) return
+      const known = this.mirroringByTenant.get(tenant)
+      const mirroring = known ?? (yield* Deferred.make<void>())
+      if (known === undefined) {
+        this.mirroringByTenant.set(tenant, mirroring)
+        const done = () => Deferred.unsafeDone(mirroring, Effect.void)
+        this.group.run(
+          Effect.ensuring(
+            this.connectMirror(tenant),
+            Effect.sync(() => this.mirroringByTenant.delete(tenant) && done())
+          )
+        )
+      }
+      yield* Effect.timeoutOption(Deferred.await(mirroring), mirrorMsMax)
+    })
+  }
+
+  /** The group leaves the node. Connections end first, so that their queues hear of it. */
+  stop(): void {
+    this.spread.leave(new Set(this.mirrorsByTenant.values()))
+    for (const mirror of this.mirrorsByTenant.values()) mirror.close("the shard group has left")
+    this.group.stop()
+  }
+
+  private connectMirror(tenant: string): Effect.Effect<void> {
+    const { group, mirrorsByTenant, pressure, spread } = this
+    return Effect.flatMap(this.parts.topics(tenant), (topics) =>
+      Effect.async<void>((resume) => {
+        const finish = () => resume(Effect.void)
+        const ready = (): void => {
+          mirrorsByTenant.set(tenant, mirror)
+          finish()
+        }
+        const ended = (): void => {
+          if (mirrorsByTenant.get(tenant) === mirror) mirrorsByTenant.delete(tenant)
+          spread.leave(new Set([mirror]))
+          finish()
+        }
+        const ports = { group, pressure, ready, ended, reply: spread.reply }
+        const mirror: MirrorHost = this.hostOf(tenant, topics, (...given) => new MirrorHost(...given, ports))
+        group.connect(hostGroupOf(group.metadata.image(), tenant), hostLinkChannel, (stream) => mirror.connected(stream), finish)
+        return Effect.sync(() => mirror.close("the shard group has left"))
+      })
+    )
+  }
+}

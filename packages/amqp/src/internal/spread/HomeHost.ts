@@ -1,0 +1,174 @@
+/**
+ * A virtual host in its own shard group. It decides all changes of exchanges, queues and bindings, and tells them to its mirrors.
+ *
+ * Invariant: a change is answered when every mirror has it or is dropped. So who publishes after bind-ok, on whatever node, reaches the queue.
+ */
+import { randomUUID } from "node:crypto"
+import { Gathering } from "@effectmq/queues/Gathering"
+import type { Queue } from "@effectmq/queues/Queue"
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
+import type { AmqpMessage } from "../../AmqpMessage.js"
+import type { Binding } from "../../exchanges/Binding.js"
+import type { DefinitionChange, Policy, QueueDefinition } from "../../exchanges/Definitions.js"
+import type { ExchangeDeclaration } from "../../exchanges/Exchange.js"
+import type { HostPeers } from "../../exchanges/HostPeers.js"
+import type { HostedQueue } from "../../exchanges/Topology.js"
+import type { Done, HostPorts } from "../../exchanges/VirtualHost.js"
+import { declarationOf } from "../../queue/QueueArguments.js"
+import { streamTopicOf } from "../../StreamTopics.js"
+import { canSpread } from "./canSpread.js"
+import type { GroupQueues } from "./GroupQueues.js"
+import { PlacingHost, type PlacingPorts } from "./PlacingHost.js"
+import { guarded } from "./sentDefinitions.js"
+
+export interface Mirror {
+  changed(change: DefinitionChange, hosted?: HostedQueue): void
+  /** Calls back when it has all changes so far, or is dropped. */
+  whenApplied(callback: () => void): void
+  reply(message: AmqpMessage): void
+  close(reason: string): void
+}
+
+/** How long a list of queues waits for their groups. */
+const refreshMs = 1000
+
+const openingElsewhere =
+  (ports: HostPorts, tenant: string, group: GroupQueues, used: Set<number>): HostPorts["openQueue"] =>
+  (definition, policy, host, done) => {
+    const { name, placement } = definition
+    if (placement === undefined) return ports.openQueue(definition, policy, host, done)
+    const declaration = { ...declarationOf(definition), settings: ports.settingsOf(definition, policy) }
+    const isStream = declaration.kind === "stream"
+    const foreignTopic = isStream ? ports.foreignTopic?.(name)?.name : undefined
+    const ownTopic = isStream && foreignTopic === undefined ? streamTopicOf(name) : undefined
+    const manager = { tenant, host, queueNamed: (other: string) => (host as HomeHost).topology.queue(other) }
+    const facts = group.streamFacts(tenant, { foreignTopic, ownTopic })
+    const queue = new RemoteQueue(declaration, placement.id, group.link(placement.group), facts, manager)
+    used.add(placement.group)
+    if (host.isRestoring === true) done(queue)
+    else queue.whenCurrent(() => done(queue))
+  }
+
+export class HomeHost extends PlacingHost {
+  readonly mirrorsByGroup = new Map<number, Mirror>()
+  private readonly idsByQueue = new WeakMap<Queue, string>()
+  override readonly peers: HostPeers = {
+    group: () => (canSpread(this.group.metadata.image()) ? this.group.groupId : undefined),
+    replyTo: (group) => {
+      const mirror = this.mirrorsByGroup.get(group)
+      return mirror && ((message) => mirror.reply(message))
+    },
+    refresh: (done) => this.refresh(done)
+  }
+
+  constructor(
+    name: string,
+    ports: HostPorts,
+    tenant: string,
+    placing: PlacingPorts,
+    private readonly group: GroupQueues,
+    /** The groups that have had queues of it. */
+    private readonly used = new Set<number>()
+  ) {
+    super(name, { ...ports, openQueue: openingElsewhere(ports, tenant, group, used) }, tenant, placing)
+    this.topology.watcher = (change, hosted) => this.tell(change, hosted)
+  }
+
+  get confirmsDeadLetters(): boolean {
+    return this.used.size > 0
+  }
+
+  get delay(): HostPorts["delay"] {
+    return this.ports.delay
+  }
+
+  /** Where mirrors find the queue. */
+  placementOf({ definition, queue }: HostedQueue): QueuePlacement {
+    if (definition.placement !== undefined) return definition.placement
+    const id = this.idsByQueue.get(queue) ?? randomUUID()
+    this.idsByQueue.set(queue, id)
+    this.group.server.offer(id, queue)
+    return { group: this.group.groupId, id }
+  }
+
+  closeMirrors(): void {
+    for (const mirror of this.mirrorsByGroup.values()) mirror.close("the virtual host has moved")
+  }
+
+  override apply(change: DefinitionChange, done?: Done): void {
+    if (change.definition.kind === "policy") this.tell(change)
+    super.apply(change, done)
+  }
+
+  override declareExchange(declaration: ExchangeDeclaration, done: Done): void {
+    super.declareExchange(declaration, this.mirrored(done))
+  }
+
+  override deleteExchange(name: string, ifUnused: boolean, done: Done): void {
+    super.deleteExchange(name, ifUnused, this.mirrored(done))
+  }
+
+  override bind(binding: Binding, done: Done): void {
+    super.bind(binding, this.mirrored(done))
+  }
+
+  override unbind(binding: Binding, done: Done): void {
+    super.unbind(binding, this.mirrored(done))
+  }
+
+  override putPolicy(policy: Policy, done: Done): void {
+    super.putPolicy(policy, this.mirrored(done))
+  }
+
+  override deletePolicy(name: string, done: Done, isOperator?: boolean): void {
+    super.deletePolicy(name, this.mirrored(done), isOperator)
+  }
+
+  override declareQueue(
+    definition: QueueDefinition,
+    owner: object | undefined,
+    connection: object,
+    done: Done<HostedQueue>
+  ): void {
+    const declare = () => super.declareQueue(definition, owner, connection, this.mirrored(done))
+    const known = this.topology.queuesByName.get(definition.name)
+    const mayEnd = known?.definition.autoDelete === true || known?.queue.settings.expiresMs !== undefined
+    if (!mayEnd || !(known?.queue instanceof RemoteQueue)) return declare()
+    // The news that it has ended may be on its way.
+    known.queue.touch()
+    known.queue.whenCurrent(() => guarded(done, declare))
+  }
+
+  override deleteQueue(hosted: HostedQueue, done: Done<number>): void {
+    super.deleteQueue(hosted, this.mirrored(done))
+  }
+
+  private tell(change: DefinitionChange, hosted?: HostedQueue): void {
+    const id = hosted && change.change === "deleted" ? this.idsByQueue.get(hosted.queue) : undefined
+    if (id !== undefined) this.group.server.withdraw(id)
+    for (const mirror of this.mirrorsByGroup.values()) mirror.changed(change, hosted)
+  }
+
+  private mirrored<A>(done: Done<A>): Done<A> {
+    return (error, value) => {
+      const mirrors = [...this.mirrorsByGroup.values()]
+      const all = new Gathering(mirrors.length + 1, { settled: () => done(error, value) }, 0)
+      for (const mirror of mirrors) mirror.whenApplied(() => all.settled(0, true))
+      all.settled(0, true)
+    }
+  }
+
+  private refresh(done: () => void): void {
+    if (this.used.size === 0) return done()
+    let isDone = false
+    const finish = (): void => {
+      stop()
+      if (!isDone) done()
+      isDone = true
+    }
+    const stop = this.group.time.after(refreshMs, finish)
+    const all = new Gathering(this.used.size, { settled: finish }, 0)
+    for (const group of this.used) this.group.link(group).refresh(() => all.settled(0, true))
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * A copy of a virtual host for the clients of another node. It routes by itself and reaches each queue directly; changes are the home's to make.
+ *
+ * It ends with its link to the home, and so do its clients' connections.
+ */
+import type { NodeLink } from "@effectmq/network/NodeTransport"
+import type { Publisher, Queue } from "@effectmq/queues/Queue"
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import { Wire, type WireHandler } from "@effectmq/queues/Wire"
+import type { WritePressure } from "@effectmq/queues/WritePressure"
+import type { FromHome, FromMirror, MirrorCall, SentQueue } from "@effectmq/schemas/rpc/HostLink"
+import type { AmqpMessage } from "../../AmqpMessage.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
+import type { Binding } from "../../exchanges/Binding.js"
+import type { Definition, QueueDefinition } from "../../exchanges/Definitions.js"
+import type { ExchangeDeclaration } from "../../exchanges/Exchange.js"
+import type { HostPeers } from "../../exchanges/HostPeers.js"
+import { policyFor } from "../../exchanges/Policies.js"
+import { RecentHistoryMatcher } from "../../exchanges/RecentHistoryMatcher.js"
+import type { HostedQueue } from "../../exchanges/Topology.js"
+import { type Done, type HostPorts, VirtualHost } from "../../exchanges/VirtualHost.js"
+import { declarationOf } from "../../queue/QueueArguments.js"
+import type { GroupQueues } from "./GroupQueues.js"
+import { fromSent, fromSentError, toSent } from "./sentDefinitions.js"
+
+export interface MirrorPorts {
+  readonly group: GroupQueues
+  /** For delayed messages on their way to the home. */
+  readonly pressure: WritePressure
+  ready(): void
+  ended(): void
+  reply(host: VirtualHost, message: AmqpMessage): void
+}
+
+/** Owns the exclusive queues of other nodes' connections. */
+const stranger = {}
+
+export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
+  private wire: Wire<FromMirror, FromHome> | undefined
+  private readonly calls = new Map<number, Done>()
+  private readonly idsByQueue = new WeakMap<Queue, string>()
+  private readonly numbersByOwner = new Map<object, number>()
+  private readonly ownersByNumber = new Map<number, object>()
+  private lastNumber = 0
+  override readonly peers: HostPeers = {
+    group: () => this.mirror.group.groupId,
+    replyTo: (group) => (message) => this.sendIfRoom({ is: "reply", group }, message)
+  }
+
+  constructor(
+    name: string,
+    ports: HostPorts,
+    private readonly tenant: string,
+    private readonly mirror: MirrorPorts
+  ) {
+    super(name, { ...ports, delay: (...given) => this.delay(...given) })
+  }
+
+  connected(stream: NodeLink): Wire<FromMirror, FromHome> {
+    this.wire = new Wire(stream, this.mirror.group.time, this)
+    this.wire.control({ is: "hello", tenant: this.tenant })
+    return this.wire
+  }
+
+  close(reason: string): void {
+    this.wire?.close(reason)
+  }
+
+  override declareExchange(exchange: ExchangeDeclaration, done: Done): void {
+    this.call({ is: "put", definition: toSent({ kind: "exchange", exchange }) }, done)
+  }
+
+  override deleteExchange(name: string, ifUnused: boolean, done: Done): void {
+    this.call({ is: "delete-exchange", name, ifUnused }, done)
+  }
+
+  override bind(binding: Binding, done: Done): void {
+    this.call({ is: "put", definition: toSent({ kind: "binding", binding }) }, done)
+  }
+
+  override unbind(binding: Binding, done: Done): void {
+    this.call({ is: "unbind", definition: toSent({ kind: "binding", binding }) }, done)
+  }
+
+  override declareQueue(queue: QueueDefinition, owner: object | undefined, _: object, done: Done<HostedQueue>): void {
+    const { name } = queue
+    const declare = () =>
+      this.call({ is: "put", definition: toSent({ kind: "queue", queue }), owner: owner && this.numberOf(owner) }, (error) => {
+        const hosted = this.topology.queuesByName.get(name)
+        if (error !== undefined || hosted !== undefined) done(error, hosted)
+        else done(new AmqpError("notFound", `no queue '${name}' in vhost '${this.name}'`))
+      })
+    const known = this.topology.queuesByName.get(name)
+    // The cancel of its last consumer must not be overtaken.
+    if (known?.definition.autoDelete === true && known.queue.whenCurrent !== undefined) known.queue.whenCurrent(declare)
+    else declare()
+  }
+
+  override deleteQueue({ definition, queue }: HostedQueue, done: Done<number>): void {
+    const { ready } = queue.counts()
+    this.call({ is: "delete-queue", name: definition.name, id: this.idsByQueue.get(queue) ?? "" }, (error) => done(error, ready))
+  }
+
+  override release(connection: object): void {
+    const owner = this.numbersByOwner.get(connection)
+    if (owner === undefined) return
+    this.numbersByOwner.delete(connection)
+    this.ownersByNumber.delete(owner)
+    this.wire?.control({ is: "release", owner })
+  }
+
+  control(received: FromHome, message: AmqpMessage | undefined): void {
+    switch (received.is) {
+      case "put":
+        return this.added(fromSent(received.definition), received.queue)
+      case "deleted":
+        return this.removed(fromSent(received.definition))
+      case "ready":
+        return this.mirror.ready()
+      case "mark":
+        return this.wire?.control({ is: "marked", mark: received.mark })
+      case "reply":
+        return message && this.mirror.reply(this, message)
+      case "answer": {
+        const done = this.calls.get(received.call)
+        this.calls.delete(received.call)
+        done?.(received.error && fromSentError(received.error))
+      }
+    }
+  }
+
+  closed(): void {
+    this.mirror.ended()
+    for (const done of this.calls.values()) done(this.moved())
+    this.calls.clear()
+    for (const { queue } of this.topology.queuesByName.values()) if (queue instanceof RemoteQueue) queue.close("closed")
+  }
+
+  private added(definition: Definition, sent: SentQueue | undefined): void {
+    const { topology } = this
+    if (definition.kind === "queue") return sent && topology.addQueue(this.hosted(definition.queue, sent))
+    if (definition.kind === "binding") return topology.bind(definition.binding) ? undefined : topology.rebind(definition.binding)
+    this.apply({ change: "put", definition })
+    if (definition.kind !== "exchange") return
+    const { name: exchange } = definition.exchange
+    const { matcher } = this.exchangeNamed(exchange)
+    if (matcher instanceof RecentHistoryMatcher)
+      matcher.passOn = (message) => this.sendIfRoom({ is: "remember", exchange }, message)
+  }
+
+  private removed(definition: Definition): void {
+    const { topology } = this
+    if (definition.kind === "queue") {
+      const queue = topology.queue(definition.queue.name)
+      topology.removeQueue(definition.queue.name)
+      if (queue instanceof RemoteQueue) queue.close("deleted")
+    } else if (definition.kind === "binding") topology.unbind(definition.binding)
+    else if (definition.kind === "exchange") topology.removeExchange(definition.exchange.name)
+    else this.apply({ change: "deleted", definition })
+  }
+
+  private hosted(definition: QueueDefinition, sent: SentQueue): HostedQueue {
+    const { group } = this.mirror
+    const remote = () => {
+      const settings = this.ports.settingsOf(definition, policyFor(this.policies, definition))
+      return new RemoteQueue(
+        { ...declarationOf(definition), settings },
+        sent.id,
+        group.link(sent.group),
+        group.streamFacts(this.tenant, sent)
+      )
+    }
+    const queue = group.server.queue(sent.id) ?? remote()
+    this.idsByQueue.set(queue, sent.id)
+    return { definition, queue, owner: sent.owner === undefined ? undefined : (this.ownersByNumber.get(sent.owner) ?? stranger) }
+  }
+
+  private numberOf(owner: object): number {
+    const number = this.numbersByOwner.get(owner) ?? ++this.lastNumber
+    this.numbersByOwner.set(owner, number)
+    this.ownersByNumber.set(number, owner)
+    return number
+  }
+
+  private delay(
+    exchange: string,
+    message: AmqpMessage,
+    delayMs: number,
+    publisher: Publisher | undefined,
+    tag: number,
+    deniedKeys: ReadonlyArray<string> = []
+  ): void {
+    const { pressure } = this.mirror
+    const bytes = message.sizeBytes + 512
+    const answered: Done = (error) => {
+      pressure.remove(bytes)
+      publisher?.settled(tag, error === undefined)
+    }
+    pressure.add(bytes)
+    pressure.touch()
+    this.call({ is: "delay", exchange, delayMs, deniedKeys }, answered, message)
+  }
+
+  private call(call: MirrorCall, done: Done, message?: AmqpMessage): void {
+    if (this.wire === undefined || this.wire.isClosed) return done(this.moved())
+    this.calls.set(++this.lastNumber, done)
+    this.wire.control({ ...call, call: this.lastNumber }, message)
+  }
+
+  /** For what is promised at most once. */
+  private sendIfRoom(sent: FromMirror, message: AmqpMessage): void {
+    if (this.wire?.isSaturated === false) this.wire.control(sent, message)
+  }
+
+  private moved(): AmqpError {
+    return new AmqpError("connectionForced", `vhost '${this.name}' has moved: try again`)
+  }
+}

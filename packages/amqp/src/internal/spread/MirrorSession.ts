@@ -1,0 +1,189 @@
+/**
+ * The home's side of the link to one mirror of a virtual host. The exclusive queues of the mirror's clients end with it.
+ */
+import type { NodeLink } from "@effectmq/network/NodeTransport"
+import { Fifo } from "@effectmq/queues/core/Fifo"
+import { Gathering } from "@effectmq/queues/Gathering"
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import type { Time } from "@effectmq/queues/Time"
+import { Wire, type WireHandler } from "@effectmq/queues/Wire"
+import type { FromHome, FromMirror, MirrorCall, SentQueue } from "@effectmq/schemas/rpc/HostLink"
+import type { AmqpMessage } from "../../AmqpMessage.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
+import type { Definition, DefinitionChange, QueueDefinition } from "../../exchanges/Definitions.js"
+import { RoutedMessage } from "../../exchanges/RoutedMessage.js"
+import type { HostedQueue } from "../../exchanges/Topology.js"
+import type { Done, VirtualHost } from "../../exchanges/VirtualHost.js"
+import type { HomeHost, Mirror } from "./HomeHost.js"
+import { MirrorClient } from "./PlacingHost.js"
+import { fromSent, guarded, toSent, toSentError } from "./sentDefinitions.js"
+
+export interface MirrorSessionPorts {
+  readonly time: Time
+  /** undefined: this group is not its home. */
+  open(tenant: string, done: (host: HomeHost | undefined) => void): void
+  /** Gives a direct reply to a client of this node. */
+  reply(host: VirtualHost, message: AmqpMessage): void
+}
+
+/** A mirror that has not taken a change by then is dropped, and its clients connect again. */
+const applyMsMax = 10_000
+/** How long a new mirror waits for its group's queues to open. */
+const openMsMax = 2000
+
+export class MirrorSession implements WireHandler<FromMirror>, Mirror {
+  readonly wire: Wire<FromHome, FromMirror>
+  private readonly group: number
+  private host: HomeHost | undefined
+  private readonly ownersByNumber = new Map<number, MirrorClient>()
+  private changeCount = 0
+  private appliedCount = 0
+  private readonly waiting = new Fifo<{ readonly mark: number; readonly callback: () => void; readonly stop: () => void }>()
+
+  constructor(
+    stream: NodeLink,
+    private readonly ports: MirrorSessionPorts
+  ) {
+    this.group = stream.peerNodeId
+    this.wire = new Wire(stream, ports.time, this)
+  }
+
+  changed({ change, definition }: DefinitionChange, hosted?: HostedQueue): void {
+    this.changeCount++
+    this.wire.control({
+      is: change,
+      definition: toSent(definition),
+      queue: hosted && change === "put" ? this.sent(hosted) : undefined
+    })
+  }
+
+  whenApplied(callback: () => void): void {
+    const mark = this.changeCount
+    if (this.appliedCount >= mark) return callback()
+    this.waiting.push({ mark, callback, stop: this.ports.time.after(applyMsMax, () => this.close("a mirror does not answer")) })
+    this.wire.control({ is: "mark", mark })
+  }
+
+  reply(message: AmqpMessage): void {
+    if (!this.wire.isSaturated) this.wire.control({ is: "reply", group: this.group }, message)
+  }
+
+  close(reason: string): void {
+    this.wire.close(reason)
+  }
+
+  control(received: FromMirror, message: AmqpMessage | undefined): void {
+    const { host } = this
+    if (received.is === "hello") return this.ports.open(received.tenant, (opened) => this.greet(opened))
+    if (host === undefined) return this.close("a mirror speaks before it is ready")
+    switch (received.is) {
+      case "marked":
+        return this.applied(received.mark)
+      case "release":
+        return this.release(received.owner)
+      case "remember": {
+        const routed = message && new RoutedMessage(message, message.routingKey)
+        return routed && host.topology.exchange(received.exchange)?.matcher.match(routed, () => {})
+      }
+      case "reply":
+        return (
+          message &&
+          (received.group === host.peers.group()
+            ? this.ports.reply(host, message)
+            : host.peers.replyTo(received.group)?.(message))
+        )
+      default: {
+        const { call } = received
+        const done: Done<unknown> = (error) => this.wire.control({ is: "answer", call, error: error && toSentError(error) })
+        guarded(done, () => this.act(host, received, message, done))
+      }
+    }
+  }
+
+  closed(): void {
+    if (this.host?.mirrorsByGroup.get(this.group) === this) this.host.mirrorsByGroup.delete(this.group)
+    this.applied(Number.POSITIVE_INFINITY)
+    for (const number of this.ownersByNumber.keys()) this.release(number)
+  }
+
+  /** The mirror uses the queues of its own group directly if they are open when it hears of them. */
+  private greet(host: HomeHost | undefined): void {
+    if (host === undefined) return this.close("this shard group does not have the virtual host")
+    const closed = [...host.topology.queuesByName.values()].filter(
+      ({ definition, queue }) => definition.placement?.group === this.group && queue instanceof RemoteQueue && !queue.isAttached
+    )
+    const begin = (): void => {
+      stop()
+      if (this.host === undefined && !this.wire.isClosed) this.begin(host)
+    }
+    const stop = this.ports.time.after(openMsMax, begin)
+    const all = new Gathering(closed.length + 1, { settled: begin }, 0)
+    for (const { queue } of closed) queue.whenCurrent?.(() => all.settled(0, true))
+    all.settled(0, true)
+  }
+
+  private begin(host: HomeHost): void {
+    const { exchangesByName, queuesByName } = host.topology
+    const put = (definition: Definition, hosted?: HostedQueue) => this.changed({ change: "put", definition }, hosted)
+    host.mirrorsByGroup.get(this.group)?.close("a newer mirror replaces it")
+    host.mirrorsByGroup.set(this.group, this)
+    this.host = host
+    for (const policy of host.policies) put({ kind: "policy", policy })
+    for (const { declaration } of exchangesByName.values()) put({ kind: "exchange", exchange: declaration })
+    for (const hosted of queuesByName.values()) put({ kind: "queue", queue: hosted.definition }, hosted)
+    for (const { bindingsByKey } of exchangesByName.values())
+      for (const binding of bindingsByKey.values()) put({ kind: "binding", binding })
+    this.wire.control({ is: "ready" })
+  }
+
+  private sent(hosted: HostedQueue): SentQueue {
+    const { owner, queue } = hosted
+    const isOwn = owner instanceof MirrorClient && this.ownersByNumber.get(owner.number) === owner
+    const { foreignTopic, ownTopic } = queue
+    return { ...(this.host as HomeHost).placementOf(hosted), owner: isOwn ? owner.number : owner && -1, foreignTopic, ownTopic }
+  }
+
+  private applied(mark: number): void {
+    this.appliedCount = Math.max(this.appliedCount, mark)
+    for (let first = this.waiting.at(0); first !== undefined && first.mark <= mark; first = this.waiting.at(0)) {
+      this.waiting.shift()
+      first.stop()
+      first.callback()
+    }
+  }
+
+  private release(number: number): void {
+    const owner = this.ownersByNumber.get(number)
+    if (owner === undefined) return
+    this.ownersByNumber.delete(number)
+    owner.isReleased = true
+    this.host?.release(owner)
+  }
+
+  private act(host: HomeHost, call: MirrorCall, message: AmqpMessage | undefined, done: Done<unknown>): void {
+    if (call.is === "delete-exchange") return host.deleteExchange(call.name, call.ifUnused, done)
+    if (call.is === "delete-queue") {
+      const hosted = host.topology.queuesByName.get(call.name)
+      return hosted !== undefined && host.placementOf(hosted).id === call.id ? host.deleteQueue(hosted, done) : done(undefined)
+    }
+    if (call.is === "delay") {
+      const settled = (_: number, accepted: boolean) =>
+        done(accepted ? undefined : new AmqpError("resourceError", "it cannot wait"))
+      return host.delay(call.exchange, message as AmqpMessage, call.delayMs, { settled }, 0, call.deniedKeys)
+    }
+    const definition = fromSent(call.definition)
+    if (definition.kind === "binding") host[call.is === "put" ? "bind" : "unbind"](definition.binding, done)
+    else if (definition.kind === "exchange") host.declareExchange(definition.exchange, done)
+    else if (definition.kind === "queue" && call.is === "put") this.declareQueue(host, definition.queue, call.owner, done)
+    else done(new AmqpError("notImplemented", "a mirror changes no policy"))
+  }
+
+  private declareQueue(host: HomeHost, definition: QueueDefinition, number: number | undefined, done: Done<unknown>): void {
+    const client = this.ownersByNumber.get(number ?? -1) ?? new MirrorClient(this.group, number ?? -1)
+    if (number !== undefined) this.ownersByNumber.set(number, client)
+    host.declareQueue(definition, number === undefined ? undefined : client, client, (error) => {
+      if (client.isReleased) host.release(client)
+      done(error)
+    })
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Chooses the shard group of a new queue of one virtual host. A queue stays in its group for as long as it exists.
+ */
+import { type ControllerService, stamp } from "@effectmq/metadata/Controller"
+import { generalGroupsOf, groupOf, isAlive, isImplicit, storageNodesOf, usualCopiesOf } from "@effectmq/metadata/core/Groups"
+import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { hostGroupOf, ownerOf, queueGroupsTopic } from "@effectmq/metadata/core/Placement"
+import { limits } from "@effectmq/metadata/core/limits"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import * as Effect from "effect/Effect"
+import { AmqpError } from "../../codec/ReplyCode.js"
+import type { QueueDefinition } from "../../exchanges/Definitions.js"
+import { typeOf } from "../../exchanges/Equivalence.js"
+import type { Topology } from "../../exchanges/Topology.js"
+import { streamTopicOf } from "../../StreamTopics.js"
+
+export interface PlacerPorts {
+  readonly metadata: MetadataService
+  readonly controller: ControllerService
+  readonly locator: () => string
+}
+
+export interface Choice {
+  /** undefined: that of the virtual host. */
+  readonly group: number | undefined
+  /** No other group would do. */
+  readonly isRequired: boolean
+}
+
+/** Beyond so many queues the count of each group is not taken anew for every queue. */
+const recountEvery = 1000
+
+export class QueuePlacer {
+  private readonly countsByGroup = new Map<number | undefined, number>()
+  private placedSinceCount = recountEvery
+
+  constructor(
+    private readonly tenant: string,
+    private readonly topology: Topology,
+    private readonly ports: PlacerPorts
+  ) {}
+
+  /** `near`: the group that serves the client. `isKept`: the queue outlives its client. */
+  choose(definition: QueueDefinition, isKept: boolean, near: number | undefined): Effect.Effect<Choice, AmqpError> {
+    return Effect.suspend(() => {
+      const { locator, metadata } = this.ports
+      const image = metadata.image()
+      const home = hostGroupOf(image, this.tenant)
+      const chosen = (group: number | undefined, isRequired = false) => ({
+        group: group === home ? undefined : group,
+        isRequired
+      })
+      const { arguments: given, name } = definition
+      const topic = typeOf(definition) === "stream" ? topicOf(image, this.tenant, streamTopicOf(name)) : undefined
+      if (topic !== undefined) return Effect.succeed(chosen(ownerOf(image, topic, 0), true))
+      const wish = given.get("x-queue-leader-locator")?.value ?? (isKept || locator() === "home" ? locator() : "client-local")
+      const pick = (groups: ReadonlyArray<ShardGroup>) => this.pick(groups, wish, groupOf(metadata.image(), near ?? home), home)
+      const copies = copiesOf(image, definition)
+      if (copies !== undefined) return Effect.map(this.groupsWith(copies, name), (groups) => chosen(pick(groups), true))
+      if (wish === "home" || (wish === "client-local" && near === undefined)) return Effect.succeed(chosen(home))
+      const usable = generalGroupsOf(image).filter((group) => !isImplicit(group) && group.isOpen && isAlive(image, group.owner))
+      return Effect.succeed(chosen(pick(usable)))
+    })
+  }
+
+  /** Of those with the fewest queues, the nearest. */
+  private pick(groups: ReadonlyArray<ShardGroup>, wish: unknown, near: ShardGroup | undefined, home: number | undefined) {
+    const counts = this.counts(home)
+    const distanceOf = ({ groupId, owner }: ShardGroup) => (groupId === near?.groupId ? 0 : owner === near?.owner ? 1 : 2)
+    // One process gains nothing by a second group.
+    const isBalanced = wish !== "client-local" && groups.some(({ owner }) => owner !== near?.owner)
+    const countOf = ({ groupId }: ShardGroup) => (isBalanced ? (counts.get(groupId) ?? 0) : 0)
+    const [best] = [...groups].sort((left, right) => countOf(left) - countOf(right) || distanceOf(left) - distanceOf(right))
+    counts.set(best?.groupId, (counts.get(best?.groupId) ?? 0) + 1)
+    return best?.groupId
+  }
+
+  private counts(home: number | undefined): Map<number | undefined, number> {
+    const { countsByGroup, topology } = this
+    if (topology.queuesByName.size >= recountEvery && this.placedSinceCount++ < recountEvery) return countsByGroup
+    this.placedSinceCount = 0
+    countsByGroup.clear()
+    for (const { definition, owner } of topology.queuesByName.values()) {
+      const group = definition.placement?.group ?? home
+      if (owner === undefined) countsByGroup.set(group, (countsByGroup.get(group) ?? 0) + 1)
+    }
+    return countsByGroup
+  }
+
+  /** They are those of an internal topic that has chosen so many replicas, which also keeps them from getting fewer. */
+  private groupsWith(replicas: number, queue: string): Effect.Effect<ReadonlyArray<ShardGroup>, AmqpError> {
+    const { controller, metadata } = this.ports
+    const name = `${queueGroupsTopic}${replicas}`
+    const refused = (why: string) =>
+      new AmqpError("preconditionFailed", `queue '${queue}' cannot have ${replicas} replicas: ${why}`)
+    return Effect.gen(function* () {
+      if (topicOf(metadata.image(), defaultTenant, name) === undefined) {
+        const topic = { tenant: defaultTenant, name, replicas, partitions: storageNodesOf(metadata.image()).length }
+        yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...topic, cleanup: "compact" }).pipe(
+          Effect.catchTag("TopicExists", () => Effect.void),
+          Effect.mapError(({ message }) => refused(message))
+        )
+      }
+      const image = metadata.image()
+      const groups = (topicOf(image, defaultTenant, name)?.owners ?? []).flatMap((groupId) => groupOf(image, groupId) ?? [])
+      const usable = groups.filter(({ copies, owner }) => copies >= replicas && isAlive(image, owner))
+      return usable.length > 0 ? usable : yield* Effect.fail(refused("no shard group with so many is online"))
+    })
+  }
+}
+
+/** The replicas that it asks for, as far as there are nodes; undefined: the cluster's usual ones. */
+const copiesOf = (image: Image, { arguments: given }: QueueDefinition): number | undefined => {
+  const size = given.get("x-quorum-initial-group-size") ?? given.get("x-initial-cluster-size")
+  if (size === undefined) return undefined
+  const copies = Math.min(Number(size.value), storageNodesOf(image).length, limits.replicasMax)
+  return copies === usualCopiesOf(image) ? undefined : copies
+}

@@ -1,0 +1,151 @@
+/**
+ * A shard group's way to the queues of another. It connects when a queue needs it, and again after each outage.
+ */
+import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import type { LinkedQueueState, QueueNotice } from "@effectmq/schemas/rpc/QueueLink"
+import { type Answered, LinkSession, type SessionOwner } from "./internal/LinkSession.js"
+import type { Call } from "./internal/LinkTypes.js"
+import type { QueueMessage } from "./QueueMessage.js"
+import type { Turns } from "./Turns.js"
+import type { WritePressure } from "./WritePressure.js"
+
+export const retryMs = 200
+/** How long work waits for a queue that is out of reach: a failover takes less. */
+export const patienceMs = 10_000
+
+export interface LinkedQueue {
+  /** Called while it is among `wanting` and there is a session. */
+  attach(session: LinkSession): void
+  detached(): void
+  /** Called now and then while it is among `wanting`. */
+  review(nowMs: number): void
+  stated(state: LinkedQueueState): void
+  notice(notice: Extract<QueueNotice, { readonly handle: number }>, message: QueueMessage | undefined): void
+}
+
+export interface QueueLinkPorts {
+  readonly turns: Turns
+  /** Publishes count until they are answered. */
+  readonly pressure: WritePressure
+  /** Tells the links of one group apart, and its activations. */
+  readonly hello: { readonly name: number; readonly epoch: number }
+  /** Calls one of the two. */
+  connect(accept: (stream: NodeLink) => NodeLinkHandler, failed: () => void): void
+}
+
+interface WaitingCall {
+  readonly call: Call
+  readonly answered: Answered
+  readonly dueMs: number
+}
+
+export class QueueLink implements SessionOwner {
+  session: LinkSession | undefined
+  readonly queuesByHandle = new Map<number, LinkedQueue>()
+  /** Those that need to be attached and are not. */
+  private readonly wanting = new Set<LinkedQueue>()
+  private calls: Array<WaitingCall> = []
+  private lastNumber = 0
+  private isConnecting = false
+  private isReviewDue = false
+  private isStopped = false
+
+  constructor(readonly ports: QueueLinkPorts) {}
+
+  /** For a handle or a consumer. */
+  nextNumber(): number {
+    return ++this.lastNumber
+  }
+
+  nowMs(): number {
+    const { time } = this.ports.turns
+    return time.uptimeMs?.() ?? time.nowMs()
+  }
+
+  want(queue: LinkedQueue): void {
+    if (this.wanting.has(queue)) return
+    this.wanting.add(queue)
+    if (this.session === undefined) this.connect()
+    else queue.attach(this.session)
+    this.reviewLater()
+  }
+
+  satisfied(queue: LinkedQueue): void {
+    this.wanting.delete(queue)
+  }
+
+  /** Waits for a session for so long. */
+  call(call: Call, waitMs: number, answered: Answered): void {
+    if (this.session !== undefined) return this.session.call(call, answered)
+    this.calls.push({ call, answered, dueMs: this.nowMs() + waitMs })
+    this.connect()
+    this.reviewLater()
+  }
+
+  /** Brings the counts of the attached queues up to date, if there is a session. */
+  refresh(done: () => void): void {
+    if (this.session === undefined) return done()
+    this.session.call({ is: "states" }, (answer) => {
+      for (const [handle, state] of answer?.states ?? []) this.queuesByHandle.get(handle)?.stated(state)
+      done()
+    })
+  }
+
+  /** Its own group has left the node. */
+  stop(): void {
+    this.isStopped = true
+    this.session?.wire.close("the shard group has left")
+    this.review(Number.POSITIVE_INFINITY)
+  }
+
+  notice(notice: Extract<QueueNotice, { readonly handle: number }>, message: QueueMessage | undefined): void {
+    this.queuesByHandle.get(notice.handle)?.notice(notice, message)
+  }
+
+  closed(): void {
+    this.session = undefined
+    // The next try is the next review's.
+    this.isConnecting = true
+    for (const queue of this.queuesByHandle.values()) queue.detached()
+    this.isConnecting = false
+  }
+
+  private connect(): void {
+    if (this.isConnecting || this.isStopped) return
+    this.isConnecting = true
+    const failed = () => {
+      this.isConnecting = false
+    }
+    this.ports.connect((stream) => {
+      const session = new LinkSession(stream, this.ports.turns.time, this.ports.pressure, this)
+      this.isConnecting = false
+      this.session = session
+      session.wire.control({ is: "hello", ...this.ports.hello })
+      for (const { answered, call } of this.calls.splice(0)) session.call(call, answered)
+      for (const queue of this.wanting) queue.attach(session)
+      if (this.isStopped) session.wire.close("the shard group has left")
+      return session.wire
+    }, failed)
+  }
+
+  private reviewLater(): void {
+    if (this.isReviewDue || this.isStopped) return
+    this.isReviewDue = true
+    this.ports.turns.time.after(retryMs, () => {
+      this.isReviewDue = false
+      this.review(this.nowMs())
+      if (this.wanting.size + this.calls.length === 0) return
+      const { session } = this
+      if (session === undefined) this.connect()
+      else for (const queue of this.wanting) queue.attach(session)
+      this.reviewLater()
+    })
+  }
+
+  private review(nowMs: number): void {
+    const overdue = this.calls.filter(({ dueMs }) => dueMs <= nowMs)
+    this.calls = this.calls.filter(({ dueMs }) => dueMs > nowMs)
+    for (const { answered } of overdue) answered(undefined)
+    for (const queue of this.wanting) queue.review(nowMs)
+  }
+}

@@ -1,0 +1,202 @@
+/**
+ * Lets other shard groups use the queues of this one, and keeps those whose virtual host is elsewhere.
+ *
+ * Invariants
+ * - Only its manager, the link of its virtual host, opens such a queue. Without one it keeps its dead letters and does not end.
+ * - A durable queue is removed only by its id: a late request never hits a newer queue of its name.
+ */
+import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import { stateOf } from "./internal/LinkTypes.js"
+import { ServedSession, type ServerRequest, type SessionServer } from "./internal/ServedSession.js"
+import type { DeadLetter, Progress, Publisher, Queue, QueueDeclaration, QueueHost } from "./Queue.js"
+import type { Time } from "./Time.js"
+
+/** How long a queue that is not durable waits for its virtual host, which may have forgotten it. */
+const orphanMs = 60_000
+
+export interface QueueServerPorts {
+  readonly time: Time
+  open(tenant: string, declaration: QueueDeclaration, host: QueueHost, done: (queue: Queue | undefined) => void): void
+  /** Sets aside what an earlier queue of the name has left. */
+  prepare(tenant: string, name: string, done: (isDone: boolean) => void): void
+  remove(queue: Queue, done: () => void): void
+}
+
+type Attach = Extract<ServerRequest, { readonly is: "attach" }>
+
+class Kept implements QueueHost {
+  readonly confirmsDeadLetters = true
+  queue: Queue | undefined
+  manager: { readonly session: ServedSession; readonly handle: number } | undefined
+  private readonly reachedByProgress = new WeakMap<Progress, ReadonlyArray<string>>()
+
+  constructor(
+    readonly id: string,
+    /** Tenant and name; a queue that is not durable shares its storage with no other. */
+    readonly key: string,
+    readonly isDurable: boolean
+  ) {}
+
+  deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
+    const { progress } = letter
+    const before = (progress && this.reachedByProgress.get(progress)) ?? []
+    const routed = ({ hasFailed = true, isAccepted = false, reached = before }): void => {
+      if (progress !== undefined && !isAccepted) {
+        progress.hasFailed = hasFailed
+        if (reached.length > 0) this.reachedByProgress.set(progress, reached)
+      }
+      publisher?.settled(tag, isAccepted)
+    }
+    if (this.manager === undefined) routed({})
+    else this.manager.session.sendLetter(this.manager.handle, letter, before, routed)
+  }
+
+  ended(): void {
+    this.manager?.session.wire.control({ is: "ended", handle: this.manager.handle })
+  }
+}
+
+export class QueueServer implements SessionServer {
+  private readonly keptById = new Map<string, Kept>()
+  private readonly keptByKey = new Map<string, Kept>()
+  /** Queues of this group's own virtual hosts. */
+  private readonly offeredById = new Map<string, Queue>()
+  private readonly tasksByKey = new Map<string, Array<(done: () => void) => void>>()
+  private readonly sessionsByName = new Map<string, ServedSession>()
+  private readonly epochsByGroup = new Map<number, number>()
+  private isStopped = false
+
+  constructor(private readonly ports: QueueServerPorts) {}
+
+  accept(stream: NodeLink): NodeLinkHandler {
+    return new ServedSession(stream, this.ports.time, this).wire
+  }
+
+  queue(id: string): Queue | undefined {
+    return this.offeredById.get(id) ?? this.keptById.get(id)?.queue
+  }
+
+  /** Those whose virtual host is elsewhere. */
+  kept(): ReadonlyArray<Queue> {
+    return [...this.keptById.values()].flatMap(({ queue }) => queue ?? [])
+  }
+
+  offer(id: string, queue: Queue): void {
+    this.offeredById.set(id, queue)
+  }
+
+  withdraw(id: string): void {
+    this.offeredById.delete(id)
+  }
+
+  remove(id: string, done: () => void = () => {}): void {
+    const kept = this.keptById.get(id)
+    if (kept === undefined) return done()
+    this.inOrder(kept.key, (next) =>
+      this.end(kept, () => {
+        next()
+        done()
+      })
+    )
+  }
+
+  /** Its group leaves the node: what others hold is ready again before the queues are stored. */
+  stop(): void {
+    this.isStopped = true
+    for (const session of this.sessionsByName.values()) session.wire.close("the shard group has left")
+  }
+
+  request(session: ServedSession, request: ServerRequest): void {
+    switch (request.is) {
+      case "hello":
+        return this.greet(session, request)
+      case "attach":
+        return request.open === undefined
+          ? attach(session, request, this.queue(request.id))
+          : this.open(session, request, request.open)
+      case "remove":
+        return this.remove(request.id, () => session.answer(request.call, { isDone: true }))
+      case "prepare":
+        return this.inOrder(`${request.tenant}/${request.name}`, (next) =>
+          this.ports.prepare(request.tenant, request.name, (isDone) => {
+            next()
+            session.answer(request.call, { isDone })
+          })
+        )
+    }
+  }
+
+  closed(session: ServedSession): void {
+    for (const [name, one] of this.sessionsByName) if (one === session) this.sessionsByName.delete(name)
+    for (const kept of this.keptById.values()) if (kept.manager?.session === session) this.orphan(kept)
+  }
+
+  private orphan(kept: Kept): void {
+    kept.manager = undefined
+    if (!kept.isDurable) this.ports.time.after(orphanMs, () => kept.manager === undefined && this.remove(kept.id))
+  }
+
+  private greet(session: ServedSession, { epoch, name }: { readonly epoch: number; readonly name: number }): void {
+    const { group } = session
+    if (this.isStopped || epoch < (this.epochsByGroup.get(group) ?? 0)) return session.wire.close("a shard group has a new owner")
+    this.epochsByGroup.set(group, epoch)
+    this.sessionsByName.get(`${group}/${name}`)?.wire.close("a newer link replaces it")
+    this.sessionsByName.set(`${group}/${name}`, session)
+  }
+
+  private open(session: ServedSession, request: Attach, { declaration, tenant }: NonNullable<Attach["open"]>): void {
+    const { handle, id } = request
+    const key = declaration.durable ? `${tenant}/${declaration.name}` : id
+    const kept = this.keptById.get(id) ?? new Kept(id, key, declaration.durable)
+    this.keptById.set(id, kept)
+    this.inOrder(key, (next) => {
+      const opened = (queue: Queue | undefined): void => {
+        kept.queue = queue
+        kept.manager = { session, handle }
+        if (session.wire.isClosed) this.orphan(kept)
+        queue?.configure(declaration.settings)
+        attach(session, request, queue)
+        next()
+      }
+      if (kept.queue !== undefined || session.wire.isClosed || this.keptById.get(id) !== kept) return opened(kept.queue)
+      // The host has declared the name anew, so the older queue was deleted.
+      const older = this.keptByKey.get(key)
+      this.end(older === kept ? undefined : older, () => {
+        this.keptByKey.set(key, kept)
+        this.ports.open(tenant, declaration, kept, opened)
+      })
+    })
+  }
+
+  private end(kept: Kept | undefined, done: () => void): void {
+    if (kept === undefined) return done()
+    const { id, key, queue } = kept
+    kept.queue = kept.manager = undefined
+    if (this.keptByKey.get(key) === kept) this.keptByKey.delete(key)
+    const removed = (): void => {
+      if (this.keptById.get(id) === kept) this.keptById.delete(id)
+      done()
+    }
+    if (queue === undefined) removed()
+    else this.ports.remove(queue, removed)
+  }
+
+  /** One at a time for each name. */
+  private inOrder(key: string, task: (done: () => void) => void): void {
+    const waiting = this.tasksByKey.get(key)
+    if (waiting !== undefined) return void waiting.push(task)
+    const tasks: Array<typeof task> = []
+    const next = (): void => {
+      const following = tasks.shift()
+      if (following === undefined) this.tasksByKey.delete(key)
+      else following(next)
+    }
+    this.tasksByKey.set(key, tasks)
+    task(next)
+  }
+}
+
+const attach = (session: ServedSession, { call, handle }: Attach, queue: Queue | undefined): void => {
+  if (queue !== undefined) session.queuesByHandle.set(handle, queue)
+  session.answer(call, { isDone: true, state: queue && stateOf(queue) })
+}

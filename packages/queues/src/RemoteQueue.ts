@@ -1,0 +1,314 @@
+/**
+ * A queue of another shard group.
+ *
+ * Invariants
+ * - What it is asked reaches the queue in that order. While the queue is out of reach it waits here, and is refused after `patienceMs`.
+ * - A publish is never sent twice: one that is under way when the link ends is refused.
+ * - `counts` are those of the last answer, so they are exact in the callback of `whenCurrent`.
+ */
+import { type LinkedQueueState, type QueueNotice, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
+import * as Effect from "effect/Effect"
+import { type Answered, LinkedDelivery, type LinkSession, publishBytes } from "./internal/LinkSession.js"
+import { RemoteSubscription } from "./internal/RemoteSubscription.js"
+import type {
+  ConsumeOptions,
+  Consumer,
+  Delivery,
+  GetCallback,
+  Progress,
+  Publisher,
+  Queue,
+  QueueCounts,
+  QueueDeclaration,
+  QueueHost,
+  QueueTotals,
+  Subscription
+} from "./Queue.js"
+import { type LinkedQueue, patienceMs, type QueueLink } from "./QueueLink.js"
+import type { QueueMessage } from "./QueueMessage.js"
+import type { QueueKind, QueueSettings } from "./QueueSettings.js"
+import type { Turns } from "./Turns.js"
+
+/** Its virtual host, which opens and removes it, and routes its dead letters. */
+export interface QueueManager {
+  readonly tenant: string
+  readonly host: QueueHost
+  queueNamed(name: string): Queue | undefined
+}
+
+export type StreamFacts = Pick<Queue, "foreignTopic" | "ownTopic" | "mqttFilter">
+
+interface Waiting {
+  send(session: LinkSession): void
+  refuse(isDeleted: boolean): void
+  /** A publish that nobody would hear of: it waits as long as it takes, and slows its connection. */
+  readonly isPatient?: boolean
+}
+
+const nothing: LinkedQueueState = { counts: { ready: 0, unacknowledged: 0, consumers: 0, readyBytes: 0 } }
+/** Among the names of queues, none of which is empty. */
+const topicsName = ""
+
+export class RemoteQueue implements Queue, LinkedQueue {
+  readonly name: string
+  readonly kind: QueueKind
+  readonly foreignTopic: string | undefined
+  readonly ownTopic: string | undefined
+  readonly turns: Turns
+  settings: QueueSettings
+  private readonly handle: number
+  /** While it is attached. */
+  private session: LinkSession | undefined
+  private isAttaching = false
+  private wantedSinceMs: number | undefined
+  private isOverdue = false
+  private end: "deleted" | "closed" | undefined
+  private state = nothing
+  private waiting: Array<Waiting> = []
+  private readonly subscriptions = new Set<RemoteSubscription>()
+
+  constructor(
+    private readonly declaration: QueueDeclaration,
+    private readonly id: string,
+    private readonly link: QueueLink,
+    private readonly stream: StreamFacts = {},
+    private readonly manager?: QueueManager
+  ) {
+    this.name = declaration.name
+    this.kind = declaration.kind
+    this.settings = declaration.settings
+    this.foreignTopic = stream.foreignTopic
+    this.ownTopic = stream.ownTopic
+    this.turns = link.ports.turns
+    this.handle = link.nextNumber()
+    link.queuesByHandle.set(this.handle, this)
+    if (manager !== undefined) this.want()
+  }
+
+  get isAttached(): boolean {
+    return this.session !== undefined
+  }
+
+  get fault(): string | undefined {
+    return this.isOverdue ? "its shard group does not answer" : this.state.fault
+  }
+
+  counts(): QueueCounts {
+    return this.state.counts
+  }
+
+  totals(): QueueTotals {
+    return this.state.totals ?? { published: 0, delivered: 0, acknowledged: 0, redelivered: 0 }
+  }
+
+  mqttFilter(): string | undefined {
+    return this.stream.mqttFilter?.()
+  }
+
+  publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
+    const { pressure } = this.link.ports
+    if (pressure.isOverrun) this.turns.add({ takeTurn: () => publisher?.settled(tag, false) })
+    else if (this.session === undefined) this.publishLater(message.compact(), publisher, tag)
+    else this.session.publish(this.handle, message, publisher, tag)
+    pressure.touch()
+  }
+
+  private publishLater(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
+    const { pressure } = this.link.ports
+    const bytes = message.sizeBytes + 4 * publishBytes
+    pressure.add(bytes)
+    this.whenAttached({
+      isPatient: publisher === undefined,
+      send: (session) => {
+        session.publish(this.handle, message, publisher, tag)
+        pressure.remove(bytes)
+      },
+      refuse: (isDeleted) => {
+        publisher?.settled(tag, isDeleted)
+        pressure.remove(bytes)
+      }
+    })
+  }
+
+  consume(consumer: Consumer, options: ConsumeOptions): Subscription {
+    const subscription = new RemoteSubscription(this.link.nextNumber(), consumer, options, this)
+    this.subscriptions.add(subscription)
+    if (this.session !== undefined) subscription.subscribe(this.session, this.handle)
+    else if (this.end !== undefined) this.turns.add({ takeTurn: () => subscription.cancelled("deleted") })
+    else this.whenAttached({ send: () => {}, refuse: () => subscription.accepted(true) })
+    return subscription
+  }
+
+  left(subscription: RemoteSubscription): void {
+    this.subscriptions.delete(subscription)
+  }
+
+  get(noAck: boolean, callback: GetCallback): void {
+    this.ask("get", true, (answer, message) => {
+      const { session } = this
+      if (answer?.delivery === undefined || session === undefined) return callback(undefined, false, undefined, 0)
+      const { deliveryCount, failures, id } = answer.delivery
+      const delivery = new LinkedDelivery(session, id, deliveryCount, failures, -1)
+      if (noAck) this.ack(delivery)
+      callback(message, deliveryCount > 0, noAck ? undefined : delivery, answer.count ?? 0)
+    })
+  }
+
+  ack(delivery: Delivery): void {
+    if (delivery instanceof LinkedDelivery) delivery.settle(QueueSettlement.ack)
+  }
+
+  reject(delivery: Delivery): void {
+    if (delivery instanceof LinkedDelivery) delivery.settle(QueueSettlement.reject)
+  }
+
+  release(delivery: Delivery, failed: boolean): void {
+    if (delivery instanceof LinkedDelivery) delivery.settle(failed ? QueueSettlement.fail : QueueSettlement.release)
+  }
+
+  whenCurrent(callback: () => void): void {
+    this.ask("current", true, () => callback())
+  }
+
+  whenSettled(callback: (isDurable: boolean) => void): void {
+    this.ask("settled", false, (answer) => callback(answer?.isDone === true || this.end === "deleted"))
+  }
+
+  purge(): number {
+    this.purgeThen(() => {})
+    return this.state.counts.ready
+  }
+
+  purgeThen(callback: (count: number | undefined) => void): void {
+    this.ask("purge", false, (answer) => callback(this.end === "deleted" ? 0 : answer?.count))
+  }
+
+  touch(): void {
+    if (this.settings.expiresMs === undefined) return
+    this.whenAttached({ send: ({ wire }) => wire.control({ is: "touch", handle: this.handle }), refuse: () => {} })
+  }
+
+  configure(settings: QueueSettings): void {
+    this.settings = settings
+    if (this.manager !== undefined) this.session?.wire.control({ is: "configure", handle: this.handle, settings })
+  }
+
+  /** Without a manager the queue is gone already, and only this stand-in ends. */
+  remove(): ReturnType<Queue["remove"]> {
+    const { ready } = this.state.counts
+    this.close("deleted")
+    const removed = Effect.async<void>((resume) => this.link.call({ is: "remove", id: this.id }, 0, () => resume(Effect.void)))
+    return { ready, done: this.manager === undefined ? Effect.void : removed }
+  }
+
+  /** `closed`: the queue goes on, but not for this user. */
+  close(end: "deleted" | "closed"): void {
+    if (this.end !== undefined) return
+    this.end = end
+    this.session?.wire.control({ is: "detach", handle: this.handle })
+    this.session = undefined
+    this.link.queuesByHandle.delete(this.handle)
+    this.link.satisfied(this)
+    this.turns.add({
+      takeTurn: () => {
+        for (const subscription of this.subscriptions) subscription.cancelled("deleted")
+        for (const one of this.waiting.splice(0)) one.refuse(end === "deleted")
+      }
+    })
+  }
+
+  // The link's side
+
+  attach(session: LinkSession): void {
+    if (this.isAttaching) return
+    this.isAttaching = true
+    const { declaration, handle, id, manager, settings } = this
+    const open = manager && { tenant: manager.tenant, declaration: { ...declaration, settings } }
+    session.call({ is: "attach", handle, id, open }, (answer) => {
+      this.isAttaching = false
+      if (answer?.state === undefined) return
+      if (this.end !== undefined) return session.wire.control({ is: "detach", handle })
+      this.session = session
+      this.state = answer.state
+      this.wantedSinceMs = undefined
+      this.isOverdue = false
+      this.link.satisfied(this)
+      if (this.settings !== settings) this.configure(this.settings)
+      for (const subscription of this.subscriptions) subscription.subscribe(session, handle)
+      this.sendWaiting(session)
+    })
+  }
+
+  /** What their callbacks ask meanwhile comes behind all that waited. */
+  private sendWaiting(session: LinkSession): void {
+    this.session = undefined
+    this.wantedSinceMs = 0
+    for (const one of this.waiting) one.send(session)
+    this.waiting = []
+    this.wantedSinceMs = undefined
+    if (this.end === undefined) this.session = session
+  }
+
+  detached(): void {
+    this.session = undefined
+    for (const subscription of this.subscriptions) subscription.lost()
+    if (this.manager !== undefined || this.subscriptions.size > 0) this.want()
+  }
+
+  review(nowMs: number): void {
+    if (nowMs - (this.wantedSinceMs ?? nowMs) < patienceMs || this.isOverdue) return
+    this.isOverdue = true
+    const refused = this.waiting.filter(({ isPatient }) => isPatient !== true)
+    this.waiting = this.waiting.filter(({ isPatient }) => isPatient === true)
+    for (const one of refused) one.refuse(false)
+  }
+
+  stated(state: LinkedQueueState): void {
+    this.state = state
+  }
+
+  notice(notice: Extract<QueueNotice, { readonly handle: number }>, message: QueueMessage | undefined): void {
+    const { manager } = this
+    const { session } = this.link
+    if (manager === undefined || session === undefined) return
+    if (notice.is === "ended") return manager.host.isRestoring === true ? undefined : manager.host.ended(this)
+    const { barred, isAtMostOnce, letter, routingKeys } = notice
+    const reached = notice.reached.flatMap((name) =>
+      name === topicsName ? ("topics" as const) : (manager.queueNamed(name) ?? [])
+    )
+    const progress: Progress = { reached: new Set(reached), hasFailed: manager.host.isRestoring === true }
+    const settled = (_: number, isAccepted: boolean): void => {
+      const names = isAccepted ? [] : [...progress.reached].map((one) => (one === "topics" ? topicsName : one.name))
+      session.wire.control({ is: "letter-routed", letter, isAccepted, hasFailed: progress.hasFailed, reached: names })
+    }
+    if (progress.hasFailed || message === undefined) return settled(0, false)
+    const mayEnter = (name: string) => !barred.includes(name)
+    manager.host.deadLetter({ message, routingKeys, progress, isAtMostOnce, mayEnter }, { settled }, 0)
+  }
+
+  /** `isRepeatable`: it is asked again if the link ends first. */
+  private ask(is: "current" | "settled" | "purge" | "get", isRepeatable: boolean, answered: Answered): void {
+    const heard: Answered = (answer, message) => {
+      if (answer === undefined && isRepeatable) return this.ask(is, isRepeatable, answered)
+      this.state = answer?.state ?? this.state
+      answered(answer, message)
+    }
+    this.whenAttached({ send: (session) => session.call({ is, handle: this.handle }, heard), refuse: () => answered(undefined) })
+  }
+
+  private whenAttached(waiting: Waiting): void {
+    if (this.session !== undefined) waiting.send(this.session)
+    else if (this.end !== undefined || (this.isOverdue && waiting.isPatient !== true)) {
+      this.turns.add({ takeTurn: () => waiting.refuse(this.end === "deleted") })
+    } else {
+      this.waiting.push(waiting)
+      this.want()
+    }
+  }
+
+  private want(): void {
+    if (this.wantedSinceMs !== undefined) return
+    this.wantedSinceMs = this.link.nowMs()
+    this.link.want(this)
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * The user's side of one stream to the queues of a shard group. All that was under way ends with it: publishes are refused, calls fail, deliveries are lost.
+ */
+import type { ByteReader } from "@effectmq/bytes/ByteReader"
+import { BytesError } from "@effectmq/bytes/BytesError"
+import type { NodeLink } from "@effectmq/network/NodeTransport"
+import { type QueueAnswer, type QueueNotice, QueueOperation, QueueReceipt } from "@effectmq/schemas/rpc/QueueLink"
+import { Fifo } from "../core/Fifo.js"
+import type { Delivery, Publisher } from "../Queue.js"
+import type { QueueMessage } from "../QueueMessage.js"
+import type { Time } from "../Time.js"
+import { Wire, type WireHandler } from "../Wire.js"
+import type { WritePressure } from "../WritePressure.js"
+import type { Call, Request } from "./LinkTypes.js"
+
+/** `answer` undefined: the stream has ended first. */
+export type Answered = (answer: QueueAnswer | undefined, message?: QueueMessage) => void
+
+export class LinkedDelivery implements Delivery {
+  isSettled = false
+  /** Until its consumer has it. */
+  message: QueueMessage | undefined = undefined
+
+  constructor(
+    readonly session: LinkSession,
+    readonly id: number,
+    readonly deliveryCount: number,
+    readonly failures: number,
+    readonly offset: number
+  ) {}
+
+  get isLost(): boolean {
+    return this.session.wire.isClosed
+  }
+
+  settle(settlement: number): void {
+    if (this.isSettled || this.isLost) return
+    this.isSettled = true
+    const writer = this.session.wire.begin(QueueOperation.settle)
+    writer.varlong(settlement)
+    writer.varlong(this.id)
+  }
+}
+
+export interface LinkedConsumer {
+  arrived(delivery: LinkedDelivery): void
+  cancelled(reason: "deleted" | "timeout"): void
+}
+
+export interface SessionOwner {
+  notice(notice: Extract<QueueNotice, { readonly handle: number }>, message: QueueMessage | undefined): void
+  closed(reason: string): void
+}
+
+interface Sent {
+  readonly publisher: Publisher | undefined
+  readonly tag: number
+  /** 0 once it is answered. */
+  bytes: number
+}
+
+/** What a publish costs beside its bytes while it is under way. */
+export const publishBytes = 128
+
+export class LinkSession implements WireHandler<QueueNotice> {
+  readonly wire: Wire<Request, QueueNotice>
+  readonly consumers = new Map<number, LinkedConsumer>()
+  private readonly sent = new Fifo<Sent>()
+  private firstSent = 0
+  private readonly calls = new Map<number, Answered>()
+  private lastCall = 0
+
+  constructor(
+    stream: NodeLink,
+    time: Time,
+    private readonly pressure: WritePressure,
+    private readonly owner: SessionOwner
+  ) {
+    this.wire = new Wire(stream, time, this)
+  }
+
+  publish(handle: number, message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
+    const bytes = message.sizeBytes + publishBytes
+    this.sent.push({ publisher, tag, bytes })
+    this.pressure.add(bytes)
+    this.wire.begin(QueueOperation.publish).varlong(handle)
+    this.wire.writeMessage(message)
+  }
+
+  call(call: Call, answered: Answered): void {
+    this.calls.set(++this.lastCall, answered)
+    this.wire.control({ ...call, call: this.lastCall })
+  }
+
+  control(notice: QueueNotice, message: QueueMessage | undefined): void {
+    if (notice.is === "answer") {
+      const answered = this.calls.get(notice.call)
+      this.calls.delete(notice.call)
+      answered?.(notice, message)
+    } else if (notice.is === "cancelled") this.consumers.get(notice.consumer)?.cancelled(notice.reason)
+    else this.owner.notice(notice, message)
+  }
+
+  operation(operation: number, reader: ByteReader): void {
+    if (operation === QueueOperation.receipts) return this.receipts(reader.varlong(), reader.varlong(), reader.varlong())
+    if (operation !== QueueOperation.deliver) throw new BytesError(`the unknown operation ${operation}`)
+    const consumer = this.consumers.get(reader.varlong())
+    const delivery = new LinkedDelivery(this, reader.varlong(), reader.varlong(), reader.varlong(), reader.varlong())
+    delivery.message = this.wire.readMessage()
+    // For a consumer that is gone: its cancel gives the message back.
+    consumer?.arrived(delivery)
+  }
+
+  closed(reason: string): void {
+    this.owner.closed(reason)
+    this.receipts(this.firstSent, this.sent.length, QueueReceipt.failed)
+    for (const answered of this.calls.values()) answered(undefined)
+    this.calls.clear()
+  }
+
+  private receipts(first: number, count: number, receipt: number): void {
+    const { sent } = this
+    let bytes = 0
+    for (let index = first - this.firstSent, end = index + count; index < end; index++) {
+      const one = index >= 0 ? sent.at(index) : undefined
+      if (one === undefined) throw new BytesError("a receipt for what was not published")
+      if (one.bytes === 0) continue
+      bytes += one.bytes
+      one.bytes = 0
+      one.publisher?.settled(one.tag, receipt === QueueReceipt.accepted, receipt === QueueReceipt.refusedByRule)
+    }
+    for (; sent.at(0)?.bytes === 0; this.firstSent++) sent.shift()
+    this.pressure.remove(bytes)
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * A consumer of a queue in another shard group. The queue sends ahead as far as the credit goes, and what the consumer has no room for waits here.
+ * After an outage it subscribes again; in a stream, behind what the consumer has had.
+ */
+import { QueueOperation, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
+import { Fifo } from "../core/Fifo.js"
+import type { ConsumeOptions, Consumer, Subscription } from "../Queue.js"
+import type { QueueMessage } from "../QueueMessage.js"
+import type { Turns, TurnTaker } from "../Turns.js"
+import type { LinkedConsumer, LinkedDelivery, LinkSession } from "./LinkSession.js"
+
+const aheadCountMax = 4096
+/** What the consumers of a link may have waiting together, and the least and most of each. */
+const aheadBytes = { all: 32 * 1024 * 1024, min: 4096, max: 1024 * 1024 }
+
+export interface RemoteSubscriptionOwner {
+  readonly turns: Turns
+  left(subscription: RemoteSubscription): void
+}
+
+export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTaker {
+  position: number | undefined = undefined
+  private session: LinkSession | undefined
+  private waiting = new Fifo<LinkedDelivery>()
+  private takenCount = 0
+  private takenBytes = 0
+  private countLimit = 0
+  private bytesLimit = 0
+  private isMarked = false
+  private isActive = true
+  private isAccepted: boolean | undefined
+  private acceptance: ((isAccepted: boolean) => void) | undefined
+
+  constructor(
+    private readonly number: number,
+    private readonly consumer: Consumer,
+    private readonly options: ConsumeOptions,
+    private readonly owner: RemoteSubscriptionOwner
+  ) {}
+
+  subscribe(session: LinkSession, handle: number): void {
+    const { filter, noAck: _, start, ...rest } = this.options
+    const options = {
+      ...rest,
+      start: this.position === undefined ? start : ({ at: "offset", offset: this.position } as const),
+      filter: filter && { ...filter, values: [...filter.values] }
+    }
+    this.session = session
+    this.takenCount = this.takenBytes = this.countLimit = this.bytesLimit = 0
+    session.consumers.set(this.number, this)
+    session.call({ is: "consume", handle, consumer: this.number, options }, (answer) => {
+      if (answer === undefined) return
+      this.position ??= answer.count
+      if (!answer.isDone && this.isAccepted !== undefined) this.cancelled("deleted")
+      else this.accepted(answer.isDone)
+    })
+    this.giveCredit()
+  }
+
+  /** What waited here comes again. */
+  lost(): void {
+    this.session = undefined
+    this.waiting = new Fifo()
+  }
+
+  /** Also called when the queue is out of reach for long: the consumer then waits for it. */
+  accepted(isAccepted: boolean): void {
+    if (this.isAccepted !== undefined) return
+    this.isAccepted = isAccepted
+    if (!isAccepted) this.cancel()
+    this.acceptance?.(isAccepted)
+    if (!isAccepted && this.acceptance === undefined) this.consumer.cancelled("deleted")
+  }
+
+  whenAccepted(callback: (isAccepted: boolean) => void): void {
+    if (this.isAccepted === undefined) this.acceptance = callback
+    else callback(this.isAccepted)
+  }
+
+  whenDrained(callback: () => void): void {
+    const { session, takenCount } = this
+    if (session === undefined) return this.owner.turns.add({ takeTurn: callback })
+    this.giveCredit()
+    session.call({ is: "drain", consumer: this.number }, () => {
+      this.takeTurn()
+      const wantsMore = this.takenCount > takenCount && (this.consumer.creditLeft?.() ?? 0) > 0
+      if (wantsMore && this.session === session) this.whenDrained(callback)
+      else callback()
+    })
+  }
+
+  arrived(delivery: LinkedDelivery): void {
+    if (this.waiting.length === 0 && this.consumer.hasRoom()) this.hand(delivery)
+    else {
+      delivery.message = delivery.message?.compact()
+      this.waiting.push(delivery)
+    }
+    this.resume()
+  }
+
+  resume(): void {
+    if (this.isMarked) return
+    this.isMarked = true
+    this.owner.turns.add(this)
+  }
+
+  takeTurn(): void {
+    this.isMarked = false
+    while (this.waiting.length > 0 && this.consumer.hasRoom()) this.hand(this.waiting.shift() as LinkedDelivery)
+    this.giveCredit()
+  }
+
+  cancel(): void {
+    if (!this.isActive) return
+    this.isActive = false
+    this.session?.consumers.delete(this.number)
+    this.session?.wire.control({ is: "cancel", consumer: this.number, taken: this.takenCount })
+    this.lost()
+    this.owner.left(this)
+  }
+
+  cancelled(reason: "deleted" | "timeout"): void {
+    if (!this.isActive) return
+    this.accepted(true)
+    this.cancel()
+    this.consumer.cancelled(reason)
+  }
+
+  private hand(delivery: LinkedDelivery): void {
+    const message = delivery.message as QueueMessage
+    const { noAck } = this.options
+    delivery.message = undefined
+    this.takenCount++
+    this.takenBytes += message.sizeBytes
+    if (delivery.offset >= 0) this.position = delivery.offset + 1
+    if (noAck) delivery.settle(QueueSettlement.ack)
+    this.consumer.deliver(message, delivery.deliveryCount > 0, noAck ? undefined : delivery)
+  }
+
+  private giveCredit(): void {
+    const { session } = this
+    if (session === undefined) return
+    const share = Math.floor(aheadBytes.all / session.consumers.size)
+    const countLimit = this.takenCount + Math.max(0, Math.min(aheadCountMax, this.consumer.creditLeft?.() ?? aheadCountMax))
+    const bytesLimit = this.takenBytes + Math.min(aheadBytes.max, Math.max(aheadBytes.min, share))
+    if (countLimit === this.countLimit && bytesLimit <= this.bytesLimit) return
+    this.countLimit = countLimit
+    this.bytesLimit = bytesLimit
+    const writer = session.wire.begin(QueueOperation.credit)
+    for (const value of [this.number, this.takenCount, countLimit, bytesLimit]) writer.varlong(value)
+  }
+}

@@ -1,0 +1,284 @@
+/**
+ * The queues' side of one stream from a shard group that uses them. When it ends, its consumers are cancelled and what they held is ready again.
+ */
+import type { ByteReader } from "@effectmq/bytes/ByteReader"
+import { BytesError } from "@effectmq/bytes/BytesError"
+import type { NodeLink } from "@effectmq/network/NodeTransport"
+import {
+  type LetterOutcome,
+  type LinkedQueueState,
+  type QueueAnswer,
+  type QueueNotice,
+  QueueOperation,
+  QueueReceipt,
+  QueueSettlement
+} from "@effectmq/schemas/rpc/QueueLink"
+import { Fifo } from "../core/Fifo.js"
+import type { Consumer, DeadLetter, Delivery, Publisher, Queue, Subscription } from "../Queue.js"
+import type { QueueMessage } from "../QueueMessage.js"
+import type { Time } from "../Time.js"
+import { Wire, type WireHandler } from "../Wire.js"
+import { type Request, stateOf } from "./LinkTypes.js"
+
+/** How long a queue that would end without consumers waits for those of a broken link. */
+const spareMs = 15_000
+
+export type ServerRequest = Extract<Request, { readonly is: "hello" | "attach" | "prepare" | "remove" }>
+
+export interface SessionServer {
+  request(session: ServedSession, request: ServerRequest): void
+  closed(session: ServedSession): void
+}
+
+interface Held {
+  readonly queue: Queue
+  readonly delivery: Delivery
+  readonly consumer: ServedConsumer | undefined
+}
+
+class ServedConsumer implements Consumer {
+  subscription: Subscription | undefined
+  countLimit = 0
+  bytesLimit = 0
+  /** The ids of the last deliveries: those that the user has not said to have taken. */
+  readonly untaken = new Fifo<number>()
+  private sentCount = 0
+  private sentBytes = 0
+
+  constructor(
+    private readonly session: ServedSession,
+    readonly number: number,
+    readonly queue: Queue
+  ) {}
+
+  hasRoom(): boolean {
+    if (this.sentCount >= this.countLimit || this.sentBytes >= this.bytesLimit) return false
+    if (!this.session.wire.isSaturated) return true
+    this.session.stalled.add(this)
+    return false
+  }
+
+  deliver(message: QueueMessage, _: boolean, given: Delivery | undefined): void {
+    const { wire } = this.session
+    const delivery = given as Delivery
+    const id = this.session.hold({ queue: this.queue, delivery, consumer: this })
+    this.untaken.push(id)
+    this.sentCount++
+    this.sentBytes += message.sizeBytes
+    const writer = wire.begin(QueueOperation.deliver)
+    writer.varlong(this.number)
+    writer.varlong(id)
+    writer.varlong(delivery.deliveryCount)
+    writer.varlong(delivery.failures ?? 0)
+    writer.varlong(delivery.offset ?? -1)
+    wire.writeMessage(message)
+  }
+
+  taken(count: number): void {
+    while (this.untaken.length > Math.max(0, this.sentCount - count)) this.untaken.shift()
+  }
+
+  cancelled(reason: "deleted" | "timeout"): void {
+    this.session.consumerEnded(this, reason)
+  }
+}
+
+export class ServedSession implements WireHandler<Request>, Publisher {
+  readonly wire: Wire<QueueNotice, Request>
+  readonly group: number
+  readonly stalled = new Set<ServedConsumer>()
+  readonly queuesByHandle = new Map<number, Queue>()
+  private readonly statesByHandle = new Map<number, string>()
+  private readonly consumers = new Map<number, ServedConsumer>()
+  private readonly held = new Map<number, Held>()
+  private readonly letters = new Map<number, (outcome: LetterOutcome) => void>()
+  private lastId = 0
+  private publishCount = 0
+  /** Receipts that follow each other and say the same. */
+  private readonly run = { first: 0, count: 0, receipt: 0 }
+
+  constructor(
+    stream: NodeLink,
+    time: Time,
+    private readonly server: SessionServer
+  ) {
+    this.group = stream.peerNodeId
+    this.wire = new Wire(stream, time, this)
+  }
+
+  answer(call: number, answer: QueueAnswer, message?: QueueMessage): void {
+    this.sendReceipts()
+    this.wire.control({ is: "answer", call, ...answer }, message)
+  }
+
+  hold(held: Held): number {
+    this.held.set(++this.lastId, held)
+    return this.lastId
+  }
+
+  sendLetter(handle: number, letter: DeadLetter, reached: ReadonlyArray<string>, routed: (outcome: LetterOutcome) => void): void {
+    const { barred = [], isAtMostOnce = false, message, routingKeys } = letter
+    this.letters.set(++this.lastId, routed)
+    this.wire.control({ is: "letter", handle, letter: this.lastId, routingKeys, barred, reached, isAtMostOnce }, message)
+  }
+
+  operation(operation: number, reader: ByteReader): void {
+    if (operation === QueueOperation.publish) {
+      const queue = this.queueOf(reader.varlong())
+      queue.publish(this.wire.readMessage(), this, this.publishCount++)
+    } else if (operation === QueueOperation.settle) this.settle(reader.varlong(), reader.varlong())
+    else if (operation === QueueOperation.credit)
+      this.credit(reader.varlong(), reader.varlong(), reader.varlong(), reader.varlong())
+    else throw new BytesError(`the unknown operation ${operation}`)
+  }
+
+  control(request: Request): void {
+    switch (request.is) {
+      case "hello":
+      case "attach":
+      case "prepare":
+      case "remove":
+        return this.server.request(this, request)
+      case "detach":
+        this.statesByHandle.delete(request.handle)
+        return void this.queuesByHandle.delete(request.handle)
+      case "touch":
+        return this.queueOf(request.handle).touch()
+      case "configure":
+        return this.queueOf(request.handle).configure(request.settings)
+      case "consume":
+        return this.consume(request)
+      case "cancel":
+        return this.cancel(request.consumer, request.taken)
+      case "drain": {
+        const subscription = this.consumers.get(request.consumer)?.subscription
+        const answer = () => this.answer(request.call, { isDone: true })
+        return subscription?.whenDrained === undefined ? answer() : subscription.whenDrained(answer)
+      }
+      case "states":
+        return this.answer(request.call, { isDone: true, states: this.changedStates() })
+      case "letter-routed":
+        this.letters.get(request.letter)?.(request)
+        return void this.letters.delete(request.letter)
+      default:
+        return this.ask(request.is, request.call, request.handle)
+    }
+  }
+
+  settled(number: number, accepted: boolean, isByRule?: boolean): void {
+    const { run } = this
+    const receipt = accepted ? QueueReceipt.accepted : isByRule === true ? QueueReceipt.refusedByRule : QueueReceipt.failed
+    if (run.count > 0 && (number !== run.first + run.count || receipt !== run.receipt)) this.sendReceipts()
+    if (run.count++ > 0) return
+    run.first = number
+    run.receipt = receipt
+    queueMicrotask(this.sendReceipts)
+  }
+
+  drained(): void {
+    for (const { subscription } of this.stalled) subscription?.resume()
+    this.stalled.clear()
+  }
+
+  /** After a timeout the queue has taken back what it held. */
+  consumerEnded(consumer: ServedConsumer, reason: "deleted" | "timeout"): void {
+    if (reason === "timeout") for (const [id, held] of this.held) if (held.consumer === consumer) this.held.delete(id)
+    this.wire.control({ is: "cancelled", consumer: consumer.number, reason })
+  }
+
+  closed(): void {
+    this.server.closed(this)
+    for (const { queue, subscription } of this.consumers.values()) {
+      queue.spare?.(spareMs)
+      subscription?.cancel()
+    }
+    for (const { delivery, queue } of this.held.values()) queue.release(delivery, false)
+    for (const routed of this.letters.values()) routed({ isAccepted: false, hasFailed: true, reached: [] })
+    for (const all of [this.consumers, this.held, this.letters]) all.clear()
+  }
+
+  private readonly sendReceipts = (): void => {
+    const { count, first, receipt } = this.run
+    if (count === 0) return
+    this.run.count = 0
+    const writer = this.wire.begin(QueueOperation.receipts)
+    for (const value of [first, count, receipt]) writer.varlong(value)
+  }
+
+  private queueOf(handle: number): Queue {
+    const queue = this.queuesByHandle.get(handle)
+    if (queue === undefined) throw new BytesError(`no queue has the handle ${handle}`)
+    return queue
+  }
+
+  private settle(settlement: number, id: number): void {
+    const held = this.held.get(id)
+    if (held === undefined) return
+    this.held.delete(id)
+    if (settlement === QueueSettlement.ack) held.queue.ack(held.delivery)
+    else if (settlement === QueueSettlement.reject) held.queue.reject(held.delivery)
+    else held.queue.release(held.delivery, settlement === QueueSettlement.fail)
+  }
+
+  private credit(number: number, takenCount: number, countLimit: number, bytesLimit: number): void {
+    const consumer = this.consumers.get(number)
+    if (consumer === undefined) return
+    consumer.taken(takenCount)
+    consumer.countLimit = countLimit
+    consumer.bytesLimit = bytesLimit
+    consumer.subscription?.resume()
+  }
+
+  private consume({ call, consumer: number, handle, options }: Extract<Request, { readonly is: "consume" }>): void {
+    const consumer = new ServedConsumer(this, number, this.queueOf(handle))
+    const filter = options.filter && { ...options.filter, values: new Set(options.filter.values) }
+    const subscription = consumer.queue.consume(consumer, { ...options, noAck: false, filter })
+    consumer.subscription = subscription
+    if (subscription !== undefined) this.consumers.set(number, consumer)
+    this.answer(call, { isDone: subscription !== undefined, count: subscription?.position })
+  }
+
+  private cancel(number: number, takenCount: number): void {
+    const consumer = this.consumers.get(number)
+    if (consumer === undefined) return
+    const { queue, subscription, untaken } = consumer
+    this.consumers.delete(number)
+    this.stalled.delete(consumer)
+    subscription?.cancel()
+    consumer.taken(takenCount)
+    for (let id = untaken.shift(); id !== undefined; id = untaken.shift()) {
+      const delivery = this.held.get(id)?.delivery
+      this.held.delete(id)
+      if (delivery !== undefined && queue.recall?.(delivery) !== true) queue.release(delivery, false)
+    }
+  }
+
+  private ask(is: "current" | "settled" | "purge" | "get", call: number, handle: number): void {
+    const queue = this.queueOf(handle)
+    const answer = (more: Partial<QueueAnswer> = {}, message?: QueueMessage) => {
+      this.statesByHandle.delete(handle)
+      this.answer(call, { isDone: true, state: stateOf(queue), ...more }, message)
+    }
+    if (is === "current") return queue.whenCurrent === undefined ? answer() : queue.whenCurrent(answer)
+    if (is === "settled") return queue.whenSettled((isDone) => answer({ isDone }))
+    if (is === "purge") return answer({ count: queue.fault === undefined ? queue.purge() : undefined })
+    queue.get(false, (message, _, delivery, count) => {
+      if (delivery === undefined) return answer()
+      if (this.wire.isClosed) return queue.release(delivery, false)
+      const { deliveryCount, failures = 0 } = delivery
+      answer({ count, delivery: { id: this.hold({ queue, delivery, consumer: undefined }), deliveryCount, failures } }, message)
+    })
+  }
+
+  private changedStates(): ReadonlyArray<readonly [number, LinkedQueueState]> {
+    const states: Array<readonly [number, LinkedQueueState]> = []
+    for (const [handle, queue] of this.queuesByHandle) {
+      const state = stateOf(queue)
+      const { counts, fault, totals } = state
+      const text = `${counts.ready} ${counts.unacknowledged} ${counts.consumers} ${totals?.published} ${totals?.delivered} ${fault}`
+      if (this.statesByHandle.get(handle) !== text) states.push([handle, state])
+      this.statesByHandle.set(handle, text)
+    }
+    return states
+  }
+}
