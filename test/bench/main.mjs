@@ -65,7 +65,18 @@ if (Object.hasOwn(others, positionals.join())) {
   const bench = await others[positionals.join()]()
   const [runs, seconds] = [Number(options.runs), Number(options.seconds)]
   const [chosen, asked] = [options.cases?.split(","), options.peers?.split(",")]
-  process.exit(await bench({ chosen, asked, runs, seconds, write: options.write, say, machine }))
+  process.exit(
+    await bench({
+      chosen,
+      asked,
+      runs,
+      seconds,
+      write: options.write,
+      before: options.before && resolve(options.before),
+      say,
+      machine
+    })
+  )
 }
 
 if (options.list) {

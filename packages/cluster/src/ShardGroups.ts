@@ -28,7 +28,7 @@ export interface ActiveGroup {
   readonly groupId: number
   /** Higher than that of every other node that has owned it. */
   readonly epoch: number
-  /** It has only partitions of topics that chose their replicas: a controller keeps nothing else in it. */
+  /** It has only partitions and queues that chose their replicas: a controller keeps nothing else in it. */
   readonly isDedicated: boolean
   /** Another node may own it by now: nothing more can be stored, so finalizers need not try. */
   isLost(): boolean

@@ -22,7 +22,7 @@ export const ShardGroup = Schema.Struct({
   isOpen: Schema.Boolean,
   /** It waits for its first replicas, and has never been served. */
   isNew: Schema.Boolean,
-  /** It has only partitions of topics that chose their replicas: no sessions, queues or coordinators. */
+  /** It has only partitions and queues that chose their replicas: no sessions or coordinators. */
   isDedicated: Schema.Boolean,
   /** The nodes of which a majority must store an append. Empty: the group is retired, and its data are gone. */
   replicas: nodeIds,

@@ -23,6 +23,16 @@ const transientAmong = ["effectmq", "rabbitmq", "bare"]
 const durable = { acks: true, confirms: true, persistent: true }
 const backlog = { ...durable, window: 2000 }
 
+/** Processor time per message, as a multiple of that of something else in the same run. */
+const cost = (title, comparison, bound, more) => ({
+  ...throughput(title, 0, more),
+  comparison,
+  unit: "times the processor time",
+  higherIsBetter: false,
+  among: ["effectmq"],
+  must: { bound }
+})
+
 export const cases = {
   transient: throughput("10 publishers, queues and consumers; transient, no confirms, no acks", 15, {
     among: transientAmong,
@@ -52,6 +62,10 @@ export const cases = {
     byPeer: { rabbitmq: { count: 200_000 } },
     runsMax: 1
   },
+  remote: cost("as `persistent`, queues on another node against local ones; all nodes count", "remote", 3, durable),
+  "remote-transient": cost("the same as `transient`", "remote", 3),
+  before: cost("`persistent` against the build of `--before`", "before", 1, durable),
+  "before-transient": cost("the same as `transient`", "before", 1),
   latency: {
     ...throughput("p99 at 5,000 messages a second, persistent, confirmed", 0.2, durable),
     kind: "latency",

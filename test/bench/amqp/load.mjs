@@ -95,7 +95,7 @@ class Publisher {
 const percentile = (sorted, part) => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))]
 
 const declare = async (queue) => {
-  const connection = await Connection.open(port)
+  const connection = await Connection.open(options.declarePort ?? port)
   await connection.ask(frames.queueDeclare(queue, persistent, queueType === undefined ? {} : { "x-queue-type": queueType }))
   return connection
 }

@@ -52,7 +52,16 @@ const rowOf = (name, one, results) => {
   }
 }
 
-export const benchAmqp = async ({ chosen = allCases, asked = Object.keys(peers), runs, seconds, write, say, machine }) => {
+export const benchAmqp = async ({
+  before,
+  chosen = allCases.filter((name) => before !== undefined || cases[name]?.comparison !== "before"),
+  asked = Object.keys(peers),
+  runs,
+  seconds,
+  write,
+  say,
+  machine
+}) => {
   const unknown = chosen.filter((name) => !allCases.includes(name))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${allCases.join(", ")}`)
@@ -70,6 +79,7 @@ export const benchAmqp = async ({ chosen = allCases, asked = Object.keys(peers),
       for (const peer of among) {
         try {
           const { value, ...more } = await measure(peer, {
+            before,
             warmUpMs: 1500,
             durationMs: seconds * 1000,
             ...one,

@@ -4,6 +4,7 @@
 import { fileURLToPath } from "node:url"
 import { remove, temporaryFolder } from "../peers.mjs"
 import { cpuSeconds, residentBytes, sleep, start, stop } from "../processes.mjs"
+import { withNodes } from "../cluster/nodes.mjs"
 import { peers } from "./peers.mjs"
 
 const generatorCore = 1
@@ -13,9 +14,10 @@ const load = fileURLToPath(new URL("load.mjs", import.meta.url))
 export const generate = async (broker, options, program = load) => {
   let from
   let brokerCpu
+  const used = () => (broker.pids ?? [broker.pid]).reduce((sum, pid) => sum + cpuSeconds(pid), 0)
   const onLine = (line) => {
-    if (line === "measuring") from = { at: performance.now(), cpu: cpuSeconds(broker.pid) }
-    else if (line === "measured") brokerCpu = (cpuSeconds(broker.pid) - from.cpu) / ((performance.now() - from.at) / 1000)
+    if (line === "measuring") from = { at: performance.now(), cpu: used() }
+    else if (line === "measured") brokerCpu = (used() - from.cpu) / ((performance.now() - from.at) / 1000)
   }
   const child = start(generatorCore, process.execPath, [program, JSON.stringify({ ...options, port: broker.port })], { onLine })
   const timer = setTimeout(() => stop(child, "SIGKILL"), 280_000)
@@ -57,7 +59,45 @@ const recovery = async (options) => {
   }
 }
 
+const compared = (base, other) => ({
+  value: base.value / other.value,
+  byClock: base.arrived / other.arrived,
+  rate: other.value,
+  baseRate: base.value
+})
+
+const comparisons = {
+  /** Three nodes without replicas. The queues are on the first, and the clients on that or the second. */
+  remote: async (options) => {
+    const settings = {
+      "cluster.replicas": 1,
+      "amqp.queues.locator": "client-local",
+      "amqp.queues.durability": options.durability
+    }
+    const through = (index) =>
+      withNodes(3, settings, (nodes) =>
+        generate(
+          { port: nodes[index].amqp, pids: nodes.map(({ pid }) => pid) },
+          { ...options, unit: "msg/s", warmUpMs: 4000, declarePort: nodes[0].amqp }
+        )
+      )
+    return compared(await through(0), await through(1))
+  },
+  /** Both at once, so that they meet the same machine. */
+  before: async (options) => {
+    if (options.before === undefined) throw new Error("name another build with --before DIR")
+    const programs = [`${options.before}/services/cli/bin/effectmq.js`, undefined]
+    const brokers = await Promise.all(programs.map((program) => peers.effectmq.start({ ...options, program })))
+    try {
+      return compared(...(await Promise.all(brokers.map((one) => generate(one, { ...options, unit: "msg/s", warmUpMs: 4000 })))))
+    } finally {
+      await Promise.all(brokers.map((one) => one.stop("SIGKILL")))
+    }
+  }
+}
+
 export const measure = async (peer, options) => {
+  if (options.comparison !== undefined) return comparisons[options.comparison](options)
   if (options.kind === "recovery") return recovery(options)
   const broker = await peers[peer].start(options)
   try {

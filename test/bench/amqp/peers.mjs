@@ -73,10 +73,10 @@ const rabbitmq = {
 const effectmq = {
   name: "EffectMQ",
   version: mqttPeers.effectmq.version,
-  start: async ({ durability, dataDir }) => {
+  start: async ({ durability, dataDir, program }) => {
     const port = await freePort()
     const settings = { "amqp.tcp.port": port, "amqp.queues.durability": durability, "kafka.tcp.enabled": false }
-    const broker = await startEffectmq({ settings, dataDir })
+    const broker = await startEffectmq({ settings, dataDir, program })
     await untilReady({ ended: new Promise(() => {}) }, () => isOpen(port))
     return { ...broker, port }
   }

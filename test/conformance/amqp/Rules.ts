@@ -207,9 +207,8 @@ export const rules: Readonly<Record<string, Rule>> = {
   "a consumer is told when its queue is deleted": async ({ channel, name }) => {
     const queue = name()
     await channel.assertQueue(queue, { durable: false })
-    const told = new Promise((resolve) =>
-      channel.consume(queue, (message) => resolve(message)).then(() => channel.deleteQueue(queue))
-    )
+    const told = new Promise((resolve, reject) => channel.consume(queue, resolve).catch(reject))
+    await channel.deleteQueue(queue)
     expect(await told).toBe(null)
   },
   "a rejected message is a dead letter with its history": async ({ channel, confirms, name }) => {

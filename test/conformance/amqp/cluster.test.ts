@@ -29,12 +29,8 @@ describe("AMQP in a cluster", () => {
     return connection
   }
   const mqttAt = (nodeId: number) => connectAsync(`mqtt://127.0.0.1:${cluster.node(nodeId).port}`)
-  /** The node of the virtual host, and one that has nothing of it. */
-  const places = async () => {
-    const nodes = (await cluster.status(1))?.nodes ?? []
-    const home = nodes.find(({ holds }) => holds?.virtualHosts.includes("default"))?.nodeId as number
-    return { home, other: cluster.nodeIds.find((nodeId) => nodeId !== home) as number }
-  }
+  /** The node of the virtual host, and another. */
+  let places: { readonly home: number; readonly other: number }
 
   beforeAll(async () => {
     cluster = await ClusterProcesses.start({
@@ -42,6 +38,11 @@ describe("AMQP in a cluster", () => {
       settings: { "cluster.replicas": 1, "amqp.tcp.port": 0, "kafka.tcp.port": 0 }
     })
     for (const nodeId of cluster.nodeIds) await look(nodeId)
+    // Before it has queues, a virtual host is on one node.
+    await (await (await come(1)).createChannel()).assertExchange("first", "direct")
+    const nodes = (await cluster.status(1))?.nodes ?? []
+    const home = nodes.find(({ holds }) => holds?.virtualHosts.includes("default"))?.nodeId as number
+    places = { home, other: cluster.nodeIds.find((nodeId) => nodeId !== home) as number }
   })
   afterAll(async () => {
     for (const connection of open) await connection.close().catch(() => {})
@@ -91,7 +92,7 @@ describe("AMQP in a cluster", () => {
   })
 
   it("shares amq.topic with MQTT clients of every node; a queue that is full holds up nothing", async () => {
-    const { other } = await places()
+    const { other } = places
     const channel = await (await come(other)).createConfirmChannel()
     await channel.assertQueue("full", { exclusive: true, maxLength: 0, arguments: { "x-overflow": "reject-publish" } })
     await channel.bindQueue("full", "amq.topic", "full")
@@ -113,7 +114,7 @@ describe("AMQP in a cluster", () => {
     for (const client of clients) await client.endAsync()
   })
 
-  it("opens imported queues on the node of their virtual host, and on no other", async () => {
+  it("opens imported queues on one node each", async () => {
     const names = ["a", "b", "c", "d"]
     const queues = names.map((vhost) => ({ vhost, name: "imported", durable: true }))
     const counted = async () => {
@@ -152,16 +153,14 @@ describe("AMQP in a cluster", () => {
     }
   })
 
-  describe("through a node that owns nothing", () => {
+  describe("through another node than its home", () => {
     it("imports a file of more than 1 MiB", async () => {
       const file = { explanation: "x".repeat(2_000_000), queues: [{ vhost: "/", name: "large", durable: true }] }
-      const { body } = await cluster.call((await places()).other, "POST", "amqp/definitions", file)
+      const { body } = await cluster.call(places.other, "POST", "amqp/definitions", file)
       expect(body).toEqual({ imported: { queues: 1 }, skipped: [] })
     })
 
-    it.each(Object.entries(rules))("%s", async (_, rule) =>
-      obey(`amqp://guest:guest@127.0.0.1:${ports.get((await places()).other)}`, rule)
-    )
+    it.each(Object.entries(rules))("%s", async (_, rule) => obey(`amqp://guest:guest@127.0.0.1:${ports.get(places.other)}`, rule))
   })
 
   it("tells clients to try again while the node of a virtual host is lost, and has all when it is back", async () => {
@@ -170,7 +169,7 @@ describe("AMQP in a cluster", () => {
     keeper.sendToQueue("kept", Buffer.from("still here"), { persistent: true })
     await keeper.waitForConfirms()
     await keeper.bindQueue("kept", "amq.topic", "kept.#")
-    const { home, other } = await places()
+    const { home, other } = places
     await cluster.node(home).kill9()
     const refusal = () =>
       come(other).then(

@@ -10,6 +10,8 @@ import { exchangeRules } from "./ExchangeRules.js"
 import { queueRules } from "./QueueRules.js"
 import { obey, type Rule, rules, send, take, texts } from "./Rules.js"
 import { transacted } from "./Transacted.js"
+import { isFull } from "../../support/Full.js"
+import type { Socket } from "node:net"
 
 const placed = (locator: string, more: object = {}) => ({ arguments: { "x-queue-leader-locator": locator, ...more } })
 const here = (more?: object) => placed("client-local", more)
@@ -107,6 +109,41 @@ describe("a virtual host over several shard groups", () => {
     await until(async () => (await cluster.call(home, "GET", `amqp/queues/${queue}`)).status === 404, "it is gone")
   })
 
+  it("gives what is published to amq.topic on any node once to queues and to MQTT subscribers", async () => {
+    const channel = await channelAt(third)
+    await channel.assertQueue("topical", here())
+    await channel.bindQueue("topical", "amq.topic", "both.#")
+    const mqtt = await connectAsync(`mqtt://127.0.0.1:${cluster.node(home).port}`)
+    const heard: Array<string> = []
+    mqtt.on("message", (_, payload) => heard.push(String(payload)))
+    await mqtt.subscribeAsync("both/#", { qos: 1 })
+    for (const nodeId of cluster.nodeIds) {
+      const publisher = await channelAt(nodeId)
+      publisher.publish("amq.topic", "both.a", Buffer.from(String(nodeId)), { persistent: true })
+      await publisher.waitForConfirms()
+    }
+    await until(() => heard.length >= 3, "the subscriber has them")
+    await mqtt.endAsync()
+    expect([heard, (await channel.deleteQueue("topical")).messageCount]).toEqual([["1", "2", "3"], 3])
+  })
+
+  it("carries a message of the largest size, and holds back what a consumer that does not read has no room for", async () => {
+    const [keeper, other] = [await channelAt(third), await channelAt(second)]
+    await keeper.assertQueue("heavy", { ...here(), durable: false })
+    other.sendToQueue("heavy", Buffer.alloc(16 * 1024 * 1024, 7))
+    expect((await take(other, "heavy", 1, { noAck: true }))[0]?.content.equals(Buffer.alloc(16 * 1024 * 1024, 7))).toBe(true)
+    const slow = await connection(second)
+    await (await slow.createChannel()).consume("heavy", () => {}, { noAck: true })
+    const { stream } = slow.connection as unknown as { stream: Socket }
+    stream.removeAllListeners("readable").pause()
+    for (let count = 0; count < 64; count++) keeper.sendToQueue("heavy", Buffer.alloc(512 * 1024))
+    await keeper.waitForConfirms()
+    expect((await other.checkQueue("heavy")).messageCount).toBeGreaterThan(16)
+    stream.destroy()
+    open.splice(open.indexOf(slow), 1)
+    await keeper.deleteQueue("heavy")
+  })
+
   it("takes direct replies from any node", async () => {
     const responder = await channelAt(third)
     await responder.assertQueue("asked", { exclusive: true })
@@ -145,7 +182,7 @@ describe("a virtual host over several shard groups", () => {
     expect(texts(await take(channel, "narrow", 4, { noAck: true })).sort()).toEqual(["1", "2", "3", "4"])
   })
 
-  it("gives a queue the replicas that it asks for", async () => {
+  it.runIf(isFull)("gives a queue the replicas that it asks for", async () => {
     const channel = await channelAt(second)
     await channel.assertQueue("pair", here({ "x-queue-type": "quorum", "x-quorum-initial-group-size": 2 }))
     await channel.assertQueue("pair-log", here({ "x-queue-type": "stream", "x-initial-cluster-size": 2 }))
@@ -157,7 +194,7 @@ describe("a virtual host over several shard groups", () => {
     for (const name of ["pair", "pair-log"]) await channel.deleteQueue(name)
   })
 
-  it("keeps clients of other nodes connected when a queue's node dies, and loses nothing", async () => {
+  it.runIf(isFull)("keeps clients of other nodes connected when a queue's node dies, and loses nothing", async () => {
     const doomed = await channelAt(third)
     await doomed.assertQueue("work", here({ "x-queue-type": "quorum" }))
     await doomed.assertQueue("log", here({ "x-queue-type": "stream" }))
@@ -193,7 +230,7 @@ describe("a virtual host over several shard groups", () => {
     await look(third)
   })
 
-  it("has all its queues after its home is drained", async () => {
+  it.runIf(isFull)("has all its queues after its home is drained", async () => {
     expect((await cluster.node(second).command("cluster", "drain", String(home))).code).toBe(0)
     await until(async () => (await groups()).every(({ owner }) => owner !== home), "the node has no group")
     for (const nodeId of [home, third]) {

@@ -17,6 +17,8 @@ import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import { noFlow, ratesOf } from "../internal/queueRates.js"
 import { attempt, hostOf } from "./AmqpHost.js"
 import { queueNamed, queueSummary } from "./AmqpResource.js"
+import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import { Metadata } from "@effectmq/metadata/Metadata"
 
 const settings = Effect.map(ServerSettings, ({ atStart }) => atStart.settings)
 
@@ -35,14 +37,15 @@ const appliedIn = ({ policies }: VirtualHost) => {
 }
 
 const queueDetailsIn = (host: VirtualHost) =>
-  Effect.map(settings, ({ "node.name": node }) => {
+  Effect.zipWith(settings, Metadata, ({ "node.name": node }, metadata) => {
+    const image = metadata.image()
     const applied = appliedIn(host)
     const nowMs = performance.now()
     return (hosted: HostedQueue): AmqpQueueDetails => {
       const { definition, queue } = hosted
       const totals = queue.totals?.() ?? noFlow
       return Object.assign(queueSummary(hosted), applied(definition), {
-        node,
+        node: (definition.placement && ownerNodeOf(image, definition.placement.group)?.name) ?? node,
         available: queue.fault === undefined,
         readyBytes: queue.counts().readyBytes,
         totals,

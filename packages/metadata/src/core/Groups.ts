@@ -45,7 +45,7 @@ const indexOf = ({ groupsById, nodesById }: GroupTables): ReadonlyMap<number, Sh
 /** By rising number, without retired ones. */
 export const groupsOf = (image: GroupTables): ReadonlyArray<ShardGroup> => [...indexOf(image).values()]
 
-/** Those that take sessions, queues, coordinators, and topics that do not choose their replicas. */
+/** Those that take sessions, coordinators, and the topics and queues that do not choose their replicas. */
 export const generalGroupsOf = (image: GroupTables): ReadonlyArray<ShardGroup> =>
   groupsOf(image).filter(({ isDedicated }) => !isDedicated)
 

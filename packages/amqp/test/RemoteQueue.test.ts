@@ -1,0 +1,195 @@
+/**
+ * A queue behind a link that the test carries frame by frame, and breaks.
+ */
+import type { NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import { QueueLink } from "@effectmq/queues/QueueLink"
+import { packedMessage } from "@effectmq/queues/QueueMessage"
+import { QueueServer } from "@effectmq/queues/QueueServer"
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { expect, it } from "vitest"
+import { MemoryBudget } from "../src/queue/MemoryBudget.js"
+import { MessageQueue } from "../src/queue/MessageQueue.js"
+import type { QueueDeclaration } from "../src/queue/Queue.js"
+import { plainSettings, type QueueSettings } from "../src/queue/QueueSettings.js"
+import { noStorage } from "../src/queue/QueueStorage.js"
+import { WritePressure } from "../src/queue/WritePressure.js"
+import { idOf, messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+
+class LinkedWorld extends QueueWorld {
+  isReachable = true
+  readonly removed: Array<string> = []
+  readonly pressure = new WritePressure(10_000)
+  private frames: Array<() => void> = []
+  private ends: Array<NodeLinkHandler> = []
+  readonly server = new QueueServer({
+    time: this.time,
+    open: (_, declaration, host, done) => done(new MessageQueue(declaration, host, this.turns, new MemoryBudget(), noStorage)),
+    prepare: (_, __, done) => done(true),
+    remove: (queue, done) => {
+      this.removed.push(`${queue.name} with ${queue.remove().ready}`)
+      done()
+    }
+  })
+  readonly link = new QueueLink({
+    turns: this.turns,
+    pressure: this.pressure,
+    hello: { name: 2, epoch: 1 },
+    connect: (accept, failed) => {
+      if (!this.isReachable) return failed()
+      const ends: Array<NodeLinkHandler> = []
+      const to = (index: number) => ({
+        peerNodeId: index,
+        peerAddress: "",
+        saturated: false,
+        send: (frame: Uint8Array) => void (this.ends === ends && this.frames.push(() => ends[index]?.onFrame(frame))),
+        close: () => {}
+      })
+      this.ends = ends
+      ends.push(this.server.accept(to(1)), accept(to(0)))
+    }
+  })
+
+  remote(settings: Partial<QueueSettings> = {}, more: Partial<QueueDeclaration> = {}, id = "one"): RemoteQueue {
+    const declaration = { name: "q", kind: "classic", durable: true, autoDelete: false, ...more } as const
+    const manager = { tenant: "t", host: this, queueNamed: () => undefined }
+    return new RemoteQueue({ ...declaration, settings: { ...plainSettings, ...settings } }, id, this.link, {}, manager)
+  }
+
+  /** Frames under way are lost. */
+  cut(): void {
+    const { ends } = this
+    this.frames = []
+    this.ends = []
+    for (const end of ends) end.onClose("cut")
+  }
+
+  async step(ms = 0): Promise<void> {
+    await Promise.resolve()
+    this.frames.shift()?.()
+    this.time.advance(ms)
+  }
+
+  async settle(ms = 0): Promise<void> {
+    this.time.advance(ms)
+    for (let quiet = 0; quiet < 4; quiet = this.frames.length > 0 ? 0 : quiet + 1) await this.step()
+  }
+}
+
+it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  "loses nothing, and keeps order and commits, whenever the link breaks: seed %i",
+  async (seed) => {
+    const random = new SeededRandom(seed)
+    const world = new LinkedWorld()
+    const queue = world.remote()
+    const consumer = new TestConsumer()
+    const committed = new Set<number>()
+    const firsts: Array<number> = []
+    const deliver = consumer.deliver.bind(consumer)
+    consumer.deliver = (message, redelivered, delivery) => {
+      expect(committed).not.toContain(idOf(message))
+      if (!redelivered) firsts.push(idOf(message))
+      deliver(message, redelivered, delivery)
+    }
+    let subscription = queue.consume(consumer, plainConsume)
+    let count = 0
+    for (let step = 0; step < 1500; step++) {
+      const [held] = consumer.deliveryById.keys()
+      if (random.chance(0.2)) queue.publish(messageOf(count), world, count++)
+      if (held !== undefined && random.chance(0.3)) {
+        const delivery = consumer.take(held)
+        queue.ack(delivery)
+        queue.whenSettled((is) => is && delivery.isLost !== true && committed.add(held))
+      }
+      if (random.chance(0.1)) {
+        consumer.room = random.int(0, 10)
+        subscription.resume()
+      }
+      if (random.chance(0.02)) {
+        subscription.cancel()
+        subscription = queue.consume(consumer, plainConsume)
+      }
+      if (random.chance(0.01)) world.cut()
+      await world.step(random.int(0, 30))
+    }
+    consumer.room = Number.POSITIVE_INFINITY
+    subscription.resume()
+    await world.settle(1000)
+    expect([...world.accepted, ...world.refused].sort((a, b) => a - b)).toEqual([...Array(count).keys()])
+    expect(world.accepted.filter((id) => !consumer.ids.includes(id))).toEqual([])
+    expect(firsts).toEqual([...new Set(firsts)].sort((a, b) => a - b))
+    expect(Math.min(committed.size, world.refused.length)).toBeGreaterThan(0)
+    expect(world.pressure.isHigh).toBe(false)
+  }
+)
+
+it("sends a consumer no more than its credit, and drains", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote()
+  const consumer = Object.assign(new TestConsumer(), { room: 2, creditLeft: (): number => consumer.room })
+  const subscription = queue.consume(consumer, plainConsume)
+  for (let id = 0; id < 5; id++) queue.publish(messageOf(id), undefined, 0)
+  await world.settle()
+  expect(world.server.queue("one")?.counts()).toMatchObject({ ready: 3, unacknowledged: 2 })
+  const drained: Array<number> = []
+  consumer.room = 10
+  subscription.whenDrained?.(() => drained.push(...consumer.ids))
+  await world.settle()
+  expect(drained).toEqual([0, 1, 2, 3, 4])
+})
+
+it("carries a message of another format as it is", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote()
+  const consumer = new TestConsumer()
+  const facts = { format: 1, persistent: true, priority: 7, expirationMs: 9000 }
+  queue.consume(consumer, plainConsume)
+  queue.publish(packedMessage("é", "k", Buffer.of(1, 2), [Buffer.alloc(8, 3)], { ...facts, publishedAtMs: 0 }), undefined, 0)
+  await world.settle()
+  expect(consumer.messages).toMatchObject([{ ...facts, exchange: "é", properties: Buffer.of(1, 2), body: Buffer.alloc(8, 3) }])
+})
+
+it("refuses after a while out of reach, and keeps what nobody could be told of", async () => {
+  const world = new LinkedWorld()
+  world.isReachable = false
+  const queue = world.remote()
+  queue.publish(messageOf(1), world, 1)
+  queue.publish(messageOf(2, { bodySize: 20_000 }), undefined, 0)
+  await world.settle(9000)
+  expect([world.refused, queue.fault, world.pressure.isHigh]).toEqual([[], undefined, true])
+  await world.settle(2000)
+  expect([world.refused, queue.fault]).toEqual([[1], "its shard group does not answer"])
+  world.isReachable = true
+  await world.settle(1000)
+  expect([world.server.queue("one")?.counts().ready, queue.fault, world.pressure.isHigh]).toEqual([1, undefined, false])
+})
+
+it("keeps a dead letter and an auto-delete queue over a broken link", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote({ deadLetterExchange: "dead" }, { autoDelete: true })
+  const consumer = new TestConsumer()
+  const subscription = queue.consume(consumer, plainConsume)
+  queue.publish(messageOf(1), undefined, 0)
+  await world.settle()
+  const route = world.onLetter
+  world.onLetter = () => {}
+  queue.reject(consumer.take(1))
+  await world.settle()
+  world.cut()
+  world.onLetter = route
+  for (let count = 0; count < 3; count++) await world.settle(1000)
+  expect([world.letters.map(({ message }) => idOf(message)), world.endedQueues]).toEqual([[1, 1], []])
+  subscription.cancel()
+  await world.settle(20_000)
+  expect(world.endedQueues).toEqual(["q"])
+})
+
+it("removes a queue by its id, or when a newer one takes its name", async () => {
+  const world = new LinkedWorld()
+  world.remote().publish(messageOf(1), undefined, 0)
+  await world.settle()
+  world.remote({}, {}, "two")
+  await world.settle()
+  world.server.remove("one")
+  expect([world.removed, world.server.kept().length]).toEqual([["q with 1"], 1])
+})

@@ -1,0 +1,30 @@
+/** Where the metadata say that a queue is. */
+import { formOf } from "@effectmq/schemas/metadata/Forms"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { Controller } from "../src/Controller.js"
+import { Metadata } from "../src/Metadata.js"
+import * as MetadataStore from "../src/MetadataStore.js"
+import { command, tenant } from "./commands.js"
+
+const queue = { kind: "queue", name: "jobs", autoDelete: false, arguments: "" } as const
+const placed = (group: number) => ({ ...queue, placement: { group, id: `in ${group}` } })
+
+it("a queue stays where it was first put, until it is deleted", () =>
+  Effect.gen(function* () {
+    const [metadata, controller] = [yield* Metadata, yield* Controller]
+    const after = (definition: typeof queue, deleted: ReadonlyArray<string> = []) =>
+      Effect.map(controller.submit(command("ChangeAmqp", { tenant, put: [definition], deleted })), () =>
+        metadata.image().amqpByKey.get(`${tenant}/queue/jobs`)
+      )
+    expect(yield* after(placed(2))).toEqual(placed(2))
+    expect(yield* after(placed(3))).toEqual(placed(2))
+    expect(yield* after(queue)).toEqual(placed(2))
+    expect(yield* after(queue, ["queue/jobs"])).toEqual(queue)
+    expect(yield* after(placed(3))).toEqual(queue)
+  }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))
+
+it("only a placed queue is written in a form that 0.5 does not know", () => {
+  const events = [queue, placed(2)].map((definition) => ({ _tag: "AmqpPut", tenant, definition }))
+  expect(events.map(formOf)).toEqual([1, 3])
+})
