@@ -67,12 +67,13 @@ class LinkedWorld extends QueueWorld {
   async step(ms = 0): Promise<void> {
     await Promise.resolve()
     this.frames.shift()?.()
+    this.time.endTick()
     this.time.advance(ms)
   }
 
   async settle(ms = 0): Promise<void> {
     this.time.advance(ms)
-    for (let quiet = 0; quiet < 4; quiet = this.frames.length > 0 ? 0 : quiet + 1) await this.step()
+    for (let quiet = 0; quiet < 6; quiet = this.frames.length > 0 ? 0 : quiet + 1) await this.step()
   }
 }
 
