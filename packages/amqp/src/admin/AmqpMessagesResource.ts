@@ -14,13 +14,10 @@ import { AmqpServer } from "../AmqpServer.js"
 import { readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { tableToJson } from "../codec/JsonTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { NameRights } from "../connection/ConnectionContext.js"
 import { expirationOf } from "../connection/Publishing.js"
-import type { Exchange } from "../exchanges/Exchange.js"
-import { RoutedMessage } from "../exchanges/RoutedMessage.js"
 import { as091 } from "../internal/Formats.js"
-import { checkLimit, limits } from "../internal/limits.js"
-import { divert, passMessage, reachOf, routeTraced } from "../internal/passMessage.js"
+import { denialOf, passOwn } from "../internal/ownPublish.js"
+import { divert, routeTraced } from "../internal/passMessage.js"
 import { nameRights } from "../NameRights.js"
 import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
 import { checkedTable } from "./AmqpDeclarations.js"
@@ -59,9 +56,6 @@ const access = Effect.gen(function* () {
   return { ...common, rights: nameRights(permissions, (topic) => host.rewritten(topic)) }
 })
 
-const mayUseKey = (rights: NameRights | undefined, { declaration, name }: Exchange, key: string): boolean =>
-  rights === undefined || declaration.type !== "topic" || (rights.writeTopic(name, key) && rights.writeKey?.(name, key) !== false)
-
 const messageOf = ({ exchange, payload, properties, routingKey }: typeof AmqpPublishBody.Type, nowMs: number) =>
   Effect.gen(function* () {
     const headers = yield* checkedTable(properties.headers ?? {}, routingKey)
@@ -86,35 +80,14 @@ const publish = Effect.gen(function* () {
   if (blocked !== undefined) return yield* unavailable(`publishers are blocked: ${blocked}`)
   const original = yield* messageOf(given, context.nowMs())
   const exchange = yield* attempt(() => host.exchangeNamed(given.exchange))
-  const where = `exchange '${exchange.name}' in vhost '${host.name}'`
-  if (rights?.write(exchange.name) === false) return yield* refused(`write access to ${where} refused for user '${user}'`)
-  if (exchange.declaration.internal) return yield* refused(`cannot publish to internal ${where}`)
-  const routed = new RoutedMessage(original, original.routingKey)
-  const copyKeys = routed.copyKeys()
-  const bodyBytesMax = context.options.messageSizeMax
-  yield* attempt(() => {
-    checkLimit(copyKeys.length, limits.copyKeysMax, "keys in CC and BCC")
-    checkLimit(original.bodySize, bodyBytesMax, "bytes in a message")
-  })
-  const denied = [original.routingKey, ...copyKeys].find((key) => !mayUseKey(rights, exchange, key))
-  if (denied !== undefined) return yield* refused(`write access to topic '${denied}' in ${where} refused for user '${user}'`)
+  const own = { host, context, rights, exchange, message: original, tenant: tenantId, clientId, user }
+  const denial = yield* attempt(() => denialOf(own))
+  if (denial !== undefined) return yield* refused(denial)
   const { userId = user } = given.properties
   if (user !== undefined && userId !== user) {
     return yield* preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`)
   }
-  const from = {
-    tenant: tenantId,
-    cause: exchange.isDelayed && routed.delayMs() > 0 ? "delayed" : "publish",
-    clientId,
-    user
-  } as const
-  const guard = {
-    rewritten: (topic: string) => host.rewritten(topic),
-    reach: (message: AmqpMessage, key: string) => reachOf(host, message, key),
-    mayUseKey: (key: string) => mayUseKey(rights, exchange, key),
-    bodyBytesMax
-  }
-  const passed = context.pipeline?.isActive === true ? passMessage(context.pipeline, original, from, guard) : undefined
+  const passed = passOwn(own)
   const store = passed?.refusal?.divert
   if (passed?.refusal !== undefined && store === undefined) {
     return yield* (passed.refusal.code === "denied" ? refused : preconditionFailed)(passed.refusal.reason)

@@ -23,9 +23,10 @@ import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import { nameRights } from "../NameRights.js"
 import type { Delivery } from "../queue/Queue.js"
+import { as091 } from "./Formats.js"
+import { denialOf, passOwn } from "./ownPublish.js"
 import { fromPlain, toPlain } from "./PlainProperties.js"
 import { fromHeaders, toHeaders } from "./PropertyHeaders.js"
-import { passMessage, reachOf } from "./passMessage.js"
 
 type Context = NonNullable<AmqpServerService["operatorAccess"]>["context"]
 
@@ -49,34 +50,15 @@ const messageOf = ({ exchange, routingKey }: ExchangeDestination, content: Conte
 const publish = (host: VirtualHost, context: Context, sender: Sender, given: AmqpMessage, done: PublishDone): void => {
   const { clientId, permissions, tenant, user } = sender
   const exchange = host.exchangeNamed(given.exchange)
-  const { internal, type } = exchange.declaration
-  const rewritten = (topic: string) => host.rewritten(topic)
-  const rights = permissions && nameRights(permissions, rewritten)
-  const mayUseKey = (key: string) =>
-    rights === undefined ||
-    type !== "topic" ||
-    (rights.writeTopic(given.exchange, key) && rights.writeKey?.(given.exchange, key) !== false)
-  if (internal || rights?.write(given.exchange) === false || !mayUseKey(given.routingKey)) {
-    return done({ code: "denied", reason: `no right to publish to exchange '${given.exchange}' with key '${given.routingKey}'` })
-  }
-  const bodyBytesMax = context.options.messageSizeMax
-  if (given.bodySize > bodyBytesMax) return done({ code: "invalid", reason: "the message is too large" })
+  const rights = permissions && nameRights(permissions, (topic) => host.rewritten(topic))
+  const own = { host, context, rights, exchange, message: given, tenant, clientId, user }
+  const reason = denialOf(own)
+  if (reason !== undefined) return done({ code: "denied", reason })
   const blocked = context.blockedBy?.()
   if (blocked !== undefined) return done(unavailable(`the node is ${blocked}`))
-  let message = given
-  if (context.pipeline?.isActive === true && sender.skipsInterceptors !== true) {
-    const from = { tenant, cause: "publish", clientId, user } as const
-    const reach = (routed: typeof given, key: string) => reachOf(host, routed, key)
-    const { refusal, trace, ...passed } = passMessage(context.pipeline, given, from, {
-      rewritten,
-      reach,
-      mayUseKey,
-      bodyBytesMax
-    })
-    if (refusal !== undefined) return settleRefusal(refusal, done)
-    trace?.end(undefined)
-    message = passed.message
-  }
+  const { message = given, refusal, trace } = (sender.skipsInterceptors === true ? undefined : passOwn(own)) ?? {}
+  if (refusal !== undefined) return settleRefusal(refusal, done)
+  trace?.end(undefined)
   if (exchange.name === "") host.queueNamed(message.routingKey, nobody)
   const settled = (_: number, accepted: boolean) => done(accepted ? undefined : unavailable("a queue refused the message"))
   if (host.router.publish(exchange, message, true, { settled }, 0, rights) === 0) done(undefined)
@@ -87,7 +69,8 @@ const consume = (host: VirtualHost, name: string, consumer: QueueConsumer): (() 
   const { queue } = host.queueNamed(name, nobody)
   if (queue.kind === "stream") throw new Error(`queue '${name}' is a stream: read its topic`)
   const held = new Set<Delivery>()
-  const deliver = (message: AmqpMessage, _: boolean, given: Delivery | undefined) => {
+  const deliver = (queued: AmqpMessage, _: boolean, given: Delivery | undefined) => {
+    const message = as091(queued)
     const delivery = given as Delivery
     const { bodyEnd, bodyStart, bytes, exchange, persistent, routingKey } = message
     const properties = readProperties(message.properties)

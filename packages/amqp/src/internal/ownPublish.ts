@@ -1,0 +1,50 @@
+/**
+ * The checks of a publish that comes by no connection: from the admin API, a rule or a shovel.
+ */
+import type { MessageSource } from "@effectmq/messaging/Interceptor"
+import type { AmqpMessage } from "../AmqpMessage.js"
+import type { ConnectionContext, NameRights } from "../connection/ConnectionContext.js"
+import type { Exchange } from "../exchanges/Exchange.js"
+import { RoutedMessage } from "../exchanges/RoutedMessage.js"
+import type { VirtualHost } from "../exchanges/VirtualHost.js"
+import { checkLimit, limits } from "./limits.js"
+import { type PassedMessage, passMessage, reachOf } from "./passMessage.js"
+
+export interface OwnPublish extends Pick<MessageSource, "tenant" | "clientId" | "user"> {
+  readonly host: VirtualHost
+  readonly context: Pick<ConnectionContext, "options" | "pipeline">
+  /** undefined: all. */
+  readonly rights: NameRights | undefined
+  readonly exchange: Exchange
+  readonly message: AmqpMessage
+}
+
+const mayUseKey = ({ exchange: { declaration, name }, rights }: OwnPublish, key: string): boolean =>
+  rights === undefined || declaration.type !== "topic" || (rights.writeTopic(name, key) && rights.writeKey?.(name, key) !== false)
+
+/** Why it is denied, by its own key or one in CC and BCC. @throws AmqpError past a limit */
+export const denialOf = (publish: OwnPublish): string | undefined => {
+  const { context, exchange, host, message, rights, user } = publish
+  const where = `exchange '${exchange.name}' in vhost '${host.name}'`
+  if (rights?.write(exchange.name) === false) return `write access to ${where} refused for user '${user}'`
+  if (exchange.declaration.internal) return `cannot publish to internal ${where}`
+  const copyKeys = new RoutedMessage(message, message.routingKey).copyKeys()
+  checkLimit(copyKeys.length, limits.copyKeysMax, "keys in CC and BCC")
+  checkLimit(message.bodySize, context.options.messageSizeMax, "bytes in a message")
+  const denied = [message.routingKey, ...copyKeys].find((key) => !mayUseKey(publish, key))
+  return denied === undefined ? undefined : `write access to topic '${denied}' in ${where} refused for user '${user}'`
+}
+
+/** undefined while the pipeline is not active. */
+export const passOwn = (publish: OwnPublish): PassedMessage | undefined => {
+  const { clientId, context, exchange, host, message, tenant, user } = publish
+  if (context.pipeline?.isActive !== true) return undefined
+  const cause = exchange.isDelayed && new RoutedMessage(message, message.routingKey).delayMs() > 0 ? "delayed" : "publish"
+  const guard = {
+    rewritten: (topic: string) => host.rewritten(topic),
+    reach: (routed: AmqpMessage, key: string) => reachOf(host, routed, key),
+    mayUseKey: (key: string) => mayUseKey(publish, key),
+    bodyBytesMax: context.options.messageSizeMax
+  }
+  return passMessage(context.pipeline, message, { tenant, cause, clientId, user }, guard)
+}
