@@ -16,6 +16,7 @@
  * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
  * `npm run bench -- kafka` with the same options, the peers being effectmq and kafka: Kafka's perf tools, see kafka/main.mjs.
  * `npm run bench -- kafka-limit` with the same options: Kafka beside a bare server that takes the same requests, see kafka-limit/main.mjs.
+ * `npm run bench -- rules`: a filter rule beside a bare loop, and rules on other topics, see rules/main.mjs.
  * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
  * `npm run bench -- logins`: a fleet with device secrets or tokens beside an anonymous one, see logins.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
@@ -58,6 +59,7 @@ const others = {
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
   logins: async () => (await import("./logins.mjs")).benchLogins,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
+  rules: async () => (await import("./rules/main.mjs")).benchRules,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
 }
 if (Object.hasOwn(others, positionals.join())) {

@@ -24,7 +24,8 @@ const adminToken = "of the tests"
 const paths = [
   ...["", "changes", "nodes", "topics", "topics/orders", "access", "tenants", "settings"],
   ...["clients", "clients/=1+1", "messages", "try", "kafka-clients", "groups", "groups/reports"],
-  ...["amqp-clients", "queues", "queues/print", "exchanges", "exchanges/amq.topic", "policies", "find/r"]
+  ...["amqp-clients", "queues", "queues/print", "exchanges", "exchanges/amq.topic", "policies", "find/r"],
+  ...["rules", "rules/hot", "connectors", "connectors/hook"]
 ]
 
 /** What somebody with a telephone, or who hears the page, would stumble over. Runs in the page. */
@@ -158,6 +159,33 @@ describe.runIf(canRun)("the dashboard", () => {
     await closed
     await client.endAsync()
     await admin.disconnect()
+  })
+
+  it("tries and adds a rule, and shows why a connector waits", async () => {
+    await open("rules")
+    await page.getByText("Try a sample").click()
+    await page.getByLabel("Payload", { exact: true }).fill('{"temp": 20}')
+    await page.getByRole("button", { name: "Try", exact: true }).click()
+    await page.getByText("No output: WHERE temp > 30 does not hold: temp is 20").waitFor()
+    await page.getByText("Add a rule").click()
+    const fields = { Name: "hot", SQL: 'SELECT payload.temp FROM "sensors/#"', Destination: "alarms" }
+    for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text)
+    await page.getByRole("button", { name: "Add", exact: true }).click()
+    await page.getByRole("link", { name: "hot" }).waitFor()
+
+    await open("connectors")
+    await page.getByText("Add a connector").click()
+    const hook = { Name: "hook", URL: `http://127.0.0.1:${await freePort()}/secret`, "or MQTT filter": "sensors/#" }
+    for (const [label, text] of Object.entries(hook)) await page.getByLabel(label, { exact: true }).fill(text)
+    await page.getByRole("button", { name: "Add", exact: true }).click()
+    await page.getByRole("link", { name: "hook" }).click()
+    const client = await mqtt.connectAsync({ port: broker.port, host: "127.0.0.1" })
+    await client.publishAsync("sensors/1", "<b>no JSON</b>", { qos: 1 })
+    await client.endAsync()
+    await page.getByText(/Retrying: .*ECONNREFUSED/).waitFor()
+    expect(await page.content()).not.toContain("/secret")
+    await open("rules/hot")
+    await page.getByText("the payload is not JSON").waitFor()
   })
 
   it("fits a telephone, and names everything for those who hear it", async () => {

@@ -1,7 +1,7 @@
 /**
  * Rules and connectors in the real process, between stock clients of all protocols.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
@@ -156,6 +156,30 @@ describe("a webhook", () => {
   })
 })
 
+it("a Parquet sink writes a file for each hour, and does not repeat them when it is created again", async () => {
+  const folder = join(broker.dataDir, "history")
+  await admin.put("topics/history")
+  const producer = await producerAt(broker.kafkaPort)
+  const files = () =>
+    readdirSync(folder, { recursive: true, encoding: "utf8" })
+      .filter((name) => name.endsWith(".parquet"))
+      .sort()
+  for (const hours of [[0, 1, 0], [1]]) {
+    await producer.send({
+      topic: "history",
+      messages: hours.map((hour) => ({ value: "x", timestamp: String(1 + hour * 3_600_000) }))
+    })
+    await admin.put("connectors/history", { type: "parquet", topic: "history", folder, flushSeconds: 1 })
+    expect(await admin.status("connectors/history", ({ lag, sent }) => lag === 0 && sent > 0)).toMatchObject({
+      sent: hours.length
+    })
+    await admin.call("DELETE", "connectors/history")
+  }
+  expect(files().map((name) => name.replace(/history-\d+-0-0{15}/, ""))).toEqual(
+    ["00/0", "01/0", "01/3"].map((end) => `date=1970-01-01/hour=${end}.parquet`)
+  )
+})
+
 it("imports RabbitMQ's shovels, and pauses those that reach another broker", async () => {
   const shovel = (name: string, more: object) => ({
     component: "shovel",
@@ -227,6 +251,19 @@ describe.runIf(needs("the bridge to Mosquitto", "mosquitto"))("a bridge to Mosqu
 })
 
 // Last: from here on the broker has users.
+it("a shovel with a user needs the right to the keys in CC", async () => {
+  const { channel } = await amqpAt(broker.amqpPort)
+  await channel.assertQueue("copies")
+  const rule = { effect: "deny", who: { user: "sam" }, action: "publish", filter: "#", names: "^amq.topic$", keys: "^closed$" }
+  channel.sendToQueue("copies", Buffer.from("x"), { CC: "closed" })
+  await channel.waitForConfirms()
+  await admin.put("users/sam", { password: "a long password" })
+  await admin.call("POST", "acl/rules", rule)
+  await admin.put("connectors/copies", { type: "shovel", from: { queue: "copies" }, to: { exchange: "amq.topic" }, user: "sam" })
+  const { errors } = await admin.status("connectors/copies", ({ deadLetters }) => deadLetters === 1)
+  expect(errors[0].message).toContain("write access to topic 'closed'")
+})
+
 it("a rule stays within its tenant and its user's rights", async () => {
   await admin.put("tenants/other")
   await admin.put("users/eve?tenant=other", { password: "a long password" })

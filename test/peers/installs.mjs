@@ -14,8 +14,11 @@ const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "eff
 
 export const suites = readdirSync(here).filter((name) => existsSync(join(here, name, "peers.json")))
 
+const pinsOf = (suite) => JSON.parse(readFileSync(join(here, suite, "peers.json"), "utf8"))
+
 const peersOf = (suite) =>
-  Object.entries(JSON.parse(readFileSync(join(here, suite, "peers.json"), "utf8"))).map(([name, pins]) => {
+  Object.entries(pinsOf(suite)).map(([name, given]) => {
+    const pins = typeof given === "string" ? pinsOf(given)[name] : given
     const folder = join(cache, `${name}-${createHash("sha256").update(JSON.stringify(pins)).digest("hex").slice(0, 12)}`)
     return { name, pins, suite, folder, stamp: join(folder, ".installed") }
   })

@@ -23,6 +23,7 @@ export const longest = [
   "test/chaos/replaceNode.test.ts",
   "test/chaos/replicatedTopics.test.ts",
   "test/chaos/roles.test.ts",
+  "test/chaos/rules.test.ts",
   "test/chaos/shareGroups.test.ts",
   "test/clients/hdfs.test.ts",
   "test/clients/logins/cluster.test.ts",

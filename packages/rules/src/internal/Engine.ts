@@ -60,7 +60,10 @@ const open = (job: Job, options: ConnectorOptions, placement: Placement): Return
         ({ shovel }) => shovel(job, options)
       )
     case "parquet":
-      return attempt(() => Promise.reject("this build cannot write Parquet"))
+      return Effect.flatMap(
+        attempt(() => import("./connectors/parquet.js")),
+        ({ parquet }) => parquet(job, options)
+      )
   }
 }
 

@@ -6,6 +6,7 @@ import type { MessageTaker, PendingTake, StreamBinding } from "@effectmq/messagi
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import type { Message } from "@effectmq/messaging/Message"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type { Frame } from "../core/Frame.js"
 import { eventInput, MessageInput, marksHeader } from "../core/Inputs.js"
@@ -56,6 +57,8 @@ export class FilterTaker implements MessageTaker {
     const evaluated = rule.evaluate(frame)
     if (evaluated === undefined) pending?.done(undefined)
     else this.act(frame, evaluated, input, pending)
+    // The publisher's turn pays for it.
+    indirectWork.units += (evaluated === undefined ? 2 : 32) + frame.steps + ((message.payloadEnd - message.payloadStart) >> 5)
   }
 
   private isRefused(): boolean {

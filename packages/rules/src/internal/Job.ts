@@ -60,10 +60,14 @@ export class Job {
 
   /** Why its user may not read this now. */
   refusalToRead(what: string, may: (permissions: Permissions) => boolean): string | undefined {
-    const { permissions, tenant, user } = this.sender
+    const { permissions, user } = this.sender
     if (permissions === undefined) return undefined
-    if (this.host.authenticator.holds?.({ tenant, user, superuser: false }) === false) return `there is no user ${user}`
-    return may(permissions) ? undefined : `user ${user} may not read ${what}`
+    return this.missingUser(this.sender) ?? (may(permissions) ? undefined : `user ${user} may not read ${what}`)
+  }
+
+  private missingUser({ tenant, user }: Sender): string | undefined {
+    const isMissing = user !== undefined && this.host.authenticator.holds?.({ tenant, user, superuser: false }) === false
+    return isMissing ? `there is no user ${user}` : undefined
   }
 
   refusalOfTopic(topic: Topic): string | undefined {
@@ -85,6 +89,8 @@ export class Job {
   }
 
   publish(destination: Destination, content: Content, sender = this.sender): Promise<PublishFailure | undefined> {
+    const reason = this.missingUser(sender)
+    if (reason !== undefined) return Promise.resolve({ code: "unavailable", reason })
     return new Promise((resolve) => this.host.publisher.publish(sender, destination, content, resolve))
   }
 

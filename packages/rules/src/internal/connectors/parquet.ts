@@ -1,0 +1,162 @@
+/**
+ * Writes a topic as Parquet files to a folder or S3, each record exactly once.
+ *
+ *     _ranges/<topic>-<id>-<partition>/<from>                        the end of the batch that begins at that offset
+ *     date=2026-01-31/hour=09/<topic>-<id>-<partition>-<from>.parquet   that batch's records of that hour
+ *
+ * A range is created before its files, and only once. So whoever writes from an offset, after a crash or beside a deposed owner, writes
+ * the same records under the same names, and passes over the files that exist.
+ */
+import * as FileEncoder from "@effectmq/export/FileEncoder"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
+import { FolderFiles } from "@effectmq/storage/FolderFiles"
+import { ObjectStore } from "@effectmq/storage/ObjectStore"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { attempt, type Batch, type Connector, type LogRecord, Outage, outageOf, type Partition } from "../Connector.js"
+import type { Job } from "../Job.js"
+
+interface Target {
+  /** False where it exists. */
+  create(key: string, bytes: Buffer): Effect.Effect<boolean, Outage>
+  has(key: string): Effect.Effect<boolean, Outage>
+  read(key: string): Effect.Effect<Buffer, Outage>
+  /** The greatest name in the directory that is after this one. */
+  last(directory: string, after: string): Effect.Effect<string, Outage>
+}
+
+const batchBytesMax = 32 * 1024 * 1024
+const rowGroupBytes = 8 * 1024 * 1024
+const onePutBytesMax = 4 * 1024 * 1024
+const hourMs = 3_600_000
+const yearTenThousandMs = Date.UTC(10_000, 0)
+const turns = Effect.unsafeMakeSemaphore(2)
+
+const inFolder = (folder: string): Target => {
+  const files = new FolderFiles(folder)
+  return {
+    create: (key, bytes) => attempt(() => files.create(key, bytes)),
+    has: (key) => attempt(() => files.has(key)),
+    read: (key) => attempt(() => files.read(key)),
+    last: (directory, after) =>
+      attempt(async () => (await files.list(directory)).reduce((last, name) => (name > last ? name : last), after))
+  }
+}
+
+const inBucket = ({ accessKeyId, secretAccessKey, ...place }: NonNullable<OptionsOf<"parquet">["s3"]>) =>
+  Effect.gen(function* () {
+    const { layer } = yield* attempt(() => import("@effectmq/storage/S3ObjectStore"))
+    const credentials = { source: "keys", accessKeyId, secretAccessKey } as const
+    const failed = Effect.mapError(
+      ({ message }: { readonly message: string }) => new Outage(message.replaceAll(accessKeyId, "***"))
+    )
+    const store = Context.get(yield* failed(Layer.build(layer({ ...place, credentials, attemptsMax: 2 }))), ObjectStore)
+    const unless = (reason: string, effect: ReturnType<typeof store.head> | ReturnType<typeof store.put>) =>
+      failed(
+        Effect.catchIf(
+          Effect.as(effect as ReturnType<typeof store.put>, true),
+          (error) => error.reason === reason,
+          () => Effect.succeed(false)
+        )
+      )
+    const target: Target = {
+      create: (key, bytes) =>
+        unless(
+          "conflict",
+          bytes.length <= onePutBytesMax
+            ? store.put(key, bytes, "absent")
+            : store.putLarge(key, { sizeBytes: bytes.length, read: (start, end) => Effect.succeed(bytes.subarray(start, end)) })
+        ),
+      has: (key) => unless("absent", store.head(key)),
+      read: (key) => failed(Effect.map(store.get(key), ({ bytes }) => bytes)),
+      last: (directory, after) =>
+        Effect.flatMap(failed(store.list(`${directory}/`, { after: `${directory}/${after}` })), ({ next, objects }) => {
+          const last = objects.at(-1)?.key.slice(directory.length + 1) ?? after
+          return next === undefined ? Effect.succeed(last) : target.last(directory, last)
+        })
+    }
+    return target
+  })
+
+const padded = (offset: number): string => String(offset).padStart(16, "0")
+/** Readers pass over names that begin with a dot or an underscore. */
+const nameOf = ({ name, partition, topicId }: Partition): string => `${name.replace(/^[._]/, "x$&")}-${topicId}-${partition}`
+
+const offsetIn = (text: string): Effect.Effect<number, Outage> =>
+  /^\d{1,16}$/.test(text)
+    ? Effect.succeed(Number(text))
+    : Effect.fail(new Outage("_ranges holds a file that the connector did not write"))
+
+export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
+  Effect.gen(function* () {
+    const { flushSeconds = 60, folder = "", partitionBy = "hour", s3, schema } = options
+    const metadata = yield* Metadata
+    const target = s3 === undefined ? inFolder(folder) : yield* inBucket(s3)
+    const periodMs = partitionBy === "hour" ? hourMs : 24 * hourMs
+
+    const encode = (topic: string, records: ReadonlyArray<LogRecord>) =>
+      Effect.gen(function* () {
+        const encoder = yield* FileEncoder.make({
+          format: "parquet",
+          tenant: job.tenant,
+          topic,
+          ...(schema !== undefined && { subject: schema })
+        })
+        const parts: Array<Uint8Array> = []
+        let [start, bytes] = [0, 0]
+        for (const [at, { value }] of records.entries()) {
+          bytes += value?.length ?? 0
+          if (bytes < rowGroupBytes && at < records.length - 1) continue
+          parts.push(yield* encoder.write(records.slice(start, at + 1)))
+          start = at + 1
+          bytes = 0
+        }
+        return Buffer.concat([...parts, yield* encoder.end])
+      }).pipe(Effect.scoped, Effect.provideService(Metadata, metadata), Effect.mapError(outageOf))
+
+    const send = (batch: Batch) =>
+      Effect.gen(function* () {
+        const recordsByPeriod = new Map<number, Array<LogRecord>>()
+        for (const record of batch.records) {
+          const period = Math.floor(Math.min(Math.max(record.timestampMs, 0), yearTenThousandMs - 1) / periodMs)
+          if (recordsByPeriod.get(period)?.push(record) === undefined) recordsByPeriod.set(period, [record])
+        }
+        for (const [period, records] of recordsByPeriod) {
+          const time = new Date(period * periodMs).toISOString()
+          const directory = `date=${time.slice(0, 10)}${partitionBy === "hour" ? `/hour=${time.slice(11, 13)}` : ""}`
+          const key = `${directory}/${nameOf(batch)}-${padded(batch.from)}.parquet`
+          if (yield* target.has(key)) continue
+          if (yield* target.create(key, yield* encode(batch.name, records))) job.tally.sent += records.length
+        }
+        return []
+      })
+
+    const connector: Connector = {
+      sink: {
+        recordsMax: Number.POSITIVE_INFINITY,
+        bytesMax: batchBytesMax,
+        gatherMs: flushSeconds * 1000,
+        turns,
+        send,
+        ranges: {
+          lastFrom: (partition, position, isStored) =>
+            Effect.gen(function* () {
+              const directory = `_ranges/${nameOf(partition)}`
+              const last = yield* target.last(directory, isStored ? padded(position) : "0")
+              if (last === "0") return position
+              const isAhead = isStored || (yield* offsetIn(String(yield* target.read(`${directory}/${last}`)))) > position
+              return isAhead ? yield* offsetIn(last) : position
+            }),
+          claim: (partition, from, until) => {
+            const key = `_ranges/${nameOf(partition)}/${padded(from)}`
+            return Effect.flatMap(target.create(key, Buffer.from(String(until))), (isNew) =>
+              isNew ? Effect.succeed(until) : Effect.flatMap(target.read(key), (bytes) => offsetIn(bytes.toString()))
+            )
+          }
+        }
+      }
+    }
+    return connector
+  })

@@ -1,0 +1,115 @@
+/**
+ * What a rule or a connector was given of acknowledged messages survives `kill -9`: of a node alone, and of one of three.
+ */
+import { expect, it, onTestFinished } from "vitest"
+import { BrokerProcess } from "../support/BrokerProcess.js"
+import { ClusterProcesses } from "../support/ClusterProcesses.js"
+import { adminOf, amqpAt, mqttAt, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
+import { until } from "../support/Until.js"
+
+const sql = 'SELECT * FROM "in/#"'
+const payload = "${payload}"
+
+const hasAll = (wanted: ReadonlyArray<string>, got: () => Iterable<string> | Promise<Iterable<string>>, where: string) => {
+  let missing = wanted
+  const isWhole = async () => {
+    const there = new Set(await got())
+    missing = wanted.filter((one) => !there.has(one))
+    return missing.length === 0
+  }
+  return until(isWhole, () => `${where} has all; ${missing.length} are missing, such as ${missing[0]}`, 90_000)
+}
+
+/** Publishes with 50 under way until the connection ends; answers what is acknowledged. */
+const flood = async (port: number, name: string) => {
+  const { client, send } = await mqttAt(port)
+  const acknowledged: Array<string> = []
+  let count = 0
+  const next = async () => {
+    while (client.connected) {
+      const text = `${name}-${count++}`
+      await send("in/a", text)
+      acknowledged.push(text)
+    }
+  }
+  for (let at = 0; at < 50; at++) next().catch(() => undefined)
+  return acknowledged
+}
+
+it("a node that is killed loses no output of an acknowledged message", async () => {
+  const broker = await BrokerProcess.start({ hasAllProtocols: true })
+  onTestFinished(() => broker.remove())
+  const admin = adminOf(broker)
+  await admin.put("amqp/queues/out")
+  await admin.put("topics/bound", { mqttFilter: "in/kafka/#" })
+  const actions = [
+    { to: "topic", topic: "out", payload },
+    { to: "queue", queue: "out", payload },
+    { to: "mqtt", topic: "out", payload }
+  ]
+  await admin.put("rules/live", { sql, actions })
+  await admin.put("rules/stored", { sql: 'SELECT * FROM "$topics/out"', actions: [{ to: "topic", topic: "copy", payload }] })
+  const away = { clientId: "away", clean: false, properties: { sessionExpiryInterval: 600 } }
+  await (await mqttAt(broker.port, away, "out")).client.endAsync()
+  const wanted: Array<string> = []
+  for (const round of ["a", "b"]) {
+    const producer = await producerAt(broker.kafkaPort)
+    const acknowledged = await flood(broker.port, round)
+    await reaches(acknowledged, 500)
+    const values = Array.from({ length: 2000 }, (_, at) => `${round}-record-${at}`)
+    await producer.send({ topic: "bound", messages: values.map((value) => ({ value })) })
+    await broker.kill9()
+    wanted.push(...acknowledged, ...values)
+    await broker.start()
+  }
+  const queued = await (await amqpAt(broker.amqpPort)).consume("out")
+  const session = await mqttAt(broker.port, away)
+  await hasAll(wanted, () => queued.map(({ content }) => String(content)), "the queue")
+  await hasAll(wanted, () => session.got.map((one) => one.slice(4)), "the session")
+  for (const topic of ["out", "copy"]) await hasAll(wanted, () => admin.records(topic), topic)
+})
+
+it("in a cluster a rule sees a message once, and a connector fails over with its partitions", async () => {
+  const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+  onTestFinished(() => cluster.remove())
+  const admin = adminOf(cluster.node(1))
+  const isReplicated = async () => {
+    const { body } = await admin.ask("GET", "cluster/groups")
+    return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
+  }
+  await until(isReplicated, "all groups have three replicas", 90_000)
+  let isUp = true
+  const { host, taken } = await webhookServer(() => (isUp ? 200 : 503))
+  await admin.put("topics/out", { partitions: 6 })
+  await until(async () => (await admin.ask("PUT", "amqp/queues/out", {})).status < 300, "the queue is declared")
+  await admin.put("connectors/hook", { type: "webhook", url: `http://${host}`, topic: "out" })
+  const actions = [
+    { to: "topic", topic: "out", key: payload, payload },
+    { to: "queue", queue: "out", payload }
+  ]
+  await admin.put("rules/live", { sql, actions })
+  const clients: Array<Awaited<ReturnType<typeof mqttAt>>> = []
+  for (const nodeId of cluster.nodeIds) {
+    // It loads the node's engine.
+    await adminOf(cluster.node(nodeId)).call("POST", "rules/try", { rule: "live" })
+    clients.push(await mqttAt(cluster.node(nodeId).port, {}, "in/#"))
+  }
+  const texts = (name: string) => Array.from({ length: 60 }, (_, at) => `${name}-${at}`)
+  const sendAll = (name: string) => Promise.all(texts(name).map((text, at) => clients[at % clients.length].send("in/a", text)))
+  await sendAll("first")
+  expect(await admin.status("rules/live", ({ sent }) => sent >= 120)).toMatchObject({ received: 60, sent: 120 })
+  await reaches(taken, 60)
+  isUp = false
+  await sendAll("second")
+  await admin.status("connectors/hook", ({ lag }) => lag === 60)
+  // Positions are written each second; a change of the definition writes them at once.
+  for (const verb of ["pause", "resume"]) await admin.call("POST", `connectors/hook/${verb}`)
+  await admin.status("connectors/hook", ({ lag, problem }) => lag === 60 && problem !== undefined)
+  await cluster.node(3).kill9()
+  isUp = true
+  const wanted = [...texts("first"), ...texts("second")]
+  await hasAll(wanted, () => taken.map(({ body }) => body), "the webhook")
+  expect(taken).toHaveLength(120)
+  const queued = await (await amqpAt(cluster.node(1).amqpPort)).consume("out")
+  await hasAll(wanted, () => queued.map(({ content }) => String(content)), "the queue")
+})

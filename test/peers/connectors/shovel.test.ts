@@ -1,0 +1,89 @@
+/**
+ * Shovels to and from RabbitMQ.
+ */
+import { afterAll, beforeAll, expect, it } from "vitest"
+import { BrokerProcess } from "../../support/BrokerProcess.js"
+import { adminOf, amqpAt, mqttAt, reaches } from "../../support/Pipelines.js"
+import { until } from "../../support/Until.js"
+import { startRabbit } from "../amqp/RabbitPeer.js"
+
+let rabbit: Awaited<ReturnType<typeof startRabbit>>
+let broker: BrokerProcess
+let admin: ReturnType<typeof adminOf>
+let url = ""
+
+beforeAll(async () => {
+  ;[rabbit, broker] = await Promise.all([startRabbit(), BrokerProcess.start({ hasAllProtocols: true })])
+  admin = adminOf(broker)
+  url = `amqp://guest:guest@127.0.0.1:${rabbit.port}`
+})
+afterAll(async () => {
+  await broker?.remove()
+  await rabbit?.stop()
+})
+
+it("an imported shovel and one back lose nothing through kill -9, and keep the properties", async () => {
+  const { channel, consume } = await amqpAt(rabbit.port)
+  const count = 10_000
+  const headers = { n: 7, at: { "!": "timestamp", value: 5 }, bytes: Buffer.of(0, 255), table: { list: [true, 1.5, null] } }
+  const properties = { deliveryMode: 2, priority: 3, correlationId: "c", timestamp: 9, type: "t", appId: "a", headers }
+  await channel.assertQueue("out")
+  for (let at = 0; at < count; at++) channel.sendToQueue("out", Buffer.from(String(at)), { ...properties, userId: "guest" })
+  await channel.waitForConfirms()
+  const got = await consume("back")
+  const value = { "src-uri": url, "src-queue": "out", "dest-uri": "amqp://", "dest-queue": "middle", "src-prefetch-count": 50 }
+  await admin.call("POST", "amqp/definitions", { parameters: [{ component: "shovel", vhost: "/", name: "in", value }] })
+  const added = await broker.command(
+    "connector",
+    "shovel",
+    "back",
+    "--from-queue",
+    "middle",
+    "--to-url",
+    url,
+    "--to-queue",
+    "back"
+  )
+  expect(added.stdout).toContain("queue back at amqp://guest:***@127.0.0.1")
+  await admin.call("POST", "connectors/in/resume")
+  await reaches(got, 200)
+  await broker.kill9()
+  expect(got.length).toBeLessThan(count)
+  await broker.start()
+  const distinct = () => new Set(got.map(({ content }) => String(content))).size
+  await until(
+    () => got.length >= count && distinct() === count,
+    () => `all are back; ${distinct()} are`,
+    120_000
+  )
+  expect(got[0].properties).toMatchObject({ ...properties, userId: undefined })
+})
+
+it("a shovel waits for a missing exchange, and reads one", async () => {
+  const { channel } = await amqpAt(rabbit.port)
+  await admin.put("connectors/up", { type: "shovel", filter: "up/#", to: { url, exchange: "hub" } })
+  await admin.call("POST", "connectors/up/pause")
+  const { got, send } = await mqttAt(broker.port, {}, "down")
+  await send("up/1", "x")
+  await admin.call("POST", "connectors/up/resume")
+  await admin.status("connectors/up", ({ lag, problem }) => lag === 1 && /no exchange 'hub'/.test(problem ?? ""))
+  await admin.call("POST", "connectors/up/pause")
+  await channel.assertExchange("hub", "topic")
+  await channel.assertQueue("effectmq.shovel.down")
+  const from = { url, exchange: "hub", routingKey: "up.*" }
+  await admin.put("connectors/down", { type: "shovel", from, to: { exchange: "amq.topic", routingKey: "down" } })
+  await until(async () => (await channel.checkQueue("effectmq.shovel.down")).consumerCount === 1, "the shovel consumes")
+  await admin.call("POST", "connectors/up/resume")
+  await reaches(got, 1)
+  expect(got).toEqual(["down x"])
+})
+
+it("a wrong password is reported without being shown", async () => {
+  await admin.put("connectors/wrong", {
+    type: "shovel",
+    from: { url: url.replace(":guest", ":SECRET"), queue: "q" },
+    to: { queue: "q" }
+  })
+  const status = await admin.status("connectors/wrong", ({ problem }) => /ACCESS.REFUSED/.test(problem ?? ""))
+  expect(JSON.stringify(status) + broker.output).not.toContain("SECRET")
+})
