@@ -9,6 +9,7 @@ import * as Layer from "effect/Layer"
 import { generationOf, isEncryptedBatch } from "./Envelope.js"
 import { EncryptedShard } from "./internal/encryption/EncryptedShard.js"
 import { KeyIndexes } from "./internal/encryption/KeySearch.js"
+import { RecentBatches } from "./internal/encryption/RecentBatches.js"
 import { ShardCipher } from "./internal/encryption/ShardCipher.js"
 import { Keyring, type KeyringService, type RewriteProgress } from "./Keyring.js"
 import type { Rewrite } from "./Rewrite.js"
@@ -55,6 +56,7 @@ export const make = (engine: ShardEngineService) =>
     const keyring = yield* Keyring
     const published = engine.keys === undefined ? Effect.void : yield* keyring.share(engine.keys)
     const indexes = new KeyIndexes()
+    const recent = new RecentBatches()
     const wrappers = new WeakMap<Shard, Shard>()
     yield* keyring.register({
       name: engine.name,
@@ -68,7 +70,7 @@ export const make = (engine: ShardEngineService) =>
         yield* published
         const cipher = new ShardCipher(keyring, id)
         const stored = yield* engine.open(id, withCipher(options, cipher))
-        const shard = wrappers.get(stored) ?? new EncryptedShard(stored, cipher, indexes)
+        const shard = wrappers.get(stored) ?? new EncryptedShard(stored, cipher, indexes, recent)
         wrappers.set(stored, shard)
         return shard
       })

@@ -9,6 +9,7 @@ import { batchHeaderSizeBytes, batchRecordCount, sealBatch } from "@effectmq/sch
 import { Disk, type DiskService } from "@effectmq/storage/Disk"
 import * as DiskKeyring from "@effectmq/storage/DiskKeyring"
 import * as EncryptedEngine from "@effectmq/storage/EncryptedEngine"
+import { decryptFile } from "@effectmq/storage/EncryptedFile"
 import { batchOverheadBytes, envelopeFormat, envelopeLayout, generationOf } from "@effectmq/storage/Envelope"
 import * as FileMasterKey from "@effectmq/storage/FileMasterKey"
 import { Keyring, type KeyringService } from "@effectmq/storage/Keyring"
@@ -187,7 +188,7 @@ it("loses nothing and reuses no nonce wherever the power fails in a rotation", a
     }
   })
   let cuts = 0
-  for (let call = 1; ; call += 5) {
+  for (let call = 1; ; call += process.env.EFFECTMQ_TEST_FULL === "1" ? 1 : 11) {
     const disk = newDisk()
     const plain = await start(fileLayer(disk))
     await write(await plain.open("a"), 25)
@@ -228,6 +229,23 @@ it("gives each tenant and each start a data key of its own", async () => {
   expect(new Set([dataKeyOf(first, "a"), dataKeyOf(first, "a"), dataKeyOf(first, "b"), dataKeyOf(second, "a")]).size).toBe(3)
 })
 
+it("gives back envelopes of any size", async () => {
+  const keyring = await keyringOn(newDisk())
+  for (const size of [0, 1, 65_536, 65_537, 200_000]) {
+    const [context, plain] = [Buffer.from("here"), randomBytes(size)]
+    expect(keyring.decryptNow(context, keyring.encrypt("a", context, plain))?.equals(plain)).toBe(true)
+  }
+})
+
+it("opens what release 0.6.0 has stored", async () => {
+  const stored = Buffer.from(
+    "ZWZmZWN0bXEgZW5jcnlwdGVkIDEgMTI0IGIxYWU1Njc4CnsiaWQiOiIwMDAwMDAwMTE1ZjQ3Y2RkYTdiYTI3NTkiLCJ3cmFwcGVkIjoiZmlsZTplODRkMmYyMzhkYTk1YTE3Ojd5Ti9hT0hYckxmb2xXOVRPRFJHY3lCdDIzaDNjNnp6Wm5acDM4bk12aldhT0FOYW9TY0ozQT09In0K/0VNAQAAAAEV9Hzdp7onWa1O0I6m6yZmm15MaLb9h/mjFtl8/n23SP9r6nNn38F+HV5g82MfA4wAAAAAKnuyJ3gWH7BPP0HjVpAv+pSbCQcfkQ==",
+    "base64"
+  )
+  const path = keyFile(Buffer.alloc(32, 7).toString("hex"))
+  expect(String(await run(decryptFile(FileMasterKey.make({ path }), stored)))).toBe("frozen")
+})
+
 it("serves no batch that was altered, moved or put into another shard", async () => {
   const inner = await start(MemoryEngine.layer())
   const running = await start(under(await keyringOn(newDisk()), Layer.succeed(ShardEngine, inner.engine)))
@@ -248,24 +266,31 @@ it("serves no batch that was altered, moved or put into another shard", async ()
   await inner.close()
 })
 
-it("decrypts for a reader by key only what it wants, once a range is indexed", async () => {
+it("decrypts nothing that was just appended, and for a reader by key only what it wants, once a range is indexed", async () => {
   const keyring = await keyringOn(newDisk())
   let decrypted = 0
   const decryptNow: KeyringService["decryptNow"] = (...given) => {
     decrypted++
     return keyring.decryptNow(...given)
   }
-  const running = await start(under({ ...keyring, decryptNow }, MemoryEngine.layer()))
-  const shard = await running.open("a")
+  const inner = await start(MemoryEngine.layer())
+  const layer = under({ ...keyring, decryptNow }, Layer.succeed(ShardEngine, inner.engine))
+  const writing = await start(layer)
+  const written = await writing.open("a")
   const value = "x".repeat(3000)
   await Promise.all(
     Array.from({ length: 500 }, (_, at) =>
       append(
-        shard,
+        written,
         [0, 1].map(() => ({ key: `k${at % 100}`, value }))
       )
     )
   )
+  expect(await readAll(written)).toHaveLength(1000)
+  expect(decrypted).toBe(0)
+  await writing.close()
+  const running = await start(layer)
+  const shard = await running.open("a")
   const offsetsOf = async (wanted: number, fromOffset: number) => {
     const keyFilter = (key: Uint8Array) => Buffer.from(key).toString() === `k${wanted}`
     return (await readAll(shard, { keyFilter, fromOffset })).map(({ offset }) => offset)
@@ -277,7 +302,9 @@ it("decrypts for a reader by key only what it wants, once a range is indexed", a
   decrypted = 0
   expect(await offsetsOf(42, 1)).toEqual(expected(42, 1))
   expect(decrypted).toBeLessThan(15)
+  expect(decrypted).toBeGreaterThan(0)
   await running.close()
+  await inner.close()
 })
 
 describe("master keys", () => {

@@ -6,11 +6,11 @@ import * as Effect from "effect/Effect"
 import { isEncryptedBatch } from "../../Envelope.js"
 import { ForwardingShard } from "../../ForwardingShard.js"
 import { withKeyTest } from "../../KeyPatterns.js"
-import { giveBack } from "../../LentBatch.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { offsetInBatch } from "../BatchTail.js"
 import { type Decrypt, type KeyIndexes, KeySearch } from "./KeySearch.js"
+import type { RecentBatches } from "./RecentBatches.js"
 import type { ShardCipher } from "./ShardCipher.js"
 
 const asFailure = (error: unknown) => (error instanceof StorageError ? Effect.fail(error) : Effect.die(error))
@@ -21,7 +21,8 @@ export class EncryptedShard extends ForwardingShard {
   constructor(
     stored: Shard,
     private readonly cipher: ShardCipher,
-    private readonly indexes: KeyIndexes
+    private readonly indexes: KeyIndexes,
+    private readonly recent: RecentBatches
   ) {
     super(stored, stored.id)
   }
@@ -62,10 +63,9 @@ export class EncryptedShard extends ForwardingShard {
     }
     setBaseOffset(plain, this.shard.endOffset())
     const batch = this.cipher.encrypt(plain)
-    // Its lender may use it until it has its answer.
     const answered: AppendCallback = (error, baseOffset) => {
+      if (error === undefined && batch !== plain) this.recent.add(batch, plain)
       done(error, baseOffset)
-      if (error === undefined && batch !== plain) giveBack(plain)
     }
     return kind === "fresh" ? super.append(batch, answered) : super.appendStored(batch, answered)
   }
@@ -74,7 +74,7 @@ export class EncryptedShard extends ForwardingShard {
     const batches: Array<Uint8Array> = []
     try {
       for (const batch of result.batches) {
-        const plain = this.cipher.decryptNow(batch)
+        const plain = this.recent.plainOf(batch) ?? this.cipher.decryptNow(batch)
         if (plain === undefined) return this.fetchKeyOf(batch, result)
         batches.push(plain)
       }
