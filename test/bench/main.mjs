@@ -17,6 +17,7 @@
  * `npm run bench -- kafka` with the same options, the peers being effectmq and kafka: Kafka's perf tools, see kafka/main.mjs.
  * `npm run bench -- kafka-limit` with the same options: Kafka beside a bare server that takes the same requests, see kafka-limit/main.mjs.
  * `npm run bench -- rules`: a filter rule beside a bare loop, and rules on other topics, see rules/main.mjs.
+ * `npm run bench -- encryption`: a broker that encrypts at rest beside one that does not, see encryption.mjs.
  * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
  * `npm run bench -- logins`: a fleet with device secrets or tokens beside an anonymous one, see logins.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
@@ -57,6 +58,7 @@ const others = {
   kafka: async () => (await import("./kafka/main.mjs")).benchKafka,
   guards: async () => (await import("./guards/main.mjs")).benchGuards,
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
+  encryption: async () => (await import("./encryption.mjs")).benchEncryption,
   logins: async () => (await import("./logins.mjs")).benchLogins,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   rules: async () => (await import("./rules/main.mjs")).benchRules,

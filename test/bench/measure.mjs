@@ -148,7 +148,7 @@ export const measure = async (peerName, options) => {
   if (options.kind === "recovery") return recovery(options)
   if (options.kind === "fleet") return fleet(options)
   if (options.kind === "pages") return pages(options, load)
-  const broker = await peers[peerName].start({ isTls: options.isTls })
+  const broker = await peers[peerName].start({ isTls: options.isTls, settings: options.settings })
   try {
     return await (options.kind === "idle" ? idle : load)(broker, options)
   } finally {

@@ -30,13 +30,14 @@ const load = async (options, pid) => {
   return { ...JSON.parse(child.output), cores }
 }
 
-const measureBroker = async (one, timing) => {
+export const measureBroker = async (one, timing, more = {}) => {
   const port = await freePort()
   const settings = {
     "kafka.tcp.port": port,
     "kafka.groups.initialDelayMs": 0,
     "mqtt.tcp.enabled": false,
-    "amqp.tcp.enabled": false
+    "amqp.tcp.enabled": false,
+    ...more
   }
   const broker = await startEffectmq({ settings })
   try {
