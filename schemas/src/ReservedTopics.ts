@@ -23,6 +23,8 @@ const names: ReadonlySet<string> = new Set([
 /** Of Kafka's transaction coordinators. */
 export const transactionsTopic = "__effectmq_transactions"
 
+export const auditTopic = "__effectmq_audit"
+
 const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__node-"]
 
 export const isReservedTopic = (name: string): boolean =>

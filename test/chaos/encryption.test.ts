@@ -1,8 +1,9 @@
 /**
- * Encryption at rest in a replicated cluster, under the load of all protocols.
+ * Encryption at rest and the audit topic in a replicated cluster, under the load of all protocols.
  */
 import { readdirSync } from "node:fs"
 import { join } from "node:path"
+import type { AuditRecord } from "@effectmq/schemas/admin/Audit"
 import { hasReached, type NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import { expect, it } from "vitest"
 import { filesBelow, keyFileWith, marker, newMasterKey, revealing } from "../support/KnownSecrets.js"
@@ -10,7 +11,7 @@ import { until } from "../support/Until.js"
 import { underLoad } from "./underLoad.js"
 
 it("is turned on node by node, and kill -9 during a rotation loses nothing", async () => {
-  const { cluster, load, settled, well, without } = await underLoad({ nodes: 3 })
+  const { cluster, load, settled, well, without } = await underLoad({ nodes: 3, settings: { "audit.enabled": true } })
   const encrypted = { "encryption.keyFile": keyFileWith(newMasterKey()) }
   const producer = load.kafka().producer()
   await producer.connect()
@@ -55,6 +56,15 @@ it("is turned on node by node, and kill -9 during a rotation loses nothing", asy
   expect((await nodes()).map((node) => hasReached(node, 2))).toEqual([true, true, true])
 
   await load.verify()
+  // The owners of both chains have changed meanwhile.
+  const verified = await cluster.node(3).command("audit", "verify")
+  expect(verified.stdout, verified.stderr).toMatch(
+    /changes: \d+ records from offset 0 on are intact.*access: \d+ records from offset 0/s
+  )
+  const audited = async (path: string) =>
+    ((await cluster.call(2, "GET", `audit/${path}`)).body as { records: ReadonlyArray<AuditRecord> }).records
+  expect(await audited("changes?contains=encryption-rotate")).toMatchObject([{ nodeId: 1 }])
+  expect(new Set((await audited("access?kind=login")).map(({ nodeId }) => nodeId))).toEqual(new Set([1, 2, 3]))
   const { records } = (await cluster.call(2, "GET", "topics/bulk/records?last=1")).body as { records: ReadonlyArray<object> }
   expect(records).toMatchObject([{ offset: 1199, payloadBase64: btoa(marker.repeat(3000)) }])
   for (const nodeId of cluster.nodeIds) await cluster.node(nodeId).stop()

@@ -18,6 +18,7 @@ import { AdminError, headerBytesMax, ofMetadata } from "./AdminRequest.js"
 import { signInPath } from "./AdminGuard.js"
 import { AdminServer, type ApiApp, withErrors } from "./AdminServer.js"
 import * as AlarmsResource from "./AlarmsResource.js"
+import * as AuditResource from "./AuditResource.js"
 import * as BackupResource from "./BackupResource.js"
 import * as BacklogResource from "./BacklogResource.js"
 import * as BansResource from "./BansResource.js"
@@ -34,6 +35,7 @@ import * as EncryptionResource from "./EncryptionResource.js"
 import * as EventsResource from "./EventsResource.js"
 import * as FleetResource from "./FleetResource.js"
 import * as HistoryResource from "./HistoryResource.js"
+import { auditedRoute } from "./internal/auditedRoute.js"
 import { serveView } from "./internal/serveView.js"
 import { acceptTokens } from "./internal/principalCallers.js"
 import * as LoginsResource from "./LoginsResource.js"
@@ -43,6 +45,7 @@ import * as RetainedResource from "./RetainedResource.js"
 import { type Resources, ServedProtocols } from "./Protocol.js"
 import * as RolesResource from "./RolesResource.js"
 import { routes as ownRoutes, type Routes } from "./Routes.js"
+import * as SealedResource from "./SealedResource.js"
 import * as SignInResource from "./SignInResource.js"
 import * as StatusResource from "./StatusResource.js"
 import * as StorageResource from "./StorageResource.js"
@@ -71,6 +74,8 @@ const ownRouter = HttpRouter.concatAll(
   TopicsResource.router,
   StorageResource.router,
   EncryptionResource.router,
+  AuditResource.router,
+  SealedResource.router,
   ClientErrorsResource.router,
   ConnectionsResource.router,
   BacklogResource.router,
@@ -84,7 +89,14 @@ const ownRouter = HttpRouter.concatAll(
 
 /** Every route there is with these resources of protocols, and its description. */
 export const withResources = (resources: ReadonlyArray<Resources>) => {
-  const routes: Routes = Object.assign({}, ownRoutes, EncryptionResource.routes, ...resources.map((one) => one.routes))
+  const routes: Routes = Object.assign(
+    {},
+    ownRoutes,
+    EncryptionResource.routes,
+    AuditResource.routes,
+    SealedResource.routes,
+    ...resources.map((one) => one.routes)
+  )
   const ofProtocols = HttpRouter.concatAll(...resources.map((one) => one.router))
   return { routes, router: HttpRouter.concatAll(ownRouter, OpenApi.router(routes), ofProtocols) }
 }
@@ -104,7 +116,7 @@ const allowed = ({ router, routes }: Api) =>
         return yield* Effect.fail(new AdminError({ status: 403, error: "Forbidden", message }))
       }
       return yield* handler
-    })
+    }).pipe(auditedRoute)
   ).pipe(HttpRouter.prefixAll(prefix))
 
 /** These speak of this node, or say themselves how far what they tell is confirmed. */

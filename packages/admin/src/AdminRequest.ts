@@ -8,6 +8,7 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { CurrentSpan } from "@effectmq/metrics/Spans"
 import { Audit } from "@effectmq/security/Audit"
+import { currentActor } from "@effectmq/security/AuditActor"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -15,6 +16,7 @@ import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as FiberRef from "effect/FiberRef"
 import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
@@ -148,6 +150,8 @@ export const audited = (tenantId: string, change: string, target: string, detail
     const { user } = yield* AdminCaller
     const by = user === undefined ? "admin API" : `admin API, user ${user}`
     const span = yield* CurrentSpan
+    const actor = yield* FiberRef.get(currentActor)
+    if (actor !== undefined) actor.isRecorded = true
     ;(yield* Audit).record({
       kind: "admin-change",
       tenant: tenantId,

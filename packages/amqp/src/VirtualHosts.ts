@@ -15,6 +15,7 @@ import type { Publisher, Queue } from "./queue/Queue.js"
 import { layerMemory, Queues, type QueuesService } from "./Queues.js"
 import { hostOfTenant } from "./VirtualHostName.js"
 import * as Deferred from "effect/Deferred"
+import { actingAs, callingActor } from "@effectmq/security/AuditActor"
 import * as Effect from "effect/Effect"
 import { declarationOf } from "./queue/QueueArguments.js"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
@@ -207,7 +208,7 @@ export class VirtualHosts {
           definitions.submit(tenant, changes)
         )
         run(
-          Effect.match(submit, {
+          Effect.match(actingAs(callingActor(), submit), {
             onSuccess: () => done(undefined),
             onFailure: (error) => done(new AmqpError("resourceError", error.message))
           })

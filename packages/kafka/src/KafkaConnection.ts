@@ -11,6 +11,7 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { masked } from "@effectmq/network/PacketTraces"
+import { actingAs, actorOf } from "@effectmq/security/AuditActor"
 import * as Effect from "effect/Effect"
 import { unsupportedApiVersions } from "./apis/ApiVersions.js"
 import { produce } from "./apis/Produce.js"
@@ -222,7 +223,12 @@ export class KafkaConnection implements ConnectionHandler {
       exchange.follow(answer)
     } else if (Effect.isEffect(answer)) {
       this.begun.push(exchange)
-      exchange.stop = this.context.run(answer as Effect.Effect<unknown>, (result, died) => {
+      // Produce and Fetch change no metadata.
+      const actor =
+        served.table.key > 1
+          ? actorOf("Kafka", session.client?.principal.user, this.connection.remoteAddress, exchange.clientId)
+          : undefined
+      exchange.stop = this.context.run(actingAs(actor, answer as Effect.Effect<unknown>), (result, died) => {
         if (died) this.close("handler-fault")
         else exchange.answered(result)
       })

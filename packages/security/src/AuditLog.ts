@@ -3,13 +3,14 @@
  *
  * The log takes a bounded number of lines a second per kind, so that a client that is refused a thousand times a second does not
  * fill a disk; what was left out is counted, and said with the next line of its kind. Provide the logger beneath this Layer: it
- * writes with the one it was built with.
+ * writes with the one it was built with. Where there is an `AuditTrail` beneath it, that gets every event.
  */
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { Audit, type AuditEvent, type AuditKind } from "./Audit.js"
+import { AuditTrail } from "./AuditTrail.js"
 import { TokenBucket } from "./core/TokenBucket.js"
 
 export interface AuditLogOptions {
@@ -29,6 +30,7 @@ export const layer = (options: AuditLogOptions = {}): Layer.Layer<Audit, never, 
     Audit,
     Effect.gen(function* () {
       const meters = yield* Meters
+      const trail = yield* AuditTrail
       const clock = yield* Effect.clock
       const runtime = yield* Effect.runtime<never>()
       const run = Runtime.runSync(runtime)
@@ -48,6 +50,7 @@ export const layer = (options: AuditLogOptions = {}): Layer.Layer<Audit, never, 
           const state = stateByKind.get(event.kind)
           if (state === undefined) throw new Error(`audit: ${event.kind} is no kind of event`)
           state.events.value += 1
+          trail?.recordEvent(event)
           if (!isAlwaysWritten(event) && !state.bucket.tryTake(clock.unsafeCurrentTimeMillis(), 1)) {
             state.leftOut += 1
             state.leftOutEver.value += 1

@@ -45,6 +45,10 @@ export const atStartGroups: ReadonlyArray<Group> = [
   },
   { reason: "the node's data are decrypted with it", keys: keyNames.filter((key) => /^encryption\.(keyFile|vault\.)/.test(key)) },
   {
+    reason: "who is audited must not be able to change it",
+    keys: ["audit.enabled", "audit.retentionDays", "audit.retentionBytes"]
+  },
+  {
     reason: "the storage tier and HDFS are opened with it",
     keys: [
       "storage.tier.store",

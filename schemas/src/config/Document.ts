@@ -17,6 +17,7 @@ const sections: ReadonlyArray<readonly [prefix: string, title: string]> = [
   ["limits.", "Limits"],
   ["alarms.", "Alarms"],
   ["auth.", "Authentication and authorization"],
+  ["audit.", "Audit"],
   ["admin.", "Admin API"],
   ["metrics.", "Metrics"],
   ["tracing.", "Tracing"],

@@ -5,6 +5,7 @@ import { adminKeys } from "./AdminKeys.js"
 import { alarmKeys } from "./AlarmKeys.js"
 import { amqpKeys } from "./AmqpKeys.js"
 import { authKeys } from "./AuthKeys.js"
+import { auditKeys } from "./AuditKeys.js"
 import { clusterKeys } from "./ClusterKeys.js"
 import { encryptionKeys } from "./EncryptionKeys.js"
 import { kafkaGroupKeys } from "./KafkaGroupKeys.js"
@@ -26,6 +27,7 @@ export const keys = {
   ...s3Keys,
   ...tierKeys,
   ...encryptionKeys,
+  ...auditKeys,
   ...adminKeys,
   ...clusterKeys,
   ...mqttKeys,

@@ -7,6 +7,7 @@ import { connection } from "./commands/Connection.js"
 import { binding, definitions, exchange, policy, queue } from "./commands/Amqp.js"
 import { alarm } from "./commands/Alarm.js"
 import { auth } from "./commands/Auth.js"
+import { audit } from "./commands/Audit.js"
 import { backup, restore } from "./commands/Backup.js"
 import { ban } from "./commands/Ban.js"
 import { cluster } from "./commands/Cluster.js"
@@ -19,6 +20,7 @@ import { pub } from "./commands/Pub.js"
 import { role } from "./commands/Role.js"
 import { rule } from "./commands/Rule.js"
 import { schema } from "./commands/Schema.js"
+import { sealed } from "./commands/Sealed.js"
 import { session } from "./commands/Session.js"
 import { start } from "./commands/Start.js"
 import { status } from "./commands/Status.js"
@@ -62,6 +64,8 @@ export const commands = [
   restore,
   storage,
   encryption,
+  sealed,
+  audit,
   config
 ] as const
 

@@ -9,6 +9,7 @@ import { resolve } from "node:path"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as NodePublisher from "@effectmq/messaging/NodePublisher"
 import * as Rules from "@effectmq/rules/Rules"
+import * as SealedPayloads from "@effectmq/messaging/SealedPayloads"
 import * as TopicPartitions from "@effectmq/messaging/TopicPartitions"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
@@ -32,6 +33,7 @@ import type { Protocol } from "@effectmq/admin/Protocol"
 import * as Protocols from "@effectmq/admin/Protocols"
 import type * as Network from "@effectmq/network/Network"
 import * as AlarmRules from "./AlarmRules.js"
+import * as AuditParts from "./AuditParts.js"
 import * as Cluster from "./Cluster.js"
 import * as ClusterAlarms from "./ClusterAlarms.js"
 import * as ClusterSettings from "./ClusterSettings.js"
@@ -124,6 +126,7 @@ const roles = (
         ClusterAlarms.layer,
         StorageFault.layer,
         TenantRemoval.layer,
+        AuditParts.topic(settings),
         Security.reported
       )
     ),
@@ -134,11 +137,11 @@ const roles = (
     Layer.provideMerge(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
     Layer.provideMerge(Layer.provideMerge(shared.following, Groups.layer(settings, shared))),
-    Layer.provideMerge(replaced),
+    Layer.provideMerge(Layer.provideMerge(Layer.merge(AuditParts.logins(settings), SealedPayloads.layer), replaced)),
     Layer.provideMerge(Security.layer(live)),
     Layer.provideMerge(Layer.merge(shared.layer, Encryption.rotation(live))),
     // From here upward the settings are those of the cluster.
-    Layer.provideMerge(ClusterSettings.layer),
+    Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
     Layer.provideMerge(Cluster.layer(settings)),
     Layer.provideMerge(Layer.provideMerge(Storage.layer(live, shared), Encryption.keyring(settings))),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),

@@ -1,6 +1,7 @@
 /**
  * One channel: its consumers, what they hold, confirms and transaction. Methods act on it from their own files in `methods/`.
  */
+import { actorOf, whileActing } from "@effectmq/security/AuditActor"
 import { DeliverWriter } from "../codec/DeliverWriter.js"
 import type { FieldsOf, MethodName } from "../codec/Methods.js"
 import { AmqpError } from "../codec/ReplyCode.js"
@@ -81,7 +82,7 @@ export class Channel {
       connection.release()
     }
     try {
-      begin(done)
+      whileActing(actorOf("AMQP", connection.username, connection.output.remoteAddress, connection.clientId), () => begin(done))
     } catch (error) {
       isDone = true
       connection.release()

@@ -13,6 +13,7 @@ import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { type PartitionCopy, streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
+import { auditTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Image } from "./Image.js"
 
 /** The release that first shared partitions. */
@@ -40,9 +41,9 @@ export const offsetsTopic = "__consumer_offsets"
 /** With a number behind it, in the default tenant: its partitions name the groups for queues that ask for so many replicas. */
 export const queueGroupsTopic = "__effectmq_queues_"
 
-/** Topics that say who has what, and are none that users made. */
+/** Topics in the metadata that no user made. */
 export const isInternalTopic = (name: string): boolean =>
-  name === amqpHomesTopic || name === offsetsTopic || name.startsWith(queueGroupsTopic)
+  name === amqpHomesTopic || name === offsetsTopic || name === auditTopic || name.startsWith(queueGroupsTopic)
 
 /** Of both kinds. */
 export const slotCount = 60

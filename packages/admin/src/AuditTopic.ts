@@ -1,0 +1,131 @@
+/**
+ * Stores the `AuditTrail` in the internal topic `__effectmq_audit`, which is placed and replicated as any other. Each node sends its entries to the
+ * owner of a chain's partition, so the cluster has one order and one newest hash for each chain.
+ *
+ * Provide it before the shard groups start.
+ */
+import { ofPartition, register } from "@effectmq/cluster/ShardGroups"
+import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
+import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import { isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as NodeRpc from "@effectmq/network/NodeRpc"
+import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { auditChains } from "@effectmq/schemas/admin/Audit"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
+import { auditTopic } from "@effectmq/schemas/ReservedTopics"
+import { AuditRpcs, auditChannel } from "@effectmq/schemas/rpc/AuditRpcs"
+import { PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
+import { AuditTrail } from "@effectmq/security/AuditTrail"
+import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import { AuditReader, type AuditReaderService } from "./AuditResource.js"
+import { type AuditAppend, AuditPartition, readRecords } from "./internal/AuditPartition.js"
+
+export interface AuditTopicOptions {
+  readonly retentionMs: number
+  /** Of each chain. */
+  readonly retentionBytes: number
+}
+
+type Failure = { readonly message: string }
+
+const refused = (message: string) => new PartitionRefused({ reason: "elsewhere", message })
+
+const served = (options: AuditTopicOptions) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const segmentBytes = Math.min(64 * 2 ** 20, Math.ceil(options.retentionBytes / 8))
+    const shardOptions: ShardOptions = { durability: "fsync", cleanup: "delete", segmentBytes, ...options }
+    const groups = yield* register(() =>
+      Effect.map(ShardEngines, (engines) => ({ engines, partitions: auditChains.map(() => new AuditPartition()) }))
+    )
+    const using = <A>(partition: number, use: (shard: Shard, chain: AuditPartition) => Effect.Effect<A, Failure>) =>
+      Effect.gen(function* () {
+        const topic = topicOf(metadata.image(), defaultTenant, auditTopic)
+        const group = topic && ofPartition(groups, metadata.image(), topic, partition)
+        const chain = group?.partitions[partition]
+        if (topic === undefined || group === undefined || chain === undefined) return yield* refused("its owner is not ready")
+        const engine = yield* group.engines.engine(topic.engine)
+        return yield* use(yield* engine.open({ tenant: defaultTenant, topic: auditTopic, partition }, shardOptions), chain)
+      }).pipe(Effect.mapError(({ message }) => refused(message)))
+    return {
+      Append: (call: AuditAppend & { readonly partition: number }) =>
+        using(call.partition, (shard, chain) => chain.append(shard, call)),
+      Read: (call: { readonly partition: number; readonly fromOffset: number; readonly sinceMs?: number | undefined }) =>
+        using(call.partition, (shard) => readRecords(shard, call.fromOffset, call.sinceMs))
+    }
+  })
+
+type Served = Effect.Effect.Success<ReturnType<typeof served>>
+
+interface Calls {
+  Append(call: Parameters<Served["Append"]>[0]): Effect.Effect<void, Failure>
+  Read(call: Parameters<Served["Read"]>[0]): ReturnType<AuditReaderService["read"]>
+}
+
+const amongNodes = (own: Served) =>
+  Effect.gen(function* () {
+    const handlers = AuditRpcs.toLayer({ "audit1.Append": own.Append, "audit1.Read": own.Read })
+    yield* Effect.provide(NodeRpc.serve(AuditRpcs, auditChannel), yield* Layer.build(handlers))
+    return yield* NodeRpcPeers.peers(AuditRpcs, auditChannel, { callTimeoutMs: 10_000 })
+  })
+
+const make = (options: AuditTopicOptions) =>
+  Effect.gen(function* () {
+    const [metadata, controller, trail] = [yield* Metadata, yield* Controller, yield* AuditTrail]
+    if (trail === undefined) return yield* Effect.dieMessage("AuditTopic.layer needs AuditRecorder.layer below it")
+    const own = yield* served(options)
+    const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
+    const peers = transport && (yield* Effect.provideService(amongNodes(own), NodeTransport, transport))
+
+    const created = Effect.gen(function* () {
+      if (topicOf(metadata.image(), defaultTenant, auditTopic) !== undefined) return
+      // An older node would show it as a user's topic.
+      if (!isEveryNodeAtLeast(metadata.image(), shardGroupsSince)) return yield* refused(`not all nodes run ${shardGroupsSince}`)
+      const topic = { tenant: defaultTenant, name: auditTopic, partitions: auditChains.length }
+      yield* Effect.catchTag(
+        controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...topic }),
+        "TopicExists",
+        () => Effect.void
+      )
+    })
+
+    const ownerOfChain = (partition: number): Effect.Effect<Calls, Failure> =>
+      Effect.gen(function* () {
+        yield* created
+        const image = metadata.image()
+        const topic = topicOf(image, defaultTenant, auditTopic)
+        const node = topic && ownerNodeOf(image, ownerOf(image, topic, partition))
+        if (peers === undefined || node?.nodeId === transport?.nodeId || !sharesPartitions(image)) return own
+        if (node?.rpcAddress === undefined || node.fencedAtMs !== undefined) return yield* refused("it has no owner now")
+        return peers.at({ nodeId: node.nodeId, address: node.rpcAddress }).audit1
+      })
+
+    const writer = randomId().slice(0, 16)
+    for (const [partition, chain] of auditChains.entries()) {
+      yield* Effect.forkScoped(
+        trail.drain(chain, (firstSequence, entries) =>
+          Effect.flatMap(ownerOfChain(partition), (owner) => owner.Append({ partition, writer, firstSequence, entries }))
+        )
+      )
+    }
+    yield* Effect.addFinalizer(() =>
+      Effect.zipRight(Effect.sync(trail.summarise), Effect.forEach(auditChains, trail.stored, { concurrency: "unbounded" }))
+    )
+    return AuditReader.of({
+      read: (chain, from) => {
+        const partition = auditChains.indexOf(chain)
+        return Effect.flatMap(ownerOfChain(partition), (owner) => owner.Read({ partition, ...from }))
+      }
+    })
+  })
+
+export const layer = (options: AuditTopicOptions): Layer.Layer<AuditReader, never, Metadata | Controller | ShardEngines> =>
+  Layer.scoped(AuditReader, make(options))

@@ -1,0 +1,136 @@
+/**
+ * `effectmq audit`: searches the audit topic, and verifies its chains here, not in the broker.
+ */
+import { type AuditChainName, AuditPage, type AuditRecord, auditChains, auditPageFields } from "@effectmq/schemas/admin/Audit"
+import { chainProblem } from "@effectmq/schemas/AuditChain"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
+import { failed, usage } from "../CliFailure.js"
+import { date, json, line, list } from "../Output.js"
+
+const optional = (name: string, about: string) => Options.text(name).pipe(Options.withDescription(about), Options.optional)
+
+const unitsMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
+const timeOf = (given: Option.Option<string>) => {
+  if (Option.isNone(given)) return Effect.succeed(undefined)
+  const ago = /^(\d+)([smhd])$/.exec(given.value)
+  const ms =
+    ago !== null
+      ? Date.now() - Number(ago[1]) * unitsMs[ago[2]]
+      : /^\d{4}-/.test(given.value)
+        ? Date.parse(given.value)
+        : Number.NaN
+  return Number.isNaN(ms)
+    ? Effect.fail(usage(`expected a time such as 2h, 7d or 2026-01-31T12:00Z, got ${given.value}`))
+    : Effect.succeed(Math.max(0, ms))
+}
+
+const search = Command.make(
+  "search",
+  {
+    since: optional("since", "from this time on: 2h, 7d, 2026-01-31T12:00Z"),
+    until: optional("until", "up to this time"),
+    chain: Options.choice("chain", auditChains).pipe(Options.withDescription("only this chain"), Options.optional),
+    kind: optional("kind", "only this kind, such as login-failed"),
+    ofTenant: optional("tenant", "only this tenant"),
+    contains: optional("contains", "a part of the user, client, address, action, target or detail"),
+    limit: Options.integer("limit").pipe(Options.withDescription("how many of the newest"), Options.withDefault(100)),
+    ...nodeOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      if (options.limit < 1) return yield* Effect.fail(usage("--limit is at least 1"))
+      const [kind, tenant, contains] = [options.kind, options.ofTenant, options.contains].map(Option.getOrUndefined)
+      const wanted = {
+        kind,
+        tenant,
+        contains,
+        sinceMs: yield* timeOf(options.since),
+        untilMs: yield* timeOf(options.until),
+        limit: 10_000
+      }
+      let found: ReadonlyArray<AuditRecord> = []
+      for (const chain of Option.isSome(options.chain) ? [options.chain.value] : auditChains) {
+        for (let offset = 0, end = Number.POSITIVE_INFINITY; offset < end; ) {
+          const page = yield* call(options, { path: ["audit", chain], query: { ...wanted, offset } }, AuditPage)
+          found = [...found, ...page.records].sort((left, right) => left.atMs - right.atMs).slice(-options.limit)
+          offset = page.nextOffset
+          end = Math.min(end, page.endOffset)
+        }
+      }
+      yield* list(options.json, found, ["time", "node", "kind", "tenant", "by", "from", "what"], (record) => [
+        date(record.atMs),
+        record.nodeId,
+        record.count === undefined ? record.kind : `${record.kind} (${record.count} more)`,
+        record.tenant || undefined,
+        record.by,
+        [record.address, record.clientId].filter(Boolean).join(" ") || undefined,
+        [record.action, record.target, record.detail].filter(Boolean).join(" ") || undefined
+      ])
+    })
+).pipe(Command.withDescription("find logins, denials and changes"))
+
+/** With all fields, also those of a later release: they are part of the hash. */
+const StoredPage = Schema.Struct({
+  records: Schema.Array(Schema.Record({ key: Schema.String, value: Schema.Unknown })),
+  ...auditPageFields
+})
+
+/** `heads`: what earlier runs have printed, as `chain:offset:hash`. Those that are found are removed. */
+const verifyChain = (target: AdminTarget, chain: AuditChainName, heads: Set<string>) =>
+  Effect.gen(function* () {
+    const broken = (problem: string) => Effect.fail(failed(`the chain ${chain} is broken: ${problem}`))
+    let [startOffset, offset] = [0, 0]
+    let hash: string | undefined = ""
+    for (let end = Number.POSITIVE_INFINITY; offset < end; ) {
+      const page = yield* call(target, { path: ["audit", chain], query: { offset, limit: 10_000 } }, StoredPage)
+      end = Math.min(end, page.endOffset)
+      if (page.startOffset > offset) [startOffset, offset, hash] = [page.startOffset, page.startOffset, undefined]
+      for (const record of page.records) {
+        const problem = chainProblem(record, offset, hash)
+        if (problem !== undefined) return yield* broken(problem)
+        hash = String(record["hash"])
+        heads.delete(`${chain}:${offset++}:${hash}`)
+      }
+      if (offset !== page.nextOffset) return yield* broken(`record ${offset} is missing`)
+    }
+    return { chain, startOffset, records: offset - startOffset, head: hash ? `${chain}:${offset - 1}:${hash}` : undefined }
+  })
+
+const verify = Command.make(
+  "verify",
+  {
+    expect: Options.text("expect").pipe(Options.withDescription("a head that an earlier run has printed"), Options.repeated),
+    ...nodeOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const wrong = options.expect.find((head) => !/^(changes|access):\d+:[0-9a-f]{64}$/.test(head))
+      if (wrong !== undefined) return yield* Effect.fail(usage(`expected chain:offset:hash, got ${wrong}`))
+      const heads = new Set(options.expect)
+      const results = yield* Effect.forEach(auditChains, (chain) => verifyChain(options, chain, heads))
+      for (const head of heads) {
+        const [name, offset] = head.split(":")
+        const isOld = results.some(({ chain, startOffset }) => chain === name && Number(offset) < startOffset)
+        return yield* Effect.fail(
+          failed(`${head} is not in its chain: ${isOld ? "it is older than what is kept" : "records were removed or rewritten"}`)
+        )
+      }
+      if (options.json) return yield* json(results)
+      for (const { chain, head, records, startOffset } of results) {
+        yield* line(
+          `${chain}: ${records} records from offset ${startOffset} on are intact${head === undefined ? "" : `\n  head ${head}`}`
+        )
+      }
+    })
+).pipe(Command.withDescription("check the hash chains, and print their heads to keep elsewhere"))
+
+export const audit = Command.make("audit").pipe(
+  Command.withDescription("the record of logins, denials and changes"),
+  Command.withSubcommands([search, verify])
+)

@@ -1,0 +1,43 @@
+/**
+ * `effectmq sealed`: which destinations take only payloads that are encrypted end to end.
+ */
+import { SealedDestination, sealedTargets } from "@effectmq/schemas/metadata/Sealing"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { adminOptions, call } from "../AdminClient.js"
+import { done, list } from "../Output.js"
+
+const destination = {
+  target: Args.choice(
+    sealedTargets.map((target): [string, string] => [target, target]),
+    { name: "target" }
+  ).pipe(Args.withDescription("topic (stored), filter (of MQTT) or exchange")),
+  name: Args.text({ name: "name" }).pipe(Args.withDescription("its name, or the filter")),
+  ...adminOptions
+}
+
+const add = Command.make("add", destination, ({ name, target, ...options }) =>
+  Effect.flatMap(call(options, { method: "PUT", path: ["sealed", target, name] }, SealedDestination), (added) =>
+    done(options.json, `The ${target} ${name} takes only sealed payloads.`, added)
+  )
+).pipe(Command.withDescription("refuse unsealed payloads there, from all protocols"))
+
+const remove = Command.make("remove", destination, ({ name, target, ...options }) =>
+  Effect.zipRight(
+    call(options, { method: "DELETE", path: ["sealed", target, name] }, Schema.Undefined),
+    done(options.json, `The ${target} ${name} takes any payload.`)
+  )
+).pipe(Command.withDescription("take any payload again"))
+
+const listAll = Command.make("list", adminOptions, (options) =>
+  Effect.flatMap(call(options, { path: ["sealed"] }, Schema.Array(SealedDestination)), (all) =>
+    list(options.json, all, ["target", "name"], ({ name, target }) => [target, name])
+  )
+).pipe(Command.withDescription("list what takes only sealed payloads"))
+
+export const sealed = Command.make("sealed").pipe(
+  Command.withDescription("destinations for payloads that are encrypted end to end"),
+  Command.withSubcommands([add, listAll, remove])
+)

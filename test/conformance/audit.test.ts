@@ -1,0 +1,105 @@
+/**
+ * The audit topic of one node: what all protocols leave in it, and what `effectmq audit verify` says of records that were changed on the disk.
+ */
+import { join } from "node:path"
+import type { AuditRecord } from "@effectmq/schemas/admin/Audit"
+import { chained } from "@effectmq/schemas/AuditChain"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { auditTopic } from "@effectmq/schemas/ReservedTopics"
+import * as FileEngine from "@effectmq/storage/FileEngine"
+import { connect } from "amqplib"
+import { Kafka, logLevel } from "kafkajs"
+import { connectAsync } from "mqtt"
+import { expect, it, onTestFinished } from "vitest"
+import { appendBatch, idOf, plainOptions, run, start } from "../../packages/storage/test/Support.js"
+import { BrokerProcess } from "../support/BrokerProcess.js"
+import { admin } from "../support/KnownSecrets.js"
+
+const password = "a password that must stay out"
+
+it("has logins, denials and the changes of all protocols, goes on after kill -9, and shows what was altered", async () => {
+  const broker = await BrokerProcess.start({ settings: { "audit.enabled": true }, hasAllProtocols: true })
+  onTestFinished(() => broker.remove())
+  const recordsOf = async (chain: string): Promise<ReadonlyArray<AuditRecord>> =>
+    (await admin(broker, "GET", `audit/${chain}`)).records
+  await admin(broker, "PUT", "users/root", { password, superuser: true })
+  await admin(broker, "PUT", "users/alice", { password })
+  await admin(broker, "PUT", "acl/default", { effect: "deny" })
+
+  const url = `mqtt://127.0.0.1:${broker.port}`
+  const options = { username: "alice", clientId: "lamp", protocolVersion: 5, reconnectPeriod: 0 } as const
+  for (let tries = 0; tries < 3; tries++) await expect(connectAsync(url, { ...options, password: "wrong" })).rejects.toThrow()
+  const alice = await connectAsync(url, { ...options, password })
+  await expect(alice.publishAsync("doors/open", "", { qos: 1 })).rejects.toThrow()
+  await alice.endAsync()
+  const sasl = { mechanism: "scram-sha-256", username: "root", password } as const
+  const kafka = new Kafka({
+    brokers: [`127.0.0.1:${broker.kafkaPort}`],
+    clientId: "tool",
+    sasl,
+    logLevel: logLevel.NOTHING
+  }).admin()
+  await kafka.createTopics({ topics: [{ topic: "orders" }] })
+  expect(await kafka.listTopics()).not.toContain(auditTopic)
+  await expect(kafka.deleteTopics({ topics: [auditTopic] })).rejects.toThrow()
+  await kafka.disconnect()
+  const amqp = await connect({ hostname: "127.0.0.1", port: broker.amqpPort, username: "root", password })
+  await (await amqp.createChannel()).assertExchange("billing", "fanout")
+  await amqp.close()
+  await admin(broker, "PUT", "sealed/topic/orders")
+  for (const method of ["PATCH", "DELETE"])
+    expect((await fetch(`${broker.adminUrl}/api/v1/topics/${auditTopic}`, { method })).status).toBe(404)
+  await broker.stop()
+
+  await broker.start()
+  await admin(broker, "DELETE", "topics/orders")
+  await broker.kill9()
+  await broker.start()
+  const [changes, access] = [await recordsOf("changes"), await recordsOf("access")]
+  const some = (...wanted: ReadonlyArray<object>) => expect.arrayContaining(wanted.map((one) => expect.objectContaining(one)))
+  expect(changes).toEqual(
+    some(
+      { kind: "metadata-change", action: "PutUser", target: "alice", by: "admin API", address: "127.0.0.1" },
+      { action: "CreateTopic", target: "orders", by: "Kafka, user root", clientId: "tool" },
+      { action: "PutAmqp", target: "exchange/billing", by: "AMQP, user root" },
+      { action: "PutDefinition", target: "sealed/topic/orders" },
+      { kind: "admin-change", action: "topic-delete", target: "orders" }
+    )
+  )
+  expect(access.filter(({ kind }) => kind === "login-failed").map(({ by, count }) => [by, count])).toEqual([
+    ["alice", undefined],
+    ["alice", 2]
+  ])
+  expect(access).toEqual(
+    some(
+      { kind: "login", by: "alice", clientId: "lamp" },
+      { kind: "login", by: "root", clientId: "tool" },
+      { kind: "denied", target: "doors/open" }
+    )
+  )
+  expect(JSON.stringify([changes, access])).not.toMatch(/must stay out|scrypt|argon/)
+  const found = await broker.command("audit", "search", "--since", "1h", "--contains", "doors")
+  expect(found.stdout, found.stderr).toMatch(/^TIME.*\n.*denied +default +alice +127.0.0.1 lamp +publish doors\/open.*\n$/)
+  const verified = await broker.command("audit", "verify")
+  const head = /head (changes:\S+)/.exec(verified.stdout)?.[1] ?? verified.stderr
+
+  const verifiedWith = async (records: ReadonlyArray<AuditRecord>) => {
+    await broker.stop()
+    const files = await start(FileEngine.layer({ directory: join(broker.dataDir, "shards") }))
+    await run(files.engine.remove(idOf(auditTopic)))
+    const builder = new RecordBatchBuilder()
+    for (const record of records) builder.append(record.atMs, "writer/0", Buffer.from(JSON.stringify(record)))
+    await appendBatch(await files.open(auditTopic, plainOptions), builder.finish())
+    await files.close()
+    await broker.start()
+    return broker.command("audit", "verify", "--expect", head)
+  }
+  expect(await verifiedWith(changes.with(2, { ...changes[2], by: "somebody else" }))).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("record 2 was altered")
+  })
+  const forged: Array<AuditRecord> = []
+  for (const { hash: _, ...entry } of changes.toSpliced(2, 1))
+    forged.push(chained(entry, forged.length, forged.at(-1)?.hash ?? ""))
+  expect((await verifiedWith(forged)).stderr).toContain("records were removed or rewritten")
+}, 180_000)
