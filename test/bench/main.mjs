@@ -20,6 +20,7 @@
  * `npm run bench -- encryption`: a broker that encrypts at rest beside one that does not, see encryption.mjs.
  * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
  * `npm run bench -- logins`: a fleet with device secrets or tokens beside an anonymous one, see logins.mjs.
+ * `npm run bench -- schemas`: validation beside a bare loop, and the memory of an export, see schemas.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
  *
  * Peers take turns within each run, so that a noisy moment hits all of them.
@@ -62,6 +63,7 @@ const others = {
   logins: async () => (await import("./logins.mjs")).benchLogins,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   rules: async () => (await import("./rules/main.mjs")).benchRules,
+  schemas: async () => (await import("./schemas.mjs")).benchSchemas,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
 }
 if (Object.hasOwn(others, positionals.join())) {
@@ -98,7 +100,7 @@ const seconds = Number(options.seconds)
 const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
 if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
   say(
-    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|logins|metadata|replication|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
+    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|logins|metadata|replication|schemas|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
   )
   if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
   process.exit(2)

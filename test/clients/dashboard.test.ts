@@ -22,7 +22,7 @@ const adminToken = "of the tests"
 
 /** Every place of the menu, and one thing behind those that have some. */
 const paths = [
-  ...["", "changes", "nodes", "topics", "topics/orders", "access", "tenants", "settings"],
+  ...["", "changes", "nodes", "topics", "topics/orders", "schemas", "schemas/<b>", "access", "tenants", "settings"],
   ...["clients", "clients/=1+1", "messages", "try", "kafka-clients", "groups", "groups/reports"],
   ...["amqp-clients", "queues", "queues/print", "exchanges", "exchanges/amq.topic", "policies", "find/r"],
   ...["rules", "rules/hot", "connectors", "connectors/hook"]
@@ -88,6 +88,24 @@ describe.runIf(canRun)("the dashboard", () => {
     )
     expect(lengths.every((length) => length > 0)).toBe(true)
     expect(lengths.reduce((sum, length) => sum + length, 0)).toBeLessThan(100_000)
+  })
+
+  it("registers a schema, binds it, and shows why a message was refused", async () => {
+    await open("schemas")
+    await page.getByText("Add a subject").click()
+    await page.getByLabel("Subject", { exact: true }).fill("<b>")
+    await page.getByLabel("Schema", { exact: true }).fill('{"type":"object","required":["celsius"]}')
+    await page.getByRole("button", { name: "Register" }).click()
+    await page.getByRole("link", { name: "<b>" }).click()
+    await page.getByText("Add a binding").click()
+    await page.locator("select[name=target]").selectOption("filter")
+    await page.getByLabel("Name or filter").fill("checked/#")
+    await page.getByRole("button", { name: "Bind", exact: true }).click()
+    await page.getByText("filter checked/#").waitFor()
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${broker.port}`, { reconnectPeriod: 0 })
+    await client.publishAsync("checked/1", "{}", { qos: 1 })
+    await client.endAsync()
+    await page.getByText("/celsius: is required").waitFor()
   })
 
   it("counts none of the broker's own messages as traffic", async () => {

@@ -2,6 +2,7 @@
  * Bound schemas as publishers of every protocol meet them, typed topics, and exports.
  */
 import { once } from "node:events"
+import { readFileSync } from "node:fs"
 import * as TypedTopic from "@effectmq/registry/TypedTopic"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -94,6 +95,8 @@ describe("a binding", () => {
     expect(letters[0]._headers).toContainEqual({ name: "dead-letter-reason", value: reason })
     expect(await exported("lenient")).toMatchObject([{ celsius: 21.5, _offset: 1 }])
 
+    await clients.api("PATCH", "topics/rejects", { mqttFilter: "lenient/+" })
+    await expect(mqtt.publishAsync("lenient/m", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x99 })
     await clients.api("DELETE", "topics/rejects")
     await expect(mqtt.publishAsync("lenient/m", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x83 })
     expect(await confirmed(amqp, "amq.topic", "lenient.a", bad)).toBe(false)
@@ -128,6 +131,8 @@ describe("a binding", () => {
     for (const bytes of [[2], [0, 0, 0, 0, 1, 0x31], [0, 0, 0, 0, id, 2, 2]]) {
       await expect(produce(bytes)).rejects.toMatchObject({ type: "INVALID_RECORD" })
     }
+    const inHeader = produce([], { __value_schema_id: Buffer.from([0, 0, 0, 0, id, 2]) })
+    await expect(inHeader).rejects.toMatchObject({ type: "INVALID_RECORD" })
     expect((await exported("avro")).map(({ n }) => n)).toEqual([1, 2])
   })
 })
@@ -137,6 +142,8 @@ describe("a typed topic", () => {
     Effect.runPromise(Effect.provide(effect, broker.context))
 
   it("runs the manual's example, and holds other publishers to its type", async () => {
+    const text = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
+    expect(text("docs/data/schemas.md")).toContain(text("services/server/test/composing.typedTopic.ts").replace(/^.*\n/, ""))
     expect(Option.getOrThrow(await run(firstOrder)).value).toEqual({ customer: "ann", cents: 1200, at: expect.any(Date) })
     const messages = [{ value: '{"customer":"bob","cents":-1,"at":"2026-01-01"}' }]
     await expect((await clients.producer()).send({ topic: "orders", messages })).rejects.toMatchObject({ type: "INVALID_RECORD" })

@@ -27,11 +27,26 @@ export const framed = (id: number, body: Uint8Array): Buffer => {
   return payload
 }
 
+type Headers = ReadonlyArray<{ readonly name: string; readonly value: Uint8Array | string | undefined }>
+
+/** The last header of that name, if there is one. */
+export const headerFrameOf = (headers: Headers): Buffer | undefined => {
+  const value = headers.length === 0 ? undefined : headers.findLast(({ name }) => name === schemaIdHeader)?.value
+  return value === undefined ? undefined : typeof value === "string" ? Buffer.from(value) : Buffer.from(value)
+}
+
+/** Whether the bytes are a frame and no more: anything behind it would be checked as part of the payload. */
+export const isWholeFrame = (bytes: Buffer, hasIndexes: boolean): boolean => {
+  const start = frameOf(bytes)?.start
+  if (start === undefined || !hasIndexes) return start === bytes.length
+  // Zigzag varints: a count, which the depth of a schema keeps within two bytes, and that many indexes.
+  const indexes = bytes.subarray(start)
+  const count = (indexes[0] < 0x80 ? indexes[0] : (indexes[0] & 0x7f) + 128 * indexes[1]) / 2
+  return indexes[indexes.length - 1] < 0x80 && indexes.filter((byte) => byte < 0x80).length === count + 1
+}
+
 /** The payload with the frame from its header in front, if it has one there. */
-export const withHeaderFrame = (
-  payload: Buffer,
-  headers: ReadonlyArray<{ readonly name: string; readonly value: Uint8Array | string | undefined }>
-): Buffer => {
-  const value = headers.findLast(({ name }) => name === schemaIdHeader)?.value
-  return value === undefined ? payload : Buffer.concat([typeof value === "string" ? Buffer.from(value) : value, payload])
+export const withHeaderFrame = (payload: Buffer, headers: Headers): Buffer => {
+  const frame = headerFrameOf(headers)
+  return frame === undefined ? payload : Buffer.concat([frame, payload])
 }

@@ -23,6 +23,7 @@ export interface SubjectOptions {
 export interface SubjectCodec {
   /** Of the version for encoding. */
   readonly id: number
+  readonly type: ParsedSchema["type"]
   /** Takes a payload of any version of the subject, also of a soft-deleted one. Throws `PayloadError`. */
   decode(payload: Buffer): unknown
   /** Throws `PayloadError`. */
@@ -126,6 +127,7 @@ export class SchemaCodecs {
     const needsId = framing === "id" || (framing === undefined && own.type === "AVRO")
     return {
       id: chosen.id,
+      type: own.type,
       decode: (payload) => {
         checkSize(payload)
         const frame = framing === "bare" ? undefined : frameOf(payload)

@@ -7,18 +7,20 @@
  */
 import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
-import type { Image } from "@effectmq/metadata/core/Image"
+import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
+import { streamKeyOf } from "@effectmq/messaging/StreamRecord"
+import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { SchemaCheckCount } from "@effectmq/schemas/admin/Registry"
-import { schemaBindings } from "@effectmq/schemas/metadata/Registry"
+import { type SchemaBinding, schemaBindings } from "@effectmq/schemas/metadata/Registry"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
-import { withHeaderFrame } from "./Frame.js"
+import { headerFrameOf, isWholeFrame, schemaIdHeader } from "./Frame.js"
 import { DeadLetters } from "./internal/DeadLetters.js"
 import { type Bound, TenantBindings } from "./internal/TenantBindings.js"
 import { PayloadError } from "./PayloadError.js"
@@ -71,12 +73,16 @@ const make = Effect.gen(function* () {
   yield* Effect.addFinalizer(() => Effect.sync(stop))
 
   /** undefined: it fits. */
-  const problemOf = (tenant: string, bound: Bound, payload: Buffer): string | undefined => {
+  const problemOf = (tenant: string, bound: Bound, payload: Buffer, frame: Buffer | undefined): string | undefined => {
     try {
       const { definitions } = metadata.image()
       if (bound.codec === undefined || bound.codecOf !== definitions) bound.codec = codecs.subject(tenant, bound.binding)
       bound.codecOf = definitions
-      bound.codec.decode(payload)
+      if (frame !== undefined && !isWholeFrame(frame, bound.codec.type === "PROTOBUF")) {
+        throw new PayloadError(`the header ${schemaIdHeader} is no schema id`)
+      }
+      // With the framing `bare` a payload stands alone, whatever its headers say.
+      bound.codec.decode(frame === undefined || bound.binding.framing === "bare" ? payload : Buffer.concat([frame, payload]))
       return undefined
     } catch (error) {
       if (!(error instanceof PayloadError)) throw error
@@ -84,13 +90,23 @@ const make = Effect.gen(function* () {
     }
   }
 
+  /** Whether the filter of the dead-letter topic would give the message to subscribers of a bound MQTT topic. */
+  const wouldReturn = (tenant: string, { deadLetterTopic = "" }: SchemaBinding, message: Interceptor.MessageView): boolean => {
+    const filter = topicOf(metadata.image(), tenant, deadLetterTopic)?.mqttFilter
+    if (filter === undefined) return false
+    const bounds = byTenant.get(tenant)?.ofMqttTopic(streamTopicOf(filter, deadLetterTopic, streamKeyOf(message))) ?? []
+    return bounds.some(({ binding }) => binding.onInvalid !== "count")
+  }
+
   const check = (source: Interceptor.MessageSource, message: Interceptor.MessageView, bounds: ReadonlyArray<Bound>): void => {
-    if (bounds.length === 0 || message.isTombstone) return
-    const payload = withHeaderFrame(message.payload as Buffer, message.headers)
+    if (bounds.length === 0) return
+    const { payload } = message
+    if (payload === undefined || (payload.length === 0 && message.isTombstone)) return
+    const frame = headerFrameOf(message.headers)
     let failed: Bound | undefined
     let reason = ""
     for (const bound of bounds) {
-      const problem = problemOf(source.tenant, bound, payload)
+      const problem = problemOf(source.tenant, bound, payload, frame)
       if (problem === undefined) {
         bound.valid++
         continue
@@ -103,13 +119,15 @@ const make = Effect.gen(function* () {
     }
     if (failed === undefined) return void valid.value++
     const { binding } = failed
-    invalid[binding.onInvalid].value++
+    const action =
+      binding.onInvalid === "dead-letter" && wouldReturn(source.tenant, binding, message) ? "refuse" : binding.onInvalid
+    invalid[action].value++
     // The pipeline logs a refusal.
-    if (binding.onInvalid === "refuse") return message.refuse("invalid", reason)
-    if (binding.onInvalid === "dead-letter") message.divert(reason, deadLetters.prepare(source, message, binding, reason))
+    if (action === "refuse") return message.refuse("invalid", reason)
+    if (action === "dead-letter") message.divert(reason, deadLetters.prepare(source, message, binding, reason))
     const { clientId, destination, protocol, tenant } = source
     const count = lines.take(`${tenant} ${binding.subject}`, clientId)
-    const fields = { tenant, protocol, destination, clientId, reason, action: binding.onInvalid, count }
+    const fields = { tenant, protocol, destination, clientId, reason, action, count }
     if (count > 0) run(Effect.annotateLogs(Effect.logInfo("a message does not fit its schema"), fields))
   }
 

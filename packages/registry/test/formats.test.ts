@@ -120,6 +120,8 @@ describe("JSON Schema", () => {
     expect(() => parse("JSON", { $ref: "place.json" })).toThrow(InvalidSchema)
   })
 
+  it("sees no inherited property", () => expect(check({ required: ["constructor"] }, "{}")).toThrow("/constructor: is required"))
+
   it("bounds the work of a payload", () => {
     const doubling = Array.from({ length: 60 }, (_, at) => ({ allOf: [1, 2].map(() => ({ $ref: `#/definitions/${at + 1}` })) }))
     expect(check({ $ref: "#/definitions/0", definitions: { ...doubling, 60: {} } }, "1")).toThrow("too many steps")

@@ -20,6 +20,7 @@ import { Settings } from "./node/Settings.js"
 import { Tenants } from "./node/Tenants.js"
 import { Connectors } from "./rules/Connectors.js"
 import { Rules } from "./rules/Rules.js"
+import { Schemas } from "./stored/Schemas.js"
 import { Topics } from "./stored/Topics.js"
 
 export interface Route {
@@ -45,6 +46,7 @@ export const places: ReadonlyArray<{ readonly group: string; readonly places: Re
       { path: "changes", title: "Changes", page: Changes },
       { path: "nodes", title: "Nodes", page: Nodes, changes: "administrator" },
       { path: "topics", title: "Topics", page: Topics },
+      { path: "schemas", title: "Schemas", page: Schemas },
       { path: "rules", title: "Rules", page: Rules, changes: "administrator" },
       { path: "connectors", title: "Connectors", page: Connectors, changes: "administrator" },
       { path: "access", title: "Access", page: Access, changes: "administrator" },

@@ -95,7 +95,10 @@ export const compileJsonSchema = (schema: unknown, dependencies: ReadonlyMap<str
   let steps = 0
   try {
     checkAgainstDraft(Class, schema)
-    const options = { meta: false, validateSchema: false, ownProperties: true, inlineRefs: 8, code: { regExp: linearRegExp } }
+    // Slower, and needed only for a property such as `constructor`, which every object inherits.
+    const text = JSON.stringify([schema, ...dependencies.values()])
+    const ownProperties = Object.getOwnPropertyNames(Object.prototype).some((name) => text.includes(`"${name}"`))
+    const options = { meta: false, validateSchema: false, ownProperties, inlineRefs: 8, code: { regExp: linearRegExp } }
     const ajv = withLinearUniqueItems(new Class({ ...common, ...options }))
     ajv.removeKeyword("id")
     countReferences(ajv, () => {

@@ -1,0 +1,247 @@
+/**
+ * The schema registry: subjects with their versions, and where they are enforced.
+ */
+import type { SchemaCheckCount, SchemaVersion, SubjectSummary } from "@effectmq/schemas/admin/Registry"
+import type { SchemaBinding } from "@effectmq/schemas/metadata/Registry"
+import { useState } from "preact/hooks"
+import { call } from "../api.js"
+import { Act } from "../ask.js"
+import { useLive } from "../live.js"
+import { number, short, visibleLines } from "../text.js"
+import {
+  Ago,
+  Field,
+  Form,
+  ItemHead,
+  More,
+  Name,
+  NameLink,
+  Pages,
+  Problem,
+  pageOf,
+  SearchField,
+  Table,
+  TextLine,
+  useSearch
+} from "../ui.js"
+
+const levels = ["BACKWARD", "FORWARD", "FULL"].flatMap((level) => [level, `${level}_TRANSITIVE`]).concat("NONE")
+
+const Bindings = ({ subject }: { readonly subject?: string }) => {
+  const bindings = useLive<ReadonlyArray<SchemaBinding>>(["schema-bindings"])
+  const checks = useLive<ReadonlyArray<SchemaCheckCount>>(["schema-checks"])
+  const countsOf = ({ name, target }: SchemaBinding) =>
+    checks.data?.filter((one) => one.target === target && one.name === name) ?? []
+  const total = (key: "valid" | "invalid") => (binding: SchemaBinding) =>
+    number(countsOf(binding).reduce((sum, one) => sum + one[key], 0))
+  const lastError = (binding: SchemaBinding) => {
+    const [last] = countsOf(binding)
+      .flatMap((one) => one.lastError ?? [])
+      .sort((left, right) => right.atMs - left.atMs)
+    return last === undefined ? null : (
+      <>
+        <TextLine text={last.reason} /> <Name text={last.clientId} />, <Ago ms={last.atMs} />
+      </>
+    )
+  }
+  return (
+    <>
+      <h2>Bindings</h2>
+      <Problem of={bindings} />
+      <Table<SchemaBinding>
+        label="Bindings"
+        items={bindings.data?.filter((one) => subject === undefined || one.subject === subject)}
+        id={(one) => `${one.target}/${one.name}`}
+        none="No messages are checked. Bind a subject on its own page."
+        columns={[
+          { head: "Bound", cell: (one) => <Name text={`${one.target} ${one.name}`} /> },
+          { head: "Subject", cell: (one) => <NameLink place="schemas" name={one.subject} /> },
+          {
+            head: "If invalid",
+            cell: (one) =>
+              one.deadLetterTopic === undefined ? one.onInvalid : <NameLink place="topics" name={one.deadLetterTopic} />
+          },
+          { head: "Valid", cell: total("valid"), right: true },
+          { head: "Invalid", cell: total("invalid"), right: true },
+          { head: "Last error", cell: lastError },
+          {
+            head: "Actions",
+            unseen: true,
+            cell: (one) => (
+              <Act
+                label="Unbind"
+                question={`Stop checking the messages for the ${one.target} ${short(one.name)}?`}
+                act={() => call(["schema-bindings", one.target, one.name], { method: "DELETE" })}
+                done={bindings.reload}
+              />
+            )
+          }
+        ]}
+      />
+      {subject === undefined ? null : (
+        <More label="Add a binding">
+          <Form
+            label="Bind"
+            send={async (field) => {
+              const onInvalid = field("onInvalid")
+              const body = {
+                subject,
+                onInvalid,
+                deadLetterTopic: onInvalid === "dead-letter" ? field("deadLetterTopic") : undefined
+              }
+              await call(["schema-bindings", field("target"), field("name")], { method: "PUT", body })
+              bindings.reload()
+            }}
+          >
+            <Field label="To">
+              <select name="target">
+                <option value="topic">stored topic</option>
+                <option value="filter">MQTT filter</option>
+                <option value="exchange">AMQP exchange</option>
+              </select>
+            </Field>
+            <Field label="Name or filter">
+              <input name="name" required autocomplete="off" />
+            </Field>
+            <Field label="If invalid">
+              <select name="onInvalid">
+                <option>refuse</option>
+                <option>dead-letter</option>
+                <option>count</option>
+              </select>
+            </Field>
+            <Field label="Dead-letter topic">
+              <input name="deadLetterTopic" autocomplete="off" />
+            </Field>
+          </Form>
+        </More>
+      )}
+    </>
+  )
+}
+
+const Register = ({ of, done }: { readonly of?: SubjectSummary; readonly done: () => void }) => (
+  <More label={of === undefined ? "Add a subject" : "Add a version"}>
+    <Form
+      label="Register"
+      send={async (field) => {
+        const body = { type: of?.type ?? field("type"), schema: field("schema") }
+        await call(["schemas", of?.subject ?? field("subject"), "versions"], { method: "POST", body })
+        done()
+      }}
+    >
+      {of === undefined ? (
+        <>
+          <Field label="Subject">
+            <input name="subject" required placeholder="orders-value" autocomplete="off" />
+          </Field>
+          <Field label="Type">
+            <select name="type">
+              <option value="JSON">JSON Schema</option>
+              <option value="AVRO">Avro</option>
+              <option value="PROTOBUF">Protobuf</option>
+            </select>
+          </Field>
+        </>
+      ) : null}
+      <Field label="Schema">
+        <textarea name="schema" required rows={6} cols={50} spellcheck={false} />
+      </Field>
+    </Form>
+  </More>
+)
+
+const textOf = ({ schema, type }: SchemaVersion): string =>
+  visibleLines(type === "PROTOBUF" || /\d{16}/.test(schema) ? schema : JSON.stringify(JSON.parse(schema), undefined, 2))
+
+const OneSubject = ({ subject }: { readonly subject: string }) => {
+  const summary = useLive<SubjectSummary>(["schemas", subject])
+  const [chosen, choose] = useState<string>()
+  const { data } = summary
+  const versions = [...(data?.versions ?? []), ...(data?.deletedVersions ?? [])].sort((left, right) => right - left)
+  const version = chosen ?? data?.versions.at(-1) ?? versions[0]
+  const shown = useLive<SchemaVersion>(version === undefined ? undefined : ["schemas", subject, "versions", String(version)])
+  const isDeleted = data?.versions.length === 0
+  return (
+    <>
+      <ItemHead place="schemas" all="All subjects" name={subject} />
+      <Problem of={summary} />
+      {data === undefined ? null : (
+        <>
+          <div class="row">
+            <Field label="Version">
+              <select value={String(version)} onChange={(event) => choose(event.currentTarget.value)}>
+                {versions.map((one) => (
+                  <option key={one} value={one}>
+                    {data.deletedVersions.includes(one) ? `${one}, deleted` : one}
+                  </option>
+                ))}
+              </select>
+            </Field>
+            <Act
+              label={isDeleted ? "Delete for good" : "Delete"}
+              question={`Delete ${short(subject)}? ${isDeleted ? "Records that name its ids can no longer be decoded." : "Its ids can still be read."}`}
+              act={() => call(["schemas", subject], { method: "DELETE", query: { permanent: String(isDeleted) } })}
+              done={() => location.assign("#/schemas")}
+            />
+          </div>
+          <p class="quiet">
+            {data.type}, id {shown.data?.id ?? "…"}, compatibility {data.compatibility}, mode {data.mode}
+          </p>
+          {shown.data === undefined ? null : <pre>{textOf(shown.data)}</pre>}
+          <Register of={data} done={summary.reload} />
+          <More label="Change the compatibility">
+            <Form
+              label="Save"
+              send={(field) =>
+                call(["schema-config"], { method: "PATCH", body: { subject, compatibility: field("level") } }).then(
+                  summary.reload
+                )
+              }
+            >
+              <Field label="Compatibility">
+                <select name="level">
+                  {levels.map((level) => (
+                    <option key={level}>{level}</option>
+                  ))}
+                </select>
+              </Field>
+            </Form>
+          </More>
+          <Bindings subject={subject} />
+        </>
+      )}
+    </>
+  )
+}
+
+const AllSubjects = () => {
+  const search = useSearch()
+  const subjects = useLive<ReadonlyArray<SubjectSummary>>(["schemas"], search.query)
+  return (
+    <>
+      <div class="row">
+        <SearchField label="Subject contains" search={search} />
+      </div>
+      <Problem of={subjects} />
+      <Table<SubjectSummary>
+        label="Subjects"
+        items={pageOf(subjects.data)}
+        id={(one) => one.subject}
+        none="There are no subjects."
+        columns={[
+          { head: "Subject", cell: (one) => <NameLink place="schemas" name={one.subject} /> },
+          { head: "Type", cell: (one) => one.type },
+          { head: "Latest version", cell: (one) => one.versions.at(-1) ?? "deleted", right: true },
+          { head: "Id", cell: (one) => one.id, right: true },
+          { head: "Compatibility", cell: (one) => one.compatibility }
+        ]}
+      />
+      <Pages search={search} items={subjects.data} nameOf={(one) => one.subject} />
+      <Register done={subjects.reload} />
+      <Bindings />
+    </>
+  )
+}
+
+export const Schemas = ({ item }: { readonly item: string }) => (item === "" ? <AllSubjects /> : <OneSubject subject={item} />)

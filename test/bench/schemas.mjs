@@ -1,0 +1,164 @@
+/**
+ * `npm run bench -- schemas [--cases validate,export] [--runs N] [--write]`, with JSON of 200 bytes.
+ *
+ * validate: the broker's processor time for MQTT publishes to a bound filter, beside a bare loop that parses and checks the same payloads.
+ * export: the peak memory of a broker that exports a topic as Parquet, beside one that exports a tenth of it. BENCH_EXPORT_MB sets the size.
+ */
+import { once } from "node:events"
+import { createRequire } from "node:module"
+import { fileURLToPath } from "node:url"
+import * as packets from "./packets.mjs"
+import { peers, remove, startEffectmq, temporaryFolder } from "./peers.mjs"
+import { cpuSeconds, peakResidentBytes } from "./processes.mjs"
+import { RawClient } from "./RawClient.mjs"
+import { median, number, table, writePage } from "./report.mjs"
+
+const page = fileURLToPath(new URL("../../docs/benchmarks.md", import.meta.url))
+const { Ajv } = createRequire(new URL("../../packages/registry/package.json", import.meta.url))("ajv")
+
+const [text, real] = [{ type: "string" }, { type: "number" }]
+const properties = {
+  device: text,
+  site: text,
+  celsius: { ...real, maximum: 100 },
+  humidity: real,
+  at: { type: "integer" },
+  note: text
+}
+const schema = { type: "object", properties, required: ["device", "celsius", "at"] }
+
+const payloads = Array.from({ length: 1000 }, (_, at) => {
+  const reading = {
+    device: `device-${at}`,
+    site: "north",
+    celsius: at / 20,
+    humidity: 40.5,
+    at: 1_700_000_000_000 + at,
+    note: ""
+  }
+  return Buffer.from(JSON.stringify({ ...reading, note: "x".repeat(200 - JSON.stringify(reading).length) }))
+})
+
+const settings = { "kafka.tcp.enabled": false, "amqp.tcp.enabled": false, "registry.http.enabled": false }
+
+const api = async ({ adminPort }, method, path, body) => {
+  const answer = await fetch(`http://127.0.0.1:${adminPort}/api/v1/${path}`, { method, body: JSON.stringify(body) })
+  if (!answer.ok) throw new Error(await answer.text())
+  return answer
+}
+
+const register = (broker) =>
+  api(broker, "POST", "schemas/readings-value/versions", { type: "JSON", schema: JSON.stringify(schema) })
+
+/** At QoS 0, with a QoS 1 message behind every ten thousand, whose answer is waited for. */
+const publish = async (client, prefix, thousands) => {
+  const chunk = Buffer.concat(payloads.map((payload, at) => packets.publish(`${prefix}/${at % 100}`, payload, 0)))
+  for (let sent = 1; sent <= thousands; sent++) {
+    if (!client.socket.write(chunk)) await once(client.socket, "drain")
+    if (sent % 10 !== 0) continue
+    await new Promise((resolve) => {
+      client.onBytes = resolve
+      client.write(packets.publish(`${prefix}/0`, payloads[0], 1))
+    })
+  }
+}
+
+/** Microseconds for each of so many thousand messages. */
+const timed = async (thousands, usedSeconds, work) => {
+  const [fromMs, from] = [performance.now(), usedSeconds()]
+  await work()
+  return { cpu: ((usedSeconds() - from) * 1000) / thousands, clock: (performance.now() - fromMs) / thousands }
+}
+
+const validate = async (runs) => {
+  const thousands = 500
+  const check = new Ajv().compile(schema)
+  const bareLoop = () => {
+    for (let round = 0; round < thousands; round++) {
+      for (const payload of payloads) if (!check(JSON.parse(payload.toString()))) throw new Error("a payload is not valid")
+    }
+  }
+  const broker = await startEffectmq({ settings })
+  try {
+    await register(broker)
+    const client = await RawClient.open(broker.port, "bench")
+    const ofBroker = () =>
+      timed(
+        thousands,
+        () => cpuSeconds(broker.pid),
+        () => publish(client, "readings", thousands)
+      )
+    const results = []
+    for (let run = 0; run <= runs; run++) {
+      const unbound = await ofBroker()
+      await api(broker, "PUT", "schema-bindings/filter/readings%2F%23", { subject: "readings-value", onInvalid: "refuse" })
+      const bound = await ofBroker()
+      const [{ valid }] = await (await api(broker, "GET", "schema-checks")).json()
+      if (valid < thousands * 1000) throw new Error(`only ${valid} messages were checked`)
+      await api(broker, "DELETE", "schema-bindings/filter/readings%2F%23")
+      results.push({ unbound, bound, bare: await timed(thousands, () => cpuSeconds(process.pid), bareLoop) })
+    }
+    // The first warms up.
+    const of = (which, key = "cpu") => median(results.slice(1).map((one) => one[which][key]))
+    const row = (name, what, ours) => {
+      const ratio = of("bare") / ours("cpu")
+      const ratios = `${ratio.toFixed(2)}x; by the clock ${(of("bare", "clock") / ours("clock")).toFixed(2)}x`
+      const figures = { EffectMQ: `${ours("cpu").toFixed(2)} µs`, beside: `${of("bare").toFixed(2)} µs` }
+      return { case: name, what, ...figures, ratio: ratios, goal: "0.5x or more", met: ratio >= 0.5 ? "yes" : "no" }
+    }
+    return [
+      row("validate", "what a binding adds to a publish, beside the bare loop", (key) => of("bound", key) - of("unbound", key)),
+      row("validate-whole", "the whole MQTT publish with it, from the socket on", (key) => of("bound", key))
+    ]
+  } finally {
+    await broker.stop()
+  }
+}
+
+const exportTopic = async (_runs, say) => {
+  const megabytes = Number(process.env.BENCH_EXPORT_MB ?? 400)
+  const records = megabytes * 5000
+  const dataDir = temporaryFolder()
+  const using = async (work) => {
+    const broker = await startEffectmq({ settings, dataDir })
+    return work(broker).finally(broker.stop)
+  }
+  const peakOf = (count) =>
+    using(async (broker) => {
+      let bytes = 0
+      const download = async () => {
+        for await (const { length } of (await api(broker, "GET", `topics/readings/export?range=0:0-${count}`)).body)
+          bytes += length
+      }
+      const { cpu } = await timed(count / 1000, () => cpuSeconds(broker.pid), download)
+      say(`${number(count)} records: ${number(bytes)} bytes of Parquet, ${cpu.toFixed(1)} µs each`)
+      return peakResidentBytes(broker.pid) / 1e6
+    })
+  try {
+    await using(async (broker) => {
+      await register(broker)
+      await api(broker, "PUT", "topics/readings", { mqttFilter: "readings/#" })
+      await publish(await RawClient.open(broker.port, "bench"), "readings", Math.ceil(records / 10_000) * 10)
+    })
+    const [tenth, whole] = [await peakOf(records / 10), await peakOf(records)]
+    const figures = { EffectMQ: `${number(whole)} MB`, beside: `${number(tenth)} MB`, ratio: `${(whole / tenth).toFixed(2)}x` }
+    const what = `peak memory for exporting ${number(megabytes)} MB, beside a tenth of it`
+    return [{ case: `export-${megabytes}`, what, ...figures, goal: "1.1x or less", met: whole <= 1.1 * tenth ? "yes" : "no" }]
+  } finally {
+    remove(dataDir)
+  }
+}
+
+const cases = { validate, export: exportTopic }
+
+export const benchSchemas = async ({ chosen = Object.keys(cases), runs, write, say, machine }) => {
+  const rows = []
+  for (const name of chosen) {
+    if (!Object.hasOwn(cases, name)) throw new Error(`there is no case ${name}`)
+    rows.push(...(await cases[name](runs, say)))
+  }
+  say(table(rows))
+  if (write)
+    writePage(page, rows, `${new Date().toISOString().slice(0, 10)}; EffectMQ ${peers.effectmq.version()}; ${machine}`, "schemas")
+  return 0
+}
