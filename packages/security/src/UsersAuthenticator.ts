@@ -56,6 +56,8 @@ const hashByMethod: ReadonlyMap<string, Hash> = new Map([
 export interface UsersAuthenticatorOptions {
   /** Lets clients without a user name in even though users exist; default false. As it was first. */
   readonly allowAnonymous?: boolean
+  /** The broker is not open even while no user exists; default false. Read at the start. */
+  readonly isRequired?: boolean
   /**
    * A client with a verified certificate is the user of its common name, without a password; default false. That user need not be in
    * metadata: whoever signs the certificates says who may come in. Where it is, it may be a superuser.
@@ -113,7 +115,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       )
 
     const nobodyExists = () => metadata.image().usersByName.size === 0
-    let everConfigured = allowAnonymous || useCertificates() || !nobodyExists()
+    let everConfigured = allowAnonymous || options.current.isRequired === true || useCertificates() || !nobodyExists()
     const stopListening = metadata.onChange((delta) => {
       if (delta.after.usersByName.size > 0) everConfigured = true
       for (const { passwordHash } of delta.users.removed.values())

@@ -72,6 +72,10 @@ export const nodeKeys = {
     fallback: false,
     doc: "Lets clients without a user name in, and lets the broker listen beyond this machine while no user is configured."
   }),
+  "auth.required": flag({
+    fallback: false,
+    doc: "Clients must log in even while there is no user yet, and the broker listens beyond this machine from its first start. For containers."
+  }),
   "auth.certificateUsers": flag({
     fallback: false,
     doc: "A client with a verified certificate logs in as the user named in its common name, without a password."

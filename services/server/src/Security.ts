@@ -41,6 +41,7 @@ export type SecurityParts =
 const authenticator = (live: Live<Settings>) => {
   const options = live.map((settings) => ({
     allowAnonymous: settings["auth.allowAnonymous"],
+    isRequired: settings["auth.required"],
     useCertificateCommonName: settings["auth.certificateUsers"]
   }))
   const users = UsersAuthenticator.layer(options)
