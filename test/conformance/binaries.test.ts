@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import { connectAsync } from "mqtt"
 import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
+import { makeCertificates } from "../support/Certificates.js"
 import { until } from "../support/Until.js"
 
 const hook = `const { dlopen } = process
@@ -47,4 +48,14 @@ it("with either SQLite as its only binary, a broker names the driver and has wha
     await client.endAsync()
     await broker.kill9()
   }
+})
+
+it("without QUIC's binary, a broker that is to serve QUIC names the package and does not start", async () => {
+  const tls = makeCertificates()
+  const environment: Record<string, string> = { LOADABLE: "^(?!.*quic-linux)" }
+  const broker = await BrokerProcess.prepare({ environment, tls, settings: { "mqtt.quic.enabled": true, "mqtt.quic.port": 0 } })
+  onTestFinished(() => broker.remove().then(tls.remove))
+  writeFileSync(join(broker.dataDir, "hook.cjs"), hook)
+  environment.NODE_OPTIONS = `--require ${join(broker.dataDir, "hook.cjs")}`
+  await expect(broker.start()).rejects.toThrow("QUIC needs Linux on x64 and the optional package @matrixai/quic-linux-x64")
 })

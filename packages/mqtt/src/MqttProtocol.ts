@@ -20,7 +20,7 @@ export const protocol = define({
   url: (kind, address, settings) =>
     kind === "ws" || kind === "wss"
       ? `${kind}://${address}${settings["mqtt.ws.path"]}`
-      : `${kind === "tls" ? "mqtts" : "mqtt"}://${address}`,
+      : `${kind === "tls" ? "mqtts" : kind === "quic" ? "mqtt-quic" : "mqtt"}://${address}`,
   listeners: (atStart, open) =>
     Either.map(mqttListeners(atStart.settings, open), (named) => [
       ...named.map(({ options }) => options),

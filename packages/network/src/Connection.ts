@@ -7,7 +7,7 @@
  */
 import type { ConnectionBudget } from "./ConnectionBudget.js"
 
-export type TransportKind = "tcp" | "tls" | "ws" | "wss"
+export type TransportKind = "tcp" | "tls" | "ws" | "wss" | "quic"
 
 export interface PeerCertificate {
   readonly commonName: string | undefined

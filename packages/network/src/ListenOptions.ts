@@ -1,5 +1,5 @@
 /**
- * What a listener is told, as plain data: four kinds of transport, the same limits for all.
+ * What a listener is told, as plain data: five kinds of transport, the same limits for all.
  */
 import type { RefusalReason } from "./ConnectionLimits.js"
 import type { ConnectionOptions } from "./ConnectionOptions.js"
@@ -66,7 +66,15 @@ export interface WssListenOptions extends CommonListenOptions {
   readonly ws?: Partial<WebSocketOptions> | undefined
 }
 
-export type ListenOptions = TcpListenOptions | TlsListenOptions | WsListenOptions | WssListenOptions
+/** One stream for each connection, opened by the client. `backlog`, `exclusive` and `proxyProtocol` are about TCP and do not apply. */
+export interface QuicListenOptions extends CommonListenOptions {
+  readonly kind: "quic"
+  readonly tls: TlsOptions
+  /** The name that clients must offer by ALPN. */
+  readonly applicationProtocol: string
+}
+
+export type ListenOptions = TcpListenOptions | TlsListenOptions | WsListenOptions | WssListenOptions | QuicListenOptions
 
 /** A fleet comes back at once. The system lowers it to what it allows (`net.core.somaxconn`). */
 export const defaultBacklog = 65_535

@@ -1,5 +1,5 @@
 /**
- * Listens on a port and gives each connection to a protocol: TCP, TLS, WebSocket and secure WebSocket.
+ * Listens on a port and gives each connection to a protocol: TCP, TLS, WebSocket, secure WebSocket and QUIC.
  *
  * The listener lives as long as its scope. At its end it takes no more connections, calls `onShutdown` of every handler, waits
  * `drainTimeoutMs` for them to end, and destroys the rest. Errors of single connections never end it.
@@ -17,7 +17,7 @@ import { AcceptGate } from "./internal/AcceptGate.js"
 import { Admission } from "./internal/Admission.js"
 import { readCertificates } from "./internal/Certificates.js"
 import { ConnectionHome } from "./internal/ConnectionHome.js"
-import { ListenerServer, type Stage } from "./internal/ListenerServer.js"
+import { ListenerServer, type PortServer, type Stage } from "./internal/ListenerServer.js"
 import { makeProxyStage } from "./internal/ProxyStage.js"
 import { type LogLine, RefusalLog } from "./internal/RefusalLog.js"
 import { carrySocket } from "./internal/SocketCarrier.js"
@@ -98,7 +98,7 @@ export const listen = (
       new ListenError({ kind, host, port, reason, detail: cause instanceof Error ? cause.message : String(cause), cause })
     const checked = <A>(make: () => A) => Effect.try({ try: make, catch: refused("invalid-options") })
 
-    const tlsOptions = kind === "tls" || kind === "wss" ? options.tls : undefined
+    const tlsOptions = kind === "tls" || kind === "wss" || kind === "quic" ? options.tls : undefined
     if (tlsOptions !== undefined) yield* checked(() => checkTlsOptions(tlsOptions))
     const certificates =
       tlsOptions && (yield* Effect.tryPromise({ try: () => readCertificates(tlsOptions), catch: refused("certificate") }))
@@ -128,10 +128,21 @@ export const listen = (
       },
       limits.memory
     )
-    const { first, tls, webSocket } = yield* checked(() => makeStages(options, home, certificates))
+    const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates))
 
     const onAcceptError = (error: Error): void => refusals.refused("accept-error", "", nowMs(), error.message)
-    const server = new ListenerServer(at, gate, home, first, nowMs, onAcceptError)
+    const quic =
+      options.kind === "quic" && certificates !== undefined
+        ? yield* Effect.tryPromise({
+            try: async () => {
+              const { QuicServer } = await import("./internal/quic/QuicServer.js")
+              return new QuicServer(options, certificates, gate, home, nowMs, onAcceptError)
+            },
+            catch: refused("other")
+          })
+        : undefined
+    const tls = quic ?? stages.tls
+    const server: PortServer = quic ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError)
     yield* Effect.acquireRelease(
       Effect.async<void, ListenError>((resume) => {
         server.begin((error) =>
@@ -171,7 +182,7 @@ const checkTlsOptions = (options: TlsOptions): void => {
     throw new Error("tls.clientCertificate needs tls.clientAuthorities: whose certificates are good")
 }
 
-const drain = (server: ListenerServer, drainTimeoutMs: number): Effect.Effect<void> =>
+const drain = (server: PortServer, drainTimeoutMs: number): Effect.Effect<void> =>
   Effect.async<void>((resume) => {
     server.stopAccepting()
     server.home.whenEmptyOrAfter(drainTimeoutMs, () => {

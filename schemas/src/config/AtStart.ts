@@ -84,7 +84,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
   {
     reason: "the node's ports are opened with it",
     keys: [
-      ...ofProtocols(/^(tcp|tls|ws|wss|http|https|proxy)\./),
+      ...ofProtocols(/^(tcp|tls|ws|wss|quic|http|https|proxy)\./),
       "registry.http.enabled",
       "registry.http.host",
       "registry.http.port",
@@ -99,7 +99,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
     ]
   },
   { reason: "it depends on the memory of this node's machine", keys: ["limits.memoryBytesMax"] },
-  { reason: "it decides what the ports may listen on", keys: ["auth.allowAnonymous"] },
+  { reason: "it decides what the ports may listen on", keys: ["auth.allowAnonymous", "auth.required"] },
   {
     reason: "each node decides by itself which identity providers it trusts",
     keys: keyNames.filter((key) => /^auth\.(token\.|ldap\.|chain$|listeners$|timeoutMs$|cacheSeconds$)/.test(key))

@@ -18,7 +18,8 @@ const sharedPorts = ({ settings, sources }: Resolved): ReadonlyArray<readonly [K
   return told.flatMap((key, at) => {
     const other = told.slice(0, at).find((before) => {
       const hosts = [key, before].map((name) => valueOf(name.replace(/port$/, "host")))
-      return settings[before] === settings[key] && (hosts[0] === hosts[1] || hosts.includes(undefined))
+      const isSameProtocol = key.includes(".quic.") === before.includes(".quic.")
+      return isSameProtocol && settings[before] === settings[key] && (hosts[0] === hosts[1] || hosts.includes(undefined))
     })
     return other === undefined ? [] : [[key, other] as const]
   })
@@ -52,9 +53,17 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
   if (settings["mqtt.unfinishedPackets.bytesMax"] < settings["mqtt.maxPacketSizeBytes"]) {
     refuse("mqtt.unfinishedPackets.bytesMax", "at least mqtt.maxPacketSizeBytes")
   }
+  if (settings["mqtt.quic.enabled"] && settings["mqtt.tls.certFile"] === undefined) {
+    refuse("mqtt.quic.enabled", "false, or mqtt.tls.certFile to be set as well")
+  }
+  if (settings["mqtt.quic.enabled"] && settings["mqtt.tls.crlFile"] !== undefined) {
+    refuse("mqtt.quic.enabled", "false, or mqtt.tls.crlFile to be unset: QUIC cannot check revocation lists")
+  }
   if ((settings["admin.tls.certFile"] === undefined) !== (settings["admin.tls.keyFile"] === undefined)) {
     refuse("admin.tls.certFile", "to be set together with admin.tls.keyFile")
   }
+  if (settings["auth.required"] && settings["auth.allowAnonymous"])
+    refuse("auth.required", "false, or auth.allowAnonymous to be false")
   const asksForCertificates = listenerProtocols.some((protocol) => settings[`${protocol}.tls.clientCertificate`] !== "none")
   if (settings["auth.certificateUsers"] && !asksForCertificates) {
     refuse(

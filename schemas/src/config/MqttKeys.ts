@@ -33,6 +33,9 @@ export const mqttKeys = {
   "mqtt.wss.enabled": flag({ fallback: true, doc: "Whether MQTT is served over secure WebSocket; needs `mqtt.tls.certFile`." }),
   "mqtt.wss.host": optionalText({ doc: hostDoc }),
   "mqtt.wss.port": port({ fallback: 8085, doc: "Port of MQTT over secure WebSocket; 0 lets the system choose." }),
+  "mqtt.quic.enabled": flag({ fallback: false, doc: "Whether MQTT is served over QUIC; needs `mqtt.tls.certFile`." }),
+  "mqtt.quic.host": optionalText({ doc: hostDoc }),
+  "mqtt.quic.port": port({ fallback: 14567, doc: "UDP port of MQTT over QUIC; 0 lets the system choose." }),
   ...proxyKeys("mqtt"),
 
   "mqtt.connectTimeoutSeconds": integer({

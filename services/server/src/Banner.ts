@@ -23,7 +23,12 @@ const names: Readonly<Record<string, string>> = {
 const reachable = (host: string): string =>
   host === "0.0.0.0" || host === "::" ? "127.0.0.1" : host.includes(":") ? `[${host}]` : host
 
-const overByKind: Readonly<Record<string, string>> = { ws: " over WebSocket", tls: " over TLS", wss: " over secure WebSocket" }
+const overByKind: Readonly<Record<string, string>> = {
+  ws: " over WebSocket",
+  tls: " over TLS",
+  wss: " over secure WebSocket",
+  quic: " over QUIC"
+}
 const schemeByName: Readonly<Record<string, string>> = {
   "admin.http": "http://",
   "admin.tls": "https://",

@@ -73,6 +73,7 @@ export const settingsOfPart = ({ settings, sources }: Resolved, { index, rpcPort
       "cluster.observer": true,
       "cluster.rpc.port": rpcPort,
       "cluster.rpc.advertised": `${host}:${rpcPort}`,
+      "mqtt.quic.enabled": false,
       "kafka.tcp.enabled": false,
       "kafka.tls.enabled": false,
       "amqp.http.enabled": false,

@@ -35,7 +35,7 @@ const ofCertificates = (settings: ByKey, prefix: string): Problems => {
 /** The hosts that were set for listeners that are on. */
 const hostsOf = (settings: ByKey) =>
   Object.entries(settings).flatMap(([key, host]) => {
-    const [, part, kind] = /^(\w+)\.(tcp|ws|tls|wss|http|rpc)\.host$/.exec(key) ?? []
+    const [, part, kind] = /^(\w+)\.(tcp|ws|tls|wss|quic|http|rpc)\.host$/.exec(key) ?? []
     const lacksCertificate = (kind === "tls" || kind === "wss") && settings[`${part}.tls.certFile`] === undefined
     const isOn = part !== undefined && settings[`${part}.${kind}.enabled`] !== false && !lacksCertificate
     return isOn && typeof host === "string" ? [{ key, host }] : []
@@ -54,7 +54,7 @@ const ofHost = ({ host, key }: { readonly key: string; readonly host: string }):
 const ofOpenBroker = (settings: Settings): Problems =>
   Effect.gen(function* () {
     if (settings["auth.allowAnonymous"] || settings["auth.certificateUsers"] || settings["cluster.nodes"].length > 0) return []
-    if (hasProviders(settings)) return []
+    if (hasProviders(settings) || settings["auth.required"]) return []
     if (yield* Effect.exists(["raft.sqlite", "metadata.sqlite"], (name) => exists(join(settings["data.dir"], name)))) return []
     return hostsOf(settings)
       .filter(({ host, key }) => !/^(admin|cluster)\./.test(key) && !isLoopback(host))

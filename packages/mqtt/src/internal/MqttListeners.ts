@@ -1,5 +1,5 @@
 /**
- * Where MQTT listens, from the settings: up to four listeners with the same limits.
+ * Where MQTT listens, from the settings: up to five listeners with the same limits.
  *
  * Invariant: while nobody has configured any authentication, nothing listens beyond this machine. A host that was not set is
  * then 127.0.0.1; one that was set to more is refused.
@@ -46,7 +46,7 @@ export const mqttListeners = (
     const tls = tlsOptions("mqtt", settings)
     const webSocket = { ...defaultWebSocketOptions, path: settings["mqtt.ws.path"], messageBytesMax }
     const listeners: Array<NamedListener> = []
-    const at = function* (transport: "tcp" | "ws" | "tls" | "wss") {
+    const at = function* (transport: "tcp" | "ws" | "tls" | "wss" | "quic") {
       const key = `mqtt.${transport}.host` as const
       const host = settings[key]
       if (open && host !== undefined && !isLoopback(host)) return yield* Either.left(new OpenBeyondLoopback({ key, host }))
@@ -67,6 +67,10 @@ export const mqttListeners = (
     }
     if (settings["mqtt.wss.enabled"] && tls !== undefined) {
       listeners.push({ name: "mqtt.wss", options: { kind: "wss", ...common, ...(yield* at("wss")), tls, ws: webSocket } })
+    }
+    if (settings["mqtt.quic.enabled"] && tls !== undefined) {
+      const options = { kind: "quic", ...limits, ...(yield* at("quic")), tls, applicationProtocol: "mqtt" } as const
+      listeners.push({ name: "mqtt.quic", options })
     }
     return listeners
   })

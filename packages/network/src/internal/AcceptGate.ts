@@ -2,6 +2,7 @@
  * What an accepted socket passes before anything is read from it: the limits. Holds its places until the socket is gone.
  */
 import type { Socket } from "node:net"
+import type { Duplex } from "node:stream"
 import type { PeerCertificate } from "../Connection.js"
 import type { RefusalReason } from "../ConnectionLimits.js"
 import { clientAddress } from "../core/ClientAddress.js"
@@ -11,7 +12,10 @@ import { fromNextScan, type PeerAddress } from "./StreamConnection.js"
 
 const arrivalOf = Symbol("arrival")
 
-interface ArrivedSocket extends Socket {
+/** A TCP socket, or the stream of a QUIC connection. */
+type ClientSocket = Duplex & Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">
+
+interface ArrivedSocket extends Duplex {
   [arrivalOf]?: Arrival
 }
 
@@ -28,7 +32,7 @@ export class Arrival implements PeerAddress {
   constructor(
     readonly gate: AcceptGate,
     /** The accepted one, below TLS. */
-    readonly socket: Socket,
+    readonly socket: Duplex,
     public remoteAddress: string,
     public remotePort: number,
     readonly localPort: number,
@@ -64,7 +68,7 @@ export class AcceptGate {
   ) {}
 
   /** Lets the socket in, or ends it. The address is not counted yet: see `place`. */
-  enter(socket: Socket): Arrival | undefined {
+  enter(socket: ClientSocket): Arrival | undefined {
     const address = clientAddress(socket.remoteAddress)
     const reason = this.admission.enter(this.nowMs())
     if (reason !== undefined) {

@@ -19,6 +19,9 @@ export interface ListenAt {
   readonly exclusive: boolean
 }
 
+/** What `Listener` needs of a port, by TCP or by UDP. */
+export type PortServer = Pick<ListenerServer, "home" | "begin" | "boundAddress" | "stopAccepting" | "finish">
+
 /** How long a peer is silent before the system asks whether it is there. */
 const silenceMs = 60_000
 

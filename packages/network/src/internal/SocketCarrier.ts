@@ -1,7 +1,7 @@
 /**
- * A TCP or TLS socket as carrier. Event listeners are shared functions that find their connection by a symbol on the socket.
+ * A TCP or TLS socket, or a QUIC stream, as carrier. Event listeners are shared functions that find their connection by a symbol on the socket.
  */
-import type { Socket } from "node:net"
+import type { Duplex } from "node:stream"
 import type { CloseReason, PeerCertificate } from "../Connection.js"
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
@@ -10,7 +10,7 @@ import type { PeerAddress, StreamConnection } from "./StreamConnection.js"
 
 const connectionOf = Symbol("connection")
 
-interface CarryingSocket extends Socket {
+interface CarryingSocket extends Duplex {
   [connectionOf]: StreamConnection
 }
 
@@ -23,29 +23,29 @@ export const closeReasonOfError = (error: NodeJS.ErrnoException): CloseReason =>
   return "peer-reset"
 }
 
-export const makeSentCallback = (connection: StreamConnection, socket: Socket) => (error?: Error | null) => {
+export const makeSentCallback = (connection: StreamConnection, socket: Duplex) => (error?: Error | null) => {
   // Also called for writes that the system took at once; while the one that waits is still there, it is not about that one.
   if (!error && socket.writableLength === 0) connection.onSent()
 }
 
 export const socketCarrier: Carrier = {
   send(connection, bytes) {
-    const socket = connection.socket as Socket
+    const socket = connection.socket as Duplex
     connection.sentCallback ??= makeSentCallback(connection, socket)
     socket.write(bytes, connection.sentCallback)
     return socket.writableLength === 0
   },
   end(connection) {
-    ;(connection.socket as Socket).end()
+    ;(connection.socket as Duplex).end()
   },
   abort(connection) {
-    ;(connection.socket as Socket).destroy()
+    ;(connection.socket as Duplex).destroy()
   },
   pauseReading(connection) {
-    ;(connection.socket as Socket).pause()
+    ;(connection.socket as Duplex).pause()
   },
   resumeReading(connection) {
-    ;(connection.socket as Socket).resume()
+    ;(connection.socket as Duplex).resume()
   }
 }
 
@@ -75,7 +75,7 @@ function onClose(this: CarryingSocket): void {
 /** Gives the socket, of which nothing was read yet, to the protocol. It must allow half-open ends. */
 export const carrySocket = (
   home: ConnectionHome,
-  socket: Socket,
+  socket: Duplex,
   peer: PeerAddress,
   certificate: PeerCertificate | undefined
 ): void => {

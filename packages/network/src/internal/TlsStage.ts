@@ -4,6 +4,7 @@
  * The sockets are accepted elsewhere (a PROXY header may come before the handshake) and handed to a `tls.Server` that listens
  * nowhere. A certificate that is presented must be good, also where none is required.
  */
+import type { X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from "node:tls"
 import type { PeerCertificate } from "../Connection.js"
@@ -17,9 +18,7 @@ const arrivalBelow = (socket: TLSSocket): Arrival | undefined => {
   return below === undefined ? undefined : arrivalOfSocket(below)
 }
 
-const peerCertificateOf = (socket: TLSSocket): PeerCertificate | undefined => {
-  const certificate = socket.getPeerX509Certificate()
-  if (certificate === undefined) return undefined
+export const describeCertificate = (certificate: X509Certificate): PeerCertificate => {
   // Node gives no subject where it is empty.
   const names = (certificate.subject ?? "").split("\n")
   // `subject` escapes commas and the like. Several common names come as an array.
@@ -46,7 +45,8 @@ export class TlsStage {
         socket.destroy()
         return
       }
-      const certificate = asks === "none" ? undefined : peerCertificateOf(socket)
+      const presented = asks === "none" ? undefined : socket.getPeerX509Certificate()
+      const certificate = presented && describeCertificate(presented)
       // A session that TLS 1.3 resumes counts as authorized also where its client has never shown a certificate.
       const isGood = certificate === undefined ? asks !== "required" : socket.authorized
       if (asks !== "none" && !isGood) {

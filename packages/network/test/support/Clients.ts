@@ -1,7 +1,8 @@
 /** The far end of a connection, the same for sockets, WebSockets and memory. */
 import type { MemoryClient } from "@effectmq/network/MemoryNetwork"
 import { readFileSync } from "node:fs"
-import { connect as connectTcp, type Socket } from "node:net"
+import { connect as connectTcp, Socket } from "node:net"
+import type { Duplex } from "node:stream"
 import { type ConnectionOptions, connect as connectTls, TLSSocket } from "node:tls"
 import { type ClientOptions, WebSocket } from "ws"
 
@@ -31,7 +32,7 @@ class Received {
   }
 }
 
-const socketClient = (socket: Socket): Client => {
+export const socketClient = (socket: Duplex): Client => {
   const received = new Received()
   socket.on("data", (chunk) => received.add(chunk))
   socket.on("error", () => {})
@@ -44,7 +45,8 @@ const socketClient = (socket: Socket): Client => {
     pause: () => void socket.pause(),
     resume: () => void socket.resume(),
     end: () => void socket.end(),
-    destroy: () => void (socket instanceof TLSSocket ? socket.destroy() : socket.resetAndDestroy()),
+    destroy: () =>
+      void (socket instanceof Socket && !(socket instanceof TLSSocket) ? socket.resetAndDestroy() : socket.destroy()),
     closed: () => received.isClosed
   }
 }

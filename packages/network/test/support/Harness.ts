@@ -12,8 +12,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import { type Client, fixture, memoryClient, tcpClient, tlsClient, webSocketClient } from "./Clients.js"
+import { hasQuic, quicClient } from "./QuicClient.js"
 
-export type Options = Partial<Omit<ListenOptions, "kind" | "tls" | "ws">>
+export type Options = Partial<Omit<ListenOptions, "kind" | "tls" | "ws" | "applicationProtocol">>
 
 export interface Started {
   readonly listener: BoundListener
@@ -77,6 +78,28 @@ const memoryHarness: Harness = {
     Effect.map(Memory.MemoryNetwork as unknown as Effect.Effect<Memory.MemoryNetworkService>, (memory) => memory.advance(ms))
 }
 
+/** A QUIC stream exists only once its client has sent something, so clients begin with one byte that handlers do not see. */
+const quicHarness = (): Harness => {
+  const harness = socketHarness(
+    "quic",
+    true,
+    (options) => ({ kind: "quic", tls: serverTls, applicationProtocol: "mqtt", ...at, ...options }),
+    (port) => quicClient(port, { firstBytes: Buffer.alloc(1) })
+  )
+  const withoutFirstByte =
+    (acceptor: ConnectionAcceptor): ConnectionAcceptor =>
+    (connection) => {
+      const handler = acceptor(connection)
+      const { onData } = handler
+      handler.onData = (chunk) => {
+        handler.onData = onData
+        if (chunk.length > 1) handler.onData(chunk.subarray(1))
+      }
+      return handler
+    }
+  return { ...harness, start: (options, acceptor) => harness.start(options, withoutFirstByte(acceptor)) }
+}
+
 export const harnesses: ReadonlyArray<Harness> = [
   socketHarness(
     "tcp",
@@ -102,5 +125,6 @@ export const harnesses: ReadonlyArray<Harness> = [
     (options) => ({ kind: "wss", tls: serverTls, ...at, ...options }),
     (port) => webSocketClient(`wss://127.0.0.1:${port}/mqtt`)
   ),
+  ...(hasQuic ? [quicHarness()] : []),
   memoryHarness
 ]

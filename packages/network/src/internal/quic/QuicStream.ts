@@ -1,0 +1,218 @@
+/**
+ * One QUIC connection with its one stream, as the `Duplex` that the gates and the socket carrier expect.
+ *
+ * Packets only go into quiche. Everything else happens once per turn of the event loop, in `settle`: reading, writing, sending, the timer.
+ * A paused stream is not read, so QUIC's flow control stops the peer.
+ */
+import { Buffer } from "node:buffer"
+import type { Socket as UdpSocket } from "node:dgram"
+import { Duplex } from "node:stream"
+import type { Host, QuicheConnection } from "./Binding.js"
+import { datagramBytesMax } from "./Quiche.js"
+
+const streamId = 0
+const noBytes = Buffer.alloc(0)
+const connectionRefused = 0x2
+const firstCryptoError = 0x100
+
+const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
+/** The unused rest of a slab for datagrams. The system may hold on to a datagram, so none is overwritten. */
+let sendSlab = noBytes
+
+export interface QuicStreamOwner {
+  /** After packets were received, before the stream is read. */
+  onProgress(stream: QuicStream): void
+}
+
+export class QuicStream extends Duplex {
+  readonly remoteAddress: string
+  readonly remotePort: number
+  readonly localPort: number
+  private wasHeard = false
+  private isScheduled = false
+  private wantsData = true
+  private hasReadAll = false
+  /** The peer has closed the connection; what it sent before is still delivered. */
+  private isPeerGone = false
+  private unsent: Buffer = noBytes
+  private onWritten: (() => void) | undefined = undefined
+  private ending: "no" | "wanted" | "sent" = "no"
+  private timer: NodeJS.Timeout | undefined = undefined
+  private timerAtMs = Number.POSITIVE_INFINITY
+
+  constructor(
+    readonly quic: QuicheConnection,
+    private readonly udp: UdpSocket,
+    private readonly local: Host,
+    remote: Host,
+    private readonly owner: QuicStreamOwner
+  ) {
+    super({ autoDestroy: false, allowHalfOpen: true })
+    this.remoteAddress = remote.host
+    this.remotePort = remote.port
+    this.localPort = local.port
+  }
+
+  receive(datagram: Buffer, from: Host): void {
+    try {
+      this.quic.recv(datagram, { from, to: this.local })
+      this.wasHeard = true
+    } catch {
+      // quiche has dropped the packet, or has begun to close the connection: `failure` tells.
+    }
+    this.schedule()
+  }
+
+  /** Why the connection has failed, if it has. */
+  failure(): string | undefined {
+    const error = this.quic.localError() ?? this.quic.peerError()
+    if (error === null) return this.quic.isClosed() ? "timed out" : undefined
+    const { errorCode, isApp } = error
+    return !isApp && errorCode >= firstCryptoError ? `TLS alert ${errorCode - firstCryptoError}` : `QUIC error ${errorCode}`
+  }
+
+  /** Pings a peer that was not heard since the last call. */
+  keepAlive(): void {
+    if (!this.wasHeard) {
+      this.quic.sendAckEliciting()
+      this.schedule()
+    }
+    this.wasHeard = false
+  }
+
+  schedule(): void {
+    if (this.isScheduled) return
+    this.isScheduled = true
+    setImmediate(() => this.settle())
+  }
+
+  override _read(): void {
+    if (this.wantsData) return
+    this.wantsData = true
+    this.schedule()
+  }
+
+  override _write(bytes: Buffer, _encoding: string, done: () => void): void {
+    this.unsent = bytes
+    this.onWritten = done
+    this.schedule()
+    try {
+      this.writeStream()
+    } catch (error) {
+      this.destroy(error as Error)
+    }
+  }
+
+  override _final(done: () => void): void {
+    this.ending = "wanted"
+    this.schedule()
+    done()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    clearTimeout(this.timer)
+    try {
+      const isOpen = this.quic.isEstablished()
+      // A client can read the refusal only with the keys from our part of the handshake.
+      if (!isOpen) this.sendPackets()
+      this.quic.close(isOpen, isOpen ? 0 : connectionRefused, noBytes)
+      this.sendPackets()
+    } catch {
+      // The peer finds out by its idle timeout.
+    }
+    done(error)
+  }
+
+  private settle(): void {
+    try {
+      if (!this.destroyed) this.owner.onProgress(this)
+      if (this.destroyed) return
+      const isOver = this.quic.isDraining() || this.quic.isClosed()
+      if (isOver && this.quic.peerError() === null) throw new Error(this.failure())
+      this.isPeerGone = isOver
+      this.readStream()
+      this.writeStream()
+      if (this.ending === "wanted" && (isOver || this.offer(noBytes, true) !== null)) this.ending = "sent"
+      if (this.destroyed) return
+      this.sendPackets()
+      if (this.ending === "sent" && (isOver || this.isStreamComplete())) this.destroy()
+      else if (!isOver) this.armTimer()
+    } catch (error) {
+      this.destroy(error as Error)
+    } finally {
+      this.isScheduled = false
+    }
+    // What the reader did meanwhile may have made room or ended the stream.
+    if (!this.destroyed && this.wantsData && !this.hasReadAll && this.quic.streamReadable(streamId)) this.schedule()
+  }
+
+  private readStream(): void {
+    while (!this.hasReadAll && !this.destroyed && (this.wantsData || this.isPeerGone)) {
+      const read = this.quic.streamReadable(streamId) ? this.quic.streamRecv(streamId, readBuffer) : null
+      if (read === null && !this.isPeerGone) return
+      const [length, isLast] = read ?? [0, true]
+      if (length > 0) this.wantsData = this.push(Buffer.from(readBuffer.subarray(0, length)))
+      this.hasReadAll = isLast
+      if (isLast) this.push(null)
+    }
+  }
+
+  /** How many bytes quiche took; null if it has no room, or the stream is not open yet. */
+  private offer(bytes: Buffer, isLast: boolean): number | null {
+    try {
+      return this.quic.streamSend(streamId, bytes, isLast)
+    } catch (error) {
+      if (/^(InvalidStreamState|StreamLimit)/.test((error as Error).message)) return isLast ? 0 : null
+      throw error
+    }
+  }
+
+  private writeStream(): void {
+    const done = this.onWritten
+    if (done === undefined) return
+    const taken = this.isPeerGone ? this.unsent.length : (this.offer(this.unsent, false) ?? 0)
+    if (taken < this.unsent.length) {
+      this.unsent = this.unsent.subarray(taken)
+      return
+    }
+    this.unsent = noBytes
+    this.onWritten = undefined
+    done()
+  }
+
+  /** quiche forgets a stream once both sides have ended it and all that was sent is acknowledged. */
+  private isStreamComplete(): boolean {
+    try {
+      this.quic.streamCapacity(streamId)
+      return false
+    } catch {
+      return true
+    }
+  }
+
+  private sendPackets(): void {
+    for (;;) {
+      if (sendSlab.length < datagramBytesMax) sendSlab = Buffer.allocUnsafeSlow(64 * 1024)
+      const sent = this.quic.send(sendSlab)
+      if (sent === null) return
+      const [length, { to }] = sent
+      this.udp.send(sendSlab, 0, length, to.port, to.host)
+      sendSlab = sendSlab.subarray(length)
+    }
+  }
+
+  /** The deadline moves with nearly every packet, mostly later: the timer is only ever brought forward. */
+  private armTimer(): void {
+    const inMs = this.quic.timeout()
+    if (inMs === null) return
+    const atMs = performance.now() + inMs
+    if (atMs >= this.timerAtMs) return
+    clearTimeout(this.timer)
+    this.timerAtMs = atMs
+    this.timer = setTimeout(() => {
+      this.timerAtMs = Number.POSITIVE_INFINITY
+      this.quic.onTimeout()
+      this.schedule()
+    }, inMs + 1).unref()
+  }
+}

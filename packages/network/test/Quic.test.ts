@@ -1,0 +1,114 @@
+import { describe, expect, it } from "@effect/vitest"
+import { Meters } from "@effectmq/metrics/Meters"
+import { layerMemory } from "@effectmq/metrics/PrometheusMeters"
+import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
+import { listen } from "@effectmq/network/Listener"
+import type { TlsOptions } from "@effectmq/network/TlsOptions"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Scope } from "effect/Scope"
+import fc from "fast-check"
+import { createSocket } from "node:dgram"
+import { RetryTokens } from "../src/internal/quic/RetryTokens.js"
+import { fixture } from "./support/Clients.js"
+import { serverTls } from "./support/Harness.js"
+import { echo, makePeers } from "./support/Peer.js"
+import { hasQuic, type QuicClientOptions, quicClient } from "./support/QuicClient.js"
+import { until } from "./support/until.js"
+
+const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
+const live = (name: string, body: Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>) =>
+  it.scopedLive(name, () => Effect.provide(body, services))
+
+const start = (tls: Partial<TlsOptions> = {}, port = 0) =>
+  Effect.gen(function* () {
+    const { acceptor, peers } = makePeers(echo)
+    const at = { kind: "quic", host: "127.0.0.1", port, drainTimeoutMs: 50, applicationProtocol: "mqtt" } as const
+    const listener = yield* listen({ ...at, tls: { ...serverTls, ...tls } }, acceptor)
+    const meters = yield* Meters
+    const connect = (options: QuicClientOptions = {}) => Effect.tryPromise(() => quicClient(listener.port, options))
+    const refused = () => meters.snapshot().get('effectmq_connections_refused_total{reason="tls-handshake"}') ?? 0
+    return {
+      peers,
+      port: listener.port,
+      connections: () => meters.snapshot().get("effectmq_connections"),
+      echoes: (options?: QuicClientOptions) =>
+        Effect.flatMap(connect(options), (client) => {
+          client.write(Buffer.from("hello"))
+          return until("echo", () => client.received().toString() === "hello")
+        }),
+      refuses: (options?: QuicClientOptions) =>
+        Effect.gen(function* () {
+          const [before, accepted] = [refused(), peers.length]
+          yield* Effect.ignore(connect(options))
+          yield* until("refused", () => refused() > before)
+          expect(peers.length).toBe(accepted)
+        })
+    }
+  })
+
+const clientAuthorities = { pem: fixture("authority.pem") }
+
+describe.runIf(hasQuic)("a QUIC listener", () => {
+  live(
+    "refuses another application protocol, and gives its place back",
+    Effect.gen(function* () {
+      const { connections, refuses } = yield* start()
+      yield* refuses({ applicationProtocol: "h3" })
+      yield* until("no connection", () => connections() === 0)
+    })
+  )
+
+  for (const clientCertificate of ["required", "optional"] as const) {
+    live(
+      `checks client certificates that are ${clientCertificate}`,
+      Effect.gen(function* () {
+        const { echoes, peers, refuses } = yield* start({ clientAuthorities, clientCertificate })
+        yield* echoes({ certificate: "client" })
+        yield* refuses({ certificate: "stranger" })
+        yield* clientCertificate === "required" ? refuses() : echoes()
+        const names = peers.map(({ connection }) => connection.peerCertificate?.commonName)
+        expect(names).toEqual(clientCertificate === "required" ? [expect.any(String)] : [expect.any(String), undefined])
+      })
+    )
+  }
+
+  live(
+    "does not start with a revocation list, or on a port that is taken",
+    Effect.gen(function* () {
+      const clientRevocations = { pem: fixture("revoked.crl.pem") }
+      const revoking = yield* Effect.flip(start({ clientAuthorities, clientRevocations, clientCertificate: "required" }))
+      expect(revoking.message).toContain("revocation lists")
+      expect((yield* Effect.flip(start({}, (yield* start()).port))).reason).toBe("address-in-use")
+    })
+  )
+
+  live(
+    "keeps no state for malformed datagrams",
+    Effect.gen(function* () {
+      const { connections, echoes, port } = yield* start()
+      const udp = createSocket("udp4")
+      const initial = [0xc0, 0, 0, 0, 1, 8]
+      for (const [index, bytes] of fc.sample(fc.uint8Array({ maxLength: 60 }), { numRuns: 60, seed: 1 }).entries()) {
+        const padded = Buffer.concat([Buffer.from(index % 2 === 0 ? initial : []), bytes], 1200)
+        for (const datagram of [bytes, padded])
+          yield* Effect.async((resume) => udp.send(datagram, port, "127.0.0.1", () => resume(Effect.void)))
+      }
+      udp.close()
+      yield* echoes()
+      expect(connections()).toBe(1)
+    })
+  )
+})
+
+it("a Retry token holds for its address and connection id, for ten seconds", () => {
+  const tokens = new RetryTokens()
+  const [id, original] = [Buffer.from("new id"), Buffer.from("first id")]
+  const token = tokens.issue("192.0.2.1", id, original, 1000)
+  expect(tokens.originalIdOf(token, "192.0.2.1", id, 11_000)).toEqual(original)
+  expect(tokens.originalIdOf(token, "192.0.2.1", id, 11_001)).toBeUndefined()
+  expect(tokens.originalIdOf(token, "192.0.2.2", id, 1000)).toBeUndefined()
+  expect(tokens.originalIdOf(token, "192.0.2.1", original, 1000)).toBeUndefined()
+  expect(tokens.originalIdOf(token.subarray(0, -1), "192.0.2.1", id, 1000)).toBeUndefined()
+  expect(new RetryTokens().originalIdOf(token, "192.0.2.1", id, 1000)).toBeUndefined()
+})
