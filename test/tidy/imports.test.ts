@@ -34,6 +34,7 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster"],
   server: [...waist, "rules", "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp"],
   cli: ["bytes", "schemas", "server"],
+  operator: ["schemas"],
   dashboard: []
 }
 

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: effectmq
+description: A broker for MQTT, Kafka and AMQP, with its operator
+type: application
+version: 0.6.0
+appVersion: 0.6.0
+kubeVersion: ">=1.29.0-0"

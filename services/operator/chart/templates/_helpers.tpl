@@ -1,0 +1,22 @@
+{{- define "effectmq.image" -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{- define "effectmq.labels" -}}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+app.kubernetes.io/part-of: effectmq
+{{- end }}
+
+{{/* An upgrade keeps the number that the autoscaler has chosen. */}}
+{{- define "effectmq.brokerReplicas" -}}
+{{- if .Values.autoscaling.enabled -}}
+{{- $now := 0 -}}
+{{- if .Release.IsUpgrade -}}
+{{- $now = lookup "effectmq.io/v1alpha1" "EffectMQCluster" .Release.Namespace .Release.Name | dig "spec" "brokers" "replicas" 0 -}}
+{{- end -}}
+{{ $now | default .Values.autoscaling.minReplicas }}
+{{- else -}}
+{{ dig "replicas" (ternary 2 0 .Values.cluster.separateRoles) .Values.cluster.brokers }}
+{{- end -}}
+{{- end }}

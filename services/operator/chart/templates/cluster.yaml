@@ -1,0 +1,51 @@
+{{- if .Values.cluster.enabled }}
+{{- $cluster := .Values.cluster }}
+{{- $spec := omit $cluster "enabled" "separateRoles" "nodes" "meta" "journals" "externalKafka" }}
+{{- range ternary (list "meta" "journals") (list "nodes") $cluster.separateRoles }}
+{{- $_ := set $spec . (get $cluster .) }}
+{{- end }}
+{{- $_ := set $spec "brokers" (set (deepCopy $cluster.brokers) "replicas" (include "effectmq.brokerReplicas" . | int)) }}
+{{- $_ := set $spec "image" (include "effectmq.image" .) }}
+{{- with .Values.image.pullSecrets }}{{ $_ := set $spec "imagePullSecrets" . }}{{ end }}
+{{- with $cluster.externalKafka }}{{ $_ := set $spec "externalKafka" . }}{{ end }}
+apiVersion: effectmq.io/v1alpha1
+kind: EffectMQCluster
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "effectmq.labels" . | nindent 4 }}
+spec: {{- toYaml $spec | nindent 2 }}
+{{- if .Values.adminUser.enabled }}
+---
+apiVersion: effectmq.io/v1alpha1
+kind: User
+metadata:
+  name: {{ .Release.Name }}-admin
+  labels: {{- include "effectmq.labels" . | nindent 4 }}
+spec:
+  cluster: {{ .Release.Name }}
+  name: {{ .Values.adminUser.name | quote }}
+  superuser: true
+  role: administrator
+{{- end }}
+{{- if .Values.autoscaling.enabled }}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "effectmq.labels" . | nindent 4 }}
+spec:
+  scaleTargetRef: { apiVersion: effectmq.io/v1alpha1, kind: EffectMQCluster, name: {{ .Release.Name }} }
+  minReplicas: {{ .Values.autoscaling.minReplicas }}
+  maxReplicas: {{ .Values.autoscaling.maxReplicas }}
+  metrics:
+    - type: Resource
+      resource:
+        name: cpu
+        target: { type: AverageValue, averageValue: {{ .Values.autoscaling.cpuAverage | quote }} }
+  # A broker that leaves disconnects its clients.
+  behavior:
+    scaleDown:
+      policies: [{ type: Pods, value: 1, periodSeconds: 120 }]
+{{- end }}
+{{- end }}

@@ -1,0 +1,74 @@
+# Holds the broker and the operator. Build it with services/operator/Dockerfile and push it to your registry.
+image:
+  repository: effectmq
+  tag: "" # the chart's appVersion
+  pullSecrets: []
+
+operator:
+  # One operator manages all clusters of its namespace.
+  enabled: true
+  replicas: 1
+  resources:
+    requests: { cpu: 50m, memory: 128Mi }
+
+cluster:
+  enabled: true
+  # false: the pool `nodes` has all roles. true: the pools `meta`, `journals` and `brokers`. It cannot be changed later.
+  separateRoles: false
+  # Each pool also takes nodeSelector and tolerations; storage also takes className.
+  nodes:
+    replicas: 3
+    storage: { size: 10Gi }
+    resources:
+      requests: { cpu: 500m, memory: 1Gi }
+  meta:
+    replicas: 3
+    storage: { size: 2Gi }
+    resources:
+      requests: { cpu: 100m, memory: 256Mi }
+  journals:
+    replicas: 3
+    storage: { size: 10Gi }
+    resources:
+      requests: { cpu: 500m, memory: 1Gi }
+  # They store nothing. Unset replicas: 2 with separate roles, else 0.
+  brokers:
+    resources:
+      requests: { cpu: 500m, memory: 1Gi }
+  replicationFactor: 3
+  # Values of the label topology.kubernetes.io/zone. Nodes are spread over them, and so are replicas.
+  zones: []
+  # Settings of the broker by their dotted keys, such as log.level: debug
+  config: {}
+  # Variables of the pods, for settings that come from Secrets.
+  env: []
+  podAnnotations: {}
+  # clientsSecret: tls.crt and tls.key for all protocols and the admin API. nodesSecret: these and ca.crt, between nodes.
+  tls: {}
+  service:
+    type: ClusterIP
+  # A Service for each node: { type: NodePort, firstNodePort: 30092 } or { type: LoadBalancer, host: "kafka-{id}.example.com" }
+  externalKafka: {}
+  # Delete: the volumes and secrets go when the cluster is uninstalled.
+  deletionPolicy: Retain
+
+# A superuser and administrator, whose generated password is in the Secret RELEASE-admin-credentials.
+adminUser:
+  enabled: true
+  name: admin
+
+# Scales the pool `brokers`. Each process uses one core.
+autoscaling:
+  enabled: false
+  minReplicas: 2
+  maxReplicas: 10
+  cpuAverage: 600m
+
+monitoring:
+  # These two need the Prometheus operator.
+  serviceMonitor: false
+  alerts: false
+  # A ConfigMap for Grafana's sidecar.
+  dashboard: false
+  # Labels by which your Prometheus selects monitors and rules.
+  labels: {}

@@ -1,0 +1,38 @@
+# Three nodes on one machine: see docs/operations/install.md.
+name: effectmq
+
+x-node: &node
+  image: effectmq:0.6.0
+  pull_policy: never
+  restart: unless-stopped
+  stop_grace_period: 60s
+  healthcheck:
+    test: [CMD, node, -e, "fetch('http://127.0.0.1:9644/health/ready').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
+    interval: 5s
+    start_period: 2m
+
+x-settings: &settings
+  EFFECTMQ_CLUSTER_NODES: 1@node1:9645,2@node2:9645,3@node3:9645
+  EFFECTMQ_CLUSTER_SECRET: ${CLUSTER_SECRET:?set it to the output of openssl rand -hex 16}
+  EFFECTMQ_CLUSTER_RPC_HOST: 0.0.0.0
+  EFFECTMQ_AUTH_REQUIRED: "true"
+  EFFECTMQ_KAFKA_ADVERTISED_HOST: ${KAFKA_HOST:-localhost}
+
+services:
+  node1:
+    <<: *node
+    environment: { <<: *settings, EFFECTMQ_NODE_ID: 1, EFFECTMQ_KAFKA_ADVERTISED_PORT: 9092 }
+    ports: ["1883:1883", "9092:9092", "5672:5672"]
+    volumes: [node1:/data]
+  node2:
+    <<: *node
+    environment: { <<: *settings, EFFECTMQ_NODE_ID: 2, EFFECTMQ_KAFKA_ADVERTISED_PORT: 9102 }
+    ports: ["1893:1883", "9102:9092", "5682:5672"]
+    volumes: [node2:/data]
+  node3:
+    <<: *node
+    environment: { <<: *settings, EFFECTMQ_NODE_ID: 3, EFFECTMQ_KAFKA_ADVERTISED_PORT: 9112 }
+    ports: ["1903:1883", "9112:9092", "5692:5672"]
+    volumes: [node3:/data]
+
+volumes: { node1: {}, node2: {}, node3: {} }

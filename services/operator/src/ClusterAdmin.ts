@@ -1,0 +1,69 @@
+/**
+ * Finds a node of a cluster whose admin API answers with a majority behind it.
+ */
+import { HttpClient } from "@effect/platform/HttpClient"
+import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { adminPort } from "./core/Names.js"
+import { isDeleted, isReady, type KubeObject, type Pod } from "./core/Objects.js"
+import type { Live } from "./core/Observed.js"
+import { labelNames } from "./core/Roster.js"
+import type { AdminRequest } from "./core/Step.js"
+import { orMissing, RequestFailed, requestJson } from "./Http.js"
+
+export type AdminCall = (request: AdminRequest) => Effect.Effect<unknown, RequestFailed>
+
+export interface ClusterAdmin {
+  readonly live: Live
+  readonly call: AdminCall
+}
+
+const readTimeoutMs = 8000
+const changeTimeoutMs = 30_000
+const podsAskedMax = 4
+
+const unusable = (message: string) => new RequestFailed({ status: 0, message })
+
+const through = (pod: Pod, token: string) =>
+  Effect.gen(function* () {
+    const client = yield* HttpClient
+    const ip = pod.status?.podIP ?? ""
+    const call: AdminCall = ({ body, mayBeMissing, method, path }) => {
+      const url = `http://${ip.includes(":") ? `[${ip}]` : ip}:${adminPort}/api/v1${path}`
+      const sent = requestJson(client, {
+        method,
+        url,
+        token,
+        body,
+        timeoutMs: method === "GET" ? readTimeoutMs : changeTimeoutMs
+      })
+      return mayBeMissing === true ? orMissing(sent) : sent
+    }
+    const read = <A, I>(path: string, schema: Schema.Schema<A, I>) =>
+      Effect.flatMap(call({ method: "GET", path }), (answer) =>
+        Effect.mapError(Schema.decodeUnknown(schema)(answer), () =>
+          unusable(`the answer of ${path} is not understood: upgrade the operator`)
+        )
+      )
+    const { nodes, stale } = yield* read("/cluster", ClusterStatus)
+    if (stale) return yield* unusable("no majority of the voters answers")
+    const admin: ClusterAdmin = { call, live: { nodes, groups: yield* read("/cluster/groups", Schema.Array(GroupStatus)) } }
+    return admin
+  }).pipe(Effect.mapError(({ message }) => unusable(`${pod.metadata.name}: ${message}`)))
+
+/** Ready pods are asked first, and among them the lowest numbers, which leave last. */
+export const connect = (
+  pods: ReadonlyArray<Pod>,
+  secret: KubeObject | undefined
+): Effect.Effect<ClusterAdmin, RequestFailed, HttpClient> => {
+  const token = secret?.data?.adminToken
+  const idOf = ({ metadata }: Pod) => Number(metadata.labels?.[labelNames.node])
+  const running = pods
+    .filter((pod) => pod.status?.podIP !== undefined && !isDeleted(pod))
+    .sort((one, other) => Number(isReady(other)) - Number(isReady(one)) || idOf(one) - idOf(other))
+  if (running.length === 0) return Effect.fail(unusable("no pod runs"))
+  if (token === undefined) return Effect.fail(unusable("the cluster's Secret has no adminToken"))
+  return Effect.firstSuccessOf(running.slice(0, podsAskedMax).map((pod) => through(pod, token)))
+}

@@ -1,0 +1,58 @@
+/**
+ * One request with JSON in and out, for both APIs that the operator calls.
+ */
+import type { HttpClient } from "@effect/platform/HttpClient"
+import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { AdminRequest } from "./core/Step.js"
+
+export class RequestFailed extends Data.TaggedError("RequestFailed")<{
+  /** 0: there was no answer. */
+  readonly status: number
+  readonly message: string
+}> {}
+
+export interface JsonRequest {
+  readonly method: AdminRequest["method"]
+  readonly url: string
+  readonly token: string
+  readonly body?: object | undefined
+  readonly contentType?: string | undefined
+  readonly timeoutMs: number
+}
+
+const parsed = (text: string): unknown => {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
+export const requestJson = (
+  client: HttpClient,
+  { body, contentType = "application/json", method, timeoutMs, token, url }: JsonRequest
+): Effect.Effect<unknown, RequestFailed> => {
+  const failed = (status: number, why: string) =>
+    new RequestFailed({ status, message: `${method} ${new URL(url).pathname}: ${why}` })
+  const bare = HttpClientRequest.bearerToken(HttpClientRequest.make(method)(url), token)
+  return client.execute(body === undefined ? bare : HttpClientRequest.bodyText(bare, JSON.stringify(body), contentType)).pipe(
+    Effect.flatMap((response) => Effect.map(response.text, (text) => ({ status: response.status, answer: parsed(text) }))),
+    Effect.mapError((error) => failed(0, error.cause instanceof Error ? error.cause.message : error.message)),
+    Effect.timeoutFail({ duration: timeoutMs, onTimeout: () => failed(0, `no answer within ${timeoutMs} ms`) }),
+    Effect.flatMap(({ answer, status }) =>
+      status < 300
+        ? Effect.succeed(answer)
+        : Effect.fail(failed(status, (answer as { readonly message?: string } | undefined)?.message ?? `status ${status}`))
+    )
+  )
+}
+
+/** 404 becomes undefined. */
+export const orMissing = <A, R>(request: Effect.Effect<A, RequestFailed, R>): Effect.Effect<A | undefined, RequestFailed, R> =>
+  Effect.catchIf(
+    request,
+    ({ status }) => status === 404,
+    () => Effect.succeed(undefined)
+  )

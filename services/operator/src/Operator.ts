@@ -1,0 +1,120 @@
+/**
+ * The control loops: one for each cluster, and one for topics and users. Each observes, asks a pure reconciler, and carries its plan out.
+ *
+ * They poll: most of what they wait for, such as a replica that catches up, is not in Kubernetes and cannot be watched there.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as FiberMap from "effect/FiberMap"
+import { carryOut } from "./carryOut.js"
+import * as ClusterAdmin from "./ClusterAdmin.js"
+import { secretName } from "./core/Names.js"
+import { isDeleted, type Kind, type Pod } from "./core/Objects.js"
+import { reconcileCluster } from "./core/reconcileCluster.js"
+import * as Declarations from "./core/reconcileDeclarations.js"
+import type { ClusterResource, Declaration, UserResource } from "./core/Resources.js"
+import { labelNames } from "./core/Roster.js"
+import { RequestFailed } from "./Http.js"
+import { Kubernetes } from "./Kubernetes.js"
+
+const busyMs = 1000
+const idleMs = 3000
+/** Topics and users that have not changed are compared with the broker this often; sooner if they are not ready. */
+const resyncMs = 60_000
+const retryMs = 5000
+
+const parts: ReadonlyArray<Kind> = ["ConfigMap", "StatefulSet", "PersistentVolumeClaim", "Pod", "Service", "PodDisruptionBudget"]
+
+const selectorOf = ({ metadata }: ClusterResource) => `${labelNames.cluster}=${metadata.name}`
+
+const callOf = (admin: Either.Either<ClusterAdmin.ClusterAdmin, RequestFailed>): ClusterAdmin.AdminCall =>
+  Either.isRight(admin) ? admin.right.call : () => Effect.fail(admin.left)
+
+/** A pass that fails is logged, and tried again. */
+const repeated = <R>(pass: Effect.Effect<boolean, RequestFailed, R>): Effect.Effect<never, never, R> =>
+  pass.pipe(
+    Effect.catchAll(({ message }) => Effect.as(Effect.logWarning(message), true)),
+    Effect.catchAllDefect((defect) => Effect.as(Effect.logError("a pass failed", defect), true)),
+    Effect.flatMap((isIdle) => Effect.sleep(isIdle ? idleMs : busyMs)),
+    Effect.forever
+  )
+
+const clusterPass = (name: string) =>
+  Effect.gen(function* () {
+    const kubernetes = yield* Kubernetes
+    const cluster = yield* kubernetes.get<ClusterResource>("EffectMQCluster", name)
+    if (cluster === undefined || isDeleted(cluster)) return true
+    const listed = (yield* Effect.forEach(parts, (kind) => kubernetes.list(kind, selectorOf(cluster)), { concurrency: 3 })).flat()
+    const secret = yield* kubernetes.get("Secret", secretName(cluster))
+    const admin = yield* Effect.either(
+      ClusterAdmin.connect(
+        listed.filter(({ kind }) => kind === "Pod"),
+        secret
+      )
+    )
+    const objects = secret === undefined ? listed : [...listed, secret]
+    const seen = Either.isRight(admin) ? { live: admin.right.live } : { live: undefined, unreachable: admin.left.message }
+    return yield* carryOut(cluster, reconcileCluster({ cluster, objects, ...seen }), callOf(admin))
+  })
+
+const clusters = Effect.gen(function* () {
+  const kubernetes = yield* Kubernetes
+  const loops = yield* FiberMap.make<string>()
+  const pass = Effect.gen(function* () {
+    const names = (yield* kubernetes.list("EffectMQCluster")).map(({ metadata }) => metadata.name)
+    for (const [name] of [...loops]) if (!names.includes(name)) yield* FiberMap.remove(loops, name)
+    for (const name of names) yield* FiberMap.run(loops, name, repeated(clusterPass(name)), { onlyIfMissing: true })
+    return true
+  })
+  return yield* repeated(pass)
+})
+
+const declarationPlan = (resource: Declaration, call: ClusterAdmin.AdminCall) =>
+  Effect.gen(function* () {
+    const found = (yield* call({ method: "GET", path: Declarations.pathOf(resource), mayBeMissing: true })) as Declarations.Found
+    if (resource.kind === "Topic") return Declarations.reconcileTopic(resource, found)
+    const user = resource as UserResource
+    return Declarations.reconcileUser(
+      user,
+      found,
+      yield* (yield* Kubernetes).get("Secret", Declarations.passwordSecretOf(user).name)
+    )
+  }).pipe(Effect.catchAll(({ message }) => Effect.succeed(Declarations.waiting("Unreachable", message))))
+
+const declarations = Effect.gen(function* () {
+  const kubernetes = yield* Kubernetes
+  let dueByVersion = new Map<string, number>()
+  const versionOf = ({ metadata }: Declaration) => `${metadata.uid} ${metadata.generation} ${metadata.finalizers}`
+
+  const adminOf = (name: string) =>
+    Effect.gen(function* () {
+      const cluster = yield* kubernetes.get<ClusterResource>("EffectMQCluster", name)
+      if (cluster === undefined)
+        return { hasCluster: false, call: callOf(Either.left(new RequestFailed({ status: 0, message: "no cluster" }))) }
+      const [pods, secret] = [
+        yield* kubernetes.list<Pod>("Pod", selectorOf(cluster)),
+        yield* kubernetes.get("Secret", secretName(cluster))
+      ]
+      return { hasCluster: true, call: callOf(yield* Effect.either(ClusterAdmin.connect(pods, secret))) }
+    })
+
+  const pass = Effect.gen(function* () {
+    const lists = [yield* kubernetes.list<Declaration>("Topic"), yield* kubernetes.list<Declaration>("User")]
+    const nowMs = yield* Clock.currentTimeMillis
+    const cachedAdminOf = yield* Effect.cachedFunction(adminOf)
+    dueByVersion = new Map(lists.flat().map((resource) => [versionOf(resource), dueByVersion.get(versionOf(resource)) ?? 0]))
+    for (const all of lists) {
+      for (const resource of all.filter((one) => (dueByVersion.get(versionOf(one)) ?? 0) <= nowMs)) {
+        const { call, hasCluster } = yield* cachedAdminOf(resource.spec.cluster)
+        const plan = Declarations.reconcileLifecycle(resource, all, hasCluster) ?? (yield* declarationPlan(resource, call))
+        const isReady = yield* carryOut(resource, plan, call)
+        dueByVersion.set(versionOf(resource), nowMs + (isReady ? resyncMs : retryMs))
+      }
+    }
+    return true
+  })
+  return yield* repeated(pass)
+})
+
+export const run = Effect.scoped(Effect.all([clusters, declarations], { concurrency: "unbounded", discard: true }))

@@ -1,0 +1,123 @@
+/**
+ * The objects that a cluster consists of. Each carries a hash of itself, and is applied only when that differs.
+ *
+ * Every node has a StatefulSet of its own with one pod. Kubernetes restarts it without the operator, while the operator chooses which node
+ * leaves or is upgraded, and gives a replacement a new number.
+ */
+import { createHash } from "node:crypto"
+import { stableJson } from "@effectmq/schemas/metadata/StableJson"
+import * as Names from "./Names.js"
+import { apiGroup, bytesOf, type Claim, type Kind, type KubeObject, type Metadata, referenceTo } from "./Objects.js"
+import { podTemplate } from "./podTemplate.js"
+import { type ClusterResource, votes } from "./Resources.js"
+import { labelNames, type Member, type Roster } from "./Roster.js"
+
+const hashName = `${apiGroup}/hash`
+
+const hashed = <
+  A extends { readonly metadata: Pick<Partial<Metadata>, "labels"> & { readonly annotations?: object | undefined } }
+>(
+  object: A
+) => {
+  const hash = createHash("sha256").update(JSON.stringify(object)).digest("hex").slice(0, 16)
+  return { ...object, metadata: { ...object.metadata, annotations: { ...object.metadata.annotations, [hashName]: hash } } }
+}
+
+export const hashOf = (object: { readonly metadata: Pick<Metadata, "annotations"> } | undefined): string | undefined =>
+  object?.metadata.annotations?.[hashName]
+
+/** These hold data, or what is needed to use them again. Without an owner they outlive the resource. */
+const keptKinds: ReadonlyArray<Kind> = ["PersistentVolumeClaim", "ConfigMap", "Secret"]
+
+const manifest = (
+  cluster: ClusterResource,
+  kind: Kind,
+  name: string,
+  body: Pick<KubeObject, "spec" | "data">,
+  { annotations, member }: { readonly member?: Member; readonly annotations?: object | undefined } = {}
+): KubeObject => {
+  const isKept = keptKinds.includes(kind) && cluster.spec.deletionPolicy === "Retain"
+  const ownerReferences = isKept ? [] : [{ ...referenceTo(cluster), controller: true }]
+  return hashed({ kind, metadata: { name, labels: Names.labelsOf(cluster, member), annotations, ownerReferences }, ...body })
+}
+
+export const podHash = (cluster: ClusterResource, member: Member) => hashOf(hashed(podTemplate(cluster, member)))
+
+export const statefulSet = (cluster: ClusterResource, member: Member): KubeObject => {
+  const spec = {
+    replicas: 1,
+    serviceName: Names.nodesName(cluster),
+    updateStrategy: { type: "OnDelete" },
+    selector: { matchLabels: Names.nodeSelector(cluster, member) },
+    template: hashed(podTemplate(cluster, member))
+  }
+  return manifest(cluster, "StatefulSet", Names.nodeName(cluster, member), { spec }, { member })
+}
+
+/** An existing claim keeps its class and never shrinks. Its uid keeps it from being created again, empty, if it has just been deleted. */
+export const claim = (cluster: ClusterResource, member: Member, existing: Claim | undefined): KubeObject => {
+  const { className, size = "10Gi" } = cluster.spec[member.pool]?.storage ?? {}
+  const had = existing?.spec.resources.requests.storage ?? size
+  const spec = {
+    accessModes: ["ReadWriteOnce"],
+    storageClassName: existing === undefined ? className : existing.spec.storageClassName,
+    resources: { requests: { storage: bytesOf(had) > bytesOf(size) ? had : size } }
+  }
+  const made = manifest(cluster, "PersistentVolumeClaim", Names.nodeName(cluster, member), { spec }, { member })
+  return { ...made, metadata: { ...made.metadata, uid: existing?.metadata.uid } }
+}
+
+export const rosterMap = (cluster: ClusterResource, roster: Roster): KubeObject => {
+  const voters = roster.members.filter(({ phase, pool }) => votes(pool) && phase !== "removing")
+  const data = {
+    roster: stableJson(roster),
+    voters: voters.map((member) => `${member.id}@${Names.rpcAddress(cluster, member)}`).join(","),
+    copies: String(roster.copies)
+  }
+  return manifest(cluster, "ConfigMap", Names.nodesName(cluster), { data })
+}
+
+/** Without its values, which are generated once. */
+export const secret = (cluster: ClusterResource): KubeObject => manifest(cluster, "Secret", Names.secretName(cluster), {})
+
+export const services = (cluster: ClusterResource): ReadonlyArray<KubeObject> => {
+  const { annotations, type = "ClusterIP" } = cluster.spec.service ?? {}
+  const selector = Names.clusterSelector(cluster)
+  const nodes = {
+    clusterIP: "None",
+    // Nodes must find each other to become ready.
+    publishNotReadyAddresses: true,
+    selector,
+    ports: [
+      { name: "admin", port: Names.adminPort },
+      { name: "rpc", port: Names.rpcPort }
+    ]
+  }
+  const clients = { type, selector: { ...selector, [labelNames.serves]: "true" }, ports: Names.clientPorts(cluster) }
+  return [
+    manifest(cluster, "Service", Names.nodesName(cluster), { spec: nodes }),
+    manifest(cluster, "Service", cluster.metadata.name, { spec: clients }, { annotations })
+  ]
+}
+
+/** Kafka clients connect to each node by itself. */
+export const kafkaServices = (cluster: ClusterResource, member: Member): ReadonlyArray<KubeObject> => {
+  if (cluster.spec.externalKafka === undefined) return []
+  const { annotations: templates = {}, firstNodePort, type } = cluster.spec.externalKafka
+  const ports = Names.clientPorts(cluster)
+    .filter(({ name }) => name.startsWith("kafka"))
+    .map((port) => ({
+      ...port,
+      ...(type === "NodePort" && { nodePort: Names.kafkaNodePort(firstNodePort, member, port.name !== "kafka") })
+    }))
+  const spec = { type, ports, selector: Names.nodeSelector(cluster, member) }
+  const annotations = Object.fromEntries(Object.entries(templates).map(([key, value]) => [key, Names.withId(value, member)]))
+  return [manifest(cluster, "Service", Names.kafkaServiceName(cluster, member), { spec }, { member, annotations })]
+}
+
+/** Readiness does not tell whether a node has caught up, so the budget is closed until all have. */
+export const disruptionBudget = (cluster: ClusterResource, isOpen: boolean): KubeObject => {
+  const selector = { matchLabels: Names.clusterSelector(cluster) }
+  const spec = { maxUnavailable: isOpen ? 1 : 0, unhealthyPodEvictionPolicy: "AlwaysAllow", selector }
+  return manifest(cluster, "PodDisruptionBudget", cluster.metadata.name, { spec })
+}

@@ -1,0 +1,76 @@
+/**
+ * What one pass has seen of a cluster, in Kubernetes and through the admin API, and what follows from it about each node.
+ */
+import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
+import { nodeName, podName } from "./Names.js"
+import { type Claim, isDeleted, isReady, type Kind, type KubeObject, type Pod, type StatefulSet } from "./Objects.js"
+import { type ClusterResource, hasVolume } from "./Resources.js"
+import type { Member } from "./Roster.js"
+
+/** The cluster's own view, confirmed by a majority. */
+export interface Live {
+  readonly nodes: ClusterStatus["nodes"]
+  readonly groups: ReadonlyArray<GroupStatus>
+}
+
+export interface Observed {
+  readonly cluster: ClusterResource
+  /** All with the cluster's label, and its Secret. */
+  readonly objects: ReadonlyArray<KubeObject>
+  readonly live: Live | undefined
+  /** Why there is no `live`. */
+  readonly unreachable?: string | undefined
+}
+
+export interface NodeView extends Member {
+  readonly set: StatefulSet | undefined
+  readonly pod: Pod | undefined
+  readonly claim: Claim | undefined
+  readonly listed: ClusterNode | undefined
+}
+
+/** Under load a follower is always a little behind. */
+const lagEntriesMax = 100
+const lagBytesMax = 8 * 1024 * 1024
+
+export const find = <A extends KubeObject>({ objects }: Observed, kind: Kind, name: string): A | undefined =>
+  objects.find((one) => one.kind === kind && one.metadata.name === name) as A | undefined
+
+export const viewOf = (observed: Observed, member: Member): NodeView => ({
+  ...member,
+  set: find(observed, "StatefulSet", nodeName(observed.cluster, member)),
+  pod: find(observed, "Pod", podName(observed.cluster, member)),
+  claim: find(observed, "PersistentVolumeClaim", nodeName(observed.cluster, member)),
+  listed: observed.live?.nodes.find(({ nodeId }) => nodeId === member.id)
+})
+
+export const hasLostVolume = ({ claim, listed, phase, pool }: NodeView): boolean =>
+  hasVolume(pool) && (phase !== "joining" || listed !== undefined) && (claim === undefined || isDeleted(claim))
+
+export const followsLog = (node: ClusterNode | undefined): boolean =>
+  node?.report !== undefined && (node.lag ?? 0) <= lagEntriesMax
+
+export const nodeProblem = ({ id, listed, pod }: NodeView): string | undefined => {
+  if (!isReady(pod))
+    return `the pod of node ${id} is not ready${listed?.report?.fault === undefined ? "" : `: ${listed.report.fault}`}`
+  if (listed === undefined) return `node ${id} is not in the cluster`
+  if (listed.fenced || listed.report === undefined) return `node ${id} does not answer`
+  if ((listed.report.standing ?? "alive") !== "alive") return `node ${id} is ${listed.report.standing}`
+  return followsLog(listed) ? undefined : `node ${id} is ${listed.lag} entries behind the leader`
+}
+
+/** The metadata may still call a restarted replica in sync; only the primary knows whether it is connected. */
+export const groupProblem = ({ followers, groupId, primary, problem, replicas, state }: GroupStatus): string | undefined => {
+  if (state !== "online" || problem !== undefined)
+    return `shard group ${groupId} is ${state}${problem === undefined ? "" : `: ${problem}`}`
+  const lagOf = (id: number) => followers.find(({ nodeId }) => nodeId === id)?.lagBytes ?? Number.POSITIVE_INFINITY
+  const behind = replicas.find((id) => id !== primary && lagOf(id) > lagBytesMax)
+  return behind === undefined ? undefined : `node ${behind} has not caught up with shard group ${groupId}`
+}
+
+/** Why no further node may stop now; undefined when all nodes and replicas have caught up. */
+export const firstProblem = (nodes: ReadonlyArray<NodeView>, { groups }: Live): string | undefined =>
+  [...nodes.map(nodeProblem), ...groups.map(groupProblem)].find((problem) => problem !== undefined)
+
+export const idsOfGroup = ({ owner, replicas, target }: GroupStatus): ReadonlyArray<number> => [owner, ...replicas, ...target]

@@ -1,0 +1,92 @@
+/**
+ * The custom resources. The API server has validated them and filled in the defaults, by the definitions in `chart/crds`.
+ */
+import type { Condition, KubeObject, Strings } from "./Objects.js"
+
+export const poolNames = ["nodes", "meta", "journals", "brokers"] as const
+export type PoolName = (typeof poolNames)[number]
+
+export const rolesByPool: Readonly<Record<PoolName, ReadonlyArray<"meta" | "journal" | "broker">>> = {
+  nodes: ["meta", "journal", "broker"],
+  meta: ["meta"],
+  journals: ["journal"],
+  brokers: ["broker"]
+}
+
+export const votes = (pool: PoolName): boolean => rolesByPool[pool].includes("meta")
+export const stores = (pool: PoolName): boolean => rolesByPool[pool].includes("journal")
+export const serves = (pool: PoolName): boolean => rolesByPool[pool].includes("broker")
+export const hasVolume = (pool: PoolName): boolean => pool !== "brokers"
+
+export interface Pool {
+  readonly replicas: number
+  readonly storage?: { readonly size: string; readonly className?: string }
+  readonly resources?: object
+  readonly nodeSelector?: Strings
+  readonly tolerations?: ReadonlyArray<object>
+}
+
+export type DeletionPolicy = "Retain" | "Delete"
+
+export interface ClusterSpec extends Partial<Readonly<Record<PoolName, Pool>>> {
+  readonly image: string
+  readonly imagePullSecrets?: ReadonlyArray<object>
+  readonly replicationFactor: number
+  readonly zones?: ReadonlyArray<string>
+  readonly config?: Readonly<Record<string, unknown>>
+  readonly env?: ReadonlyArray<object>
+  readonly podAnnotations?: Strings
+  readonly tls?: { readonly clientsSecret?: string; readonly nodesSecret?: string }
+  readonly service?: { readonly type?: string; readonly annotations?: Strings }
+  readonly externalKafka?: {
+    readonly type: "NodePort" | "LoadBalancer"
+    readonly host?: string
+    readonly firstNodePort: number
+    readonly annotations?: Strings
+  }
+  readonly deletionPolicy: DeletionPolicy
+}
+
+export interface Resource extends KubeObject {
+  readonly status?: {
+    readonly conditions?: ReadonlyArray<Condition>
+    /** Of a user: the version of the Secret whose password the broker has. */
+    readonly passwordVersion?: string
+  }
+}
+
+export interface ClusterResource extends Resource {
+  readonly spec: ClusterSpec
+}
+
+/** A topic or a user. */
+export interface Declaration extends Resource {
+  readonly spec: {
+    readonly cluster: string
+    readonly tenant: string
+    readonly name?: string
+    readonly deletionPolicy: DeletionPolicy
+  }
+}
+
+export interface TopicResource extends Declaration {
+  readonly spec: Declaration["spec"] & {
+    readonly partitions?: number
+    readonly replicas?: number
+    readonly engine?: string
+    readonly retentionMs?: number
+    readonly retentionBytes?: number
+    readonly cleanup?: string
+    readonly durability?: string
+    readonly mqttFilter?: string
+    readonly settings?: Strings
+  }
+}
+
+export interface UserResource extends Declaration {
+  readonly spec: Declaration["spec"] & {
+    readonly passwordSecret?: { readonly name: string; readonly key: string }
+    readonly superuser: boolean
+    readonly role?: string
+  }
+}

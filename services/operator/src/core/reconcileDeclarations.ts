@@ -1,0 +1,113 @@
+/**
+ * From a `Topic` or `User` resource, and what the broker has under its name, to what is to be done.
+ */
+import { apiGroup, condition, isDeleted, isSameJson, type KubeObject, referenceTo } from "./Objects.js"
+import type { Plan } from "./reconcileCluster.js"
+import type { Declaration, TopicResource, UserResource } from "./Resources.js"
+import { type AdminRequest, call, event, type Step } from "./Step.js"
+
+const finalizer = `${apiGroup}/delete-from-cluster`
+
+/** As the admin API answers it; undefined if there is none. */
+export type Found = Readonly<Record<string, unknown>> | undefined
+
+export const nameOf = ({ metadata, spec }: Declaration): string => spec.name ?? metadata.name
+
+export const pathOf = (resource: Declaration): string =>
+  `/${resource.kind.toLowerCase()}s/${encodeURIComponent(nameOf(resource))}?tenant=${encodeURIComponent(resource.spec.tenant)}`
+
+const plan = (isReady: boolean, reason: string, message: string, steps: ReadonlyArray<Step> = [], status: object = {}): Plan => ({
+  upkeep: [],
+  steps,
+  conditions: [condition("Ready", isReady, reason, message)],
+  status
+})
+
+export const waiting = (reason: string, message: string): Plan => plan(false, reason, message)
+
+/** Of several resources for one name, the oldest counts. */
+const rivalOf = (resource: Declaration, all: ReadonlyArray<Declaration>): Declaration | undefined => {
+  const order = ({ metadata }: Declaration) => `${metadata.creationTimestamp} ${metadata.name}`
+  const { cluster, tenant } = resource.spec
+  return all.find(
+    (other) =>
+      other.spec.cluster === cluster &&
+      other.spec.tenant === tenant &&
+      nameOf(other) === nameOf(resource) &&
+      order(other) < order(resource)
+  )
+}
+
+/** What does not depend on the broker's answer: the finalizer, deletion, rivals. undefined: ask the broker. */
+export const reconcileLifecycle = (
+  resource: Declaration,
+  all: ReadonlyArray<Declaration>,
+  hasCluster: boolean
+): Plan | undefined => {
+  const { finalizers = [] } = resource.metadata
+  const others = finalizers.filter((name) => name !== finalizer)
+  const isHeld = others.length < finalizers.length
+  const rival = rivalOf(resource, all)
+  const deletes = resource.spec.deletionPolicy === "Delete" && rival === undefined
+  if (isDeleted(resource)) {
+    const deletion = deletes && hasCluster ? [call({ method: "DELETE", path: pathOf(resource), mayBeMissing: true })] : []
+    return plan(false, "Deleting", "", isHeld ? [...deletion, { _tag: "Finalizers", finalizers: others }] : [])
+  }
+  if (deletes !== isHeld)
+    return plan(false, "Pending", "", [{ _tag: "Finalizers", finalizers: deletes ? [...others, finalizer] : others }])
+  if (rival !== undefined) return waiting("Conflict", `the resource ${rival.metadata.name} declares ${nameOf(resource)} already`)
+  return hasCluster ? undefined : waiting("NoCluster", `there is no EffectMQCluster ${resource.spec.cluster} in this namespace`)
+}
+
+const sending = (resource: Declaration, found: Found, method: AdminRequest["method"], body: object): ReadonlyArray<Step> => [
+  call({ method, path: pathOf(resource), body }),
+  found === undefined
+    ? event("Created", `created ${nameOf(resource)}`)
+    : event("Changed", `changed ${Object.keys(body).join(", ")}`)
+]
+
+/** A field that the resource leaves out is not managed. */
+export const reconcileTopic = (resource: TopicResource, found: Found): Plan => {
+  const { cluster: _cluster, deletionPolicy: _policy, name: _name, tenant: _tenant, settings, ...fields } = resource.spec
+  const pairs =
+    settings &&
+    Object.keys(settings)
+      .toSorted()
+      .map((key) => ({ key, value: settings[key] }))
+  const wanted = { ...fields, ...(pairs && { settings: pairs }) }
+  if (found === undefined) return plan(true, "Ready", "", sending(resource, found, "PUT", wanted))
+  if ((wanted.partitions ?? Number.POSITIVE_INFINITY) < Number(found.partitions)) {
+    return waiting("WouldLoseData", `the topic has ${found.partitions} partitions, and partitions cannot be removed`)
+  }
+  // The broker stores `journal` as `file` with replicas, and no settings as none.
+  const isSame = (key: string, value: unknown) =>
+    isSameJson(key === "engine" && value === "journal" ? "file" : value, found[key] ?? (key === "settings" ? [] : null))
+  const changes = Object.entries(wanted).filter(([key, value]) => !isSame(key, value))
+  return plan(true, "Ready", "", changes.length === 0 ? [] : sending(resource, found, "PATCH", Object.fromEntries(changes)))
+}
+
+export const passwordSecretOf = ({ metadata, spec }: UserResource) =>
+  spec.passwordSecret ?? { name: `${metadata.name}-credentials`, key: "password" }
+
+/** `secret` has its values decoded. */
+export const reconcileUser = (resource: UserResource, found: Found, secret: KubeObject | undefined): Plan => {
+  const { deletionPolicy, passwordSecret, role = null, superuser } = resource.spec
+  const { key, name } = passwordSecretOf(resource)
+  const ownerReferences = deletionPolicy === "Delete" ? [referenceTo(resource)] : []
+  if (secret === undefined && passwordSecret === undefined) {
+    const object = { kind: "Secret", metadata: { name, ownerReferences } } as const
+    return plan(false, "Pending", "generating a password", [
+      { _tag: "Generate", object, keys: [key], given: { username: nameOf(resource) } }
+    ])
+  }
+  const password = secret?.data?.[key]
+  if (password === undefined) return waiting("NoPassword", `there is no Secret ${name} with the key ${key}`)
+  const passwordVersion = `${name}/${key}/${secret?.metadata.resourceVersion}`
+  // Setting a password again would end the user's sign-ins.
+  const body = {
+    ...((found === undefined || resource.status?.passwordVersion !== passwordVersion) && { password }),
+    ...(superuser !== (found?.superuser ?? false) && { superuser }),
+    ...(role !== (found?.role ?? null) && { role })
+  }
+  return plan(true, "Ready", "", Object.keys(body).length === 0 ? [] : sending(resource, found, "PUT", body), { passwordVersion })
+}

@@ -1,0 +1,25 @@
+/**
+ * The operator's process. It manages the resources of the namespace that it runs in.
+ */
+import { randomUUID } from "node:crypto"
+import { hostname } from "node:os"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import { runMain } from "@effect/platform-node/NodeRuntime"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as Kubernetes from "./Kubernetes.js"
+import * as Operator from "./Operator.js"
+import { whileLeading } from "./whileLeading.js"
+
+const services = Layer.merge(NodeHttpClient.layer, Layer.provide(Kubernetes.layer, NodeFileSystem.layer))
+
+runMain(
+  whileLeading(`${process.env["POD_NAME"] ?? hostname()}_${randomUUID()}`, Operator.run).pipe(
+    Effect.provide(services),
+    Effect.withTracerEnabled(false),
+    Effect.provide(Logger.json)
+  ),
+  { disablePrettyLogger: true }
+)

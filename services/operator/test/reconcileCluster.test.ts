@@ -1,0 +1,129 @@
+import fc from "fast-check"
+import { expect, it } from "vitest"
+import { bytesOf } from "../src/core/Objects.js"
+import type { ClusterSpec } from "../src/core/Resources.js"
+import { World } from "./World.js"
+
+const base = { image: "first", replicationFactor: 3, deletionPolicy: "Retain", brokers: { replicas: 0 } } as const
+const running = (spec: Partial<ClusterSpec> = { nodes: { replicas: 3 } }) => new World({ ...base, ...spec }).settle()
+const change = (world: World, spec: Partial<ClusterSpec>) => {
+  world.spec = { ...world.spec, ...spec }
+  return world.settle()
+}
+const names = (world: World, kind: string) => world.all(kind).map(({ metadata }) => metadata.name)
+const text = (world: World, kind: string) => JSON.stringify(world.all(kind))
+
+it("reaches every declared state without losing data or quorum, wherever the operator is killed", () => {
+  const wish = fc.record({
+    nodes: fc.constantFrom(1, 3, 4, 5, 7),
+    brokers: fc.nat(2),
+    image: fc.constantFrom("first", "second"),
+    kills: fc.array(fc.nat(4), { maxLength: 25, size: "max" })
+  })
+  const property = fc.property(fc.array(wish, { minLength: 1, maxLength: 3 }), (wishes) => {
+    const world = running()
+    for (const { brokers, image, kills, nodes } of wishes) {
+      world.spec = { ...base, image, nodes: { replicas: nodes }, brokers: { replicas: brokers } }
+      for (const stepsMax of kills) world.pass(stepsMax)
+    }
+    world.settle()
+    const { brokers, nodes } = wishes.at(-1) as (typeof wishes)[number]
+    expect(world.conditionOf("Ready")?.reason).toBe(nodes === 1 ? "WouldLoseQuorum" : "Ready")
+    if (nodes > 1)
+      expect([world.parts.size, world.all("Pod").length, world.all("PersistentVolumeClaim").length]).toEqual([
+        nodes + brokers,
+        nodes + brokers,
+        nodes
+      ])
+  })
+  fc.assert(property, { numRuns: 15 })
+})
+
+it("replicates and balances a single node that grows", () => {
+  const world = change(running({ nodes: { replicas: 1 } }), { nodes: { replicas: 3 } })
+  expect(world.calls.slice(-2)).toEqual(["POST /cluster/replicate", "POST /cluster/balance"])
+  expect(world.replicas.map((group) => group.length)).toEqual([3, 3, 3])
+})
+
+it("keeps zones even as it grows and shrinks", () => {
+  const world = running({ nodes: { replicas: 3 }, zones: ["a", "b"] })
+  change(change(world, { nodes: { replicas: 6 }, zones: ["a", "b", "c"] }), { nodes: { replicas: 3 } })
+  expect(
+    text(world, "StatefulSet")
+      .match(/(?<=node.rack=)./g)
+      ?.sort()
+  ).toEqual(["a", "b", "c"])
+})
+
+it("replaces a node that has lost its volume under another number, in its zone", () => {
+  const world = running({ nodes: { replicas: 3 }, zones: ["a", "b", "c"] })
+  world.loseVolume(2)
+  expect(world.settle().plan.status).toMatchObject({ nodes: [{ id: 1 }, { id: 3 }, { id: 4, zone: "b" }] })
+})
+
+it("does not remove the lost node that had the only copy", () => {
+  const world = running({ nodes: { replicas: 3 }, replicationFactor: 1 })
+  const id = world.replicas[0]?.[0] as number
+  world.loseVolume(id)
+  expect(world.settle().conditionOf("Refused")?.message).toContain(`effectmq cluster remove ${id}`)
+  expect(world.parts.has(id)).toBe(true)
+})
+
+it("stops an upgrade at a node that does not start, and takes it back without touching the others", () => {
+  const world = change(running(), { image: "broken" })
+  expect(text(world, "StatefulSet").match(/"broken"/g)).toHaveLength(1)
+  expect(text(world, "PodDisruptionBudget")).toContain('"maxUnavailable":0')
+  const others = world.all("Pod").slice(0, 2)
+  expect(change(world, { image: "first" }).conditionOf("Ready")?.status).toBe("True")
+  expect(others.filter((pod) => world.all("Pod").includes(pod))).toHaveLength(2)
+})
+
+it("repairs a cluster whose first image never started", () => {
+  const world = running({ nodes: { replicas: 3 }, image: "broken" })
+  expect(change(world, { image: "first" }).conditionOf("Ready")?.status).toBe("True")
+})
+
+it("keeps as many journal nodes as there are replicas, until the factor is lowered", () => {
+  const world = running({ meta: { replicas: 3 }, journals: { replicas: 3 }, brokers: { replicas: 1 } })
+  expect(change(world, { journals: { replicas: 1 } }).conditionOf("Refused")?.reason).toBe("WouldLoseData")
+  expect(world.all("Pod")).toHaveLength(7)
+  expect(change(world, { replicationFactor: 1 }).all("Pod")).toHaveLength(5)
+})
+
+it("grows volumes and does not shrink them", () => {
+  const world = change(running(), { nodes: { replicas: 3, storage: { size: "1Ti" } } })
+  expect(change(world, { nodes: { replicas: 3, storage: { size: "1000Gi" } } }).conditionOf("Refused")?.message).toContain(
+    "stays 1Ti"
+  )
+  expect(text(world, "PersistentVolumeClaim").match(/1Ti/g)).toHaveLength(3)
+  expect(["1k", "1.5Ki", "2M", "7"].map(bytesOf)).toEqual([1000, 1536, 2e6, 7])
+})
+
+it("refuses settings that are its own, and passes others as they are written", () => {
+  const world = change(running(), { config: { "cluster.nodes": "1@other:1" } })
+  expect(world.conditionOf("Refused")?.reason).toBe("ReservedSetting")
+  change(world, { config: { "mqtt.rewrite": [{ dest: "$1/$(EFFECTMQ_ADMIN_TOKEN)" }] } })
+  expect(text(world, "StatefulSet")).toContain("$$1/$$(EFFECTMQ_ADMIN_TOKEN)")
+})
+
+it("does not invent a new secret for running nodes", () => {
+  const world = running()
+  world.objects.delete("Secret/mq-secrets")
+  expect(world.settle().conditionOf("Refused")?.reason).toBe("SecretMissing")
+})
+
+it("finds its nodes again when the roster is deleted", () => {
+  const world = running()
+  world.loseVolume(1)
+  world.settle().objects.delete("ConfigMap/mq-nodes")
+  expect(world.settle().conditionOf("Ready")?.status).toBe("True")
+  expect(names(world, "StatefulSet").sort()).toEqual(["mq-2", "mq-3", "mq-4"])
+})
+
+it("owns volumes and secrets only where they are to be deleted", () => {
+  const owned = (world: World) =>
+    new Set([...world.objects.values()].flatMap(({ kind, metadata }) => (metadata.ownerReferences?.length ? [kind] : [])))
+  const world = running()
+  expect(owned(world)).toEqual(new Set(["Service", "PodDisruptionBudget", "StatefulSet"]))
+  expect(owned(change(world, { deletionPolicy: "Delete" })).size).toBe(6)
+})
