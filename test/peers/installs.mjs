@@ -43,6 +43,16 @@ const installJars = (folder, artifacts) => {
   run("mvn", "-B", "-q", "-f", pom, goal, `-DoutputDirectory=${join(folder, "jars")}`)
 }
 
+/** Unpacked and not installed: that needs no root, and starts no service. */
+const unpackDebian = (folder, names) =>
+  run(
+    "sh",
+    "-ec",
+    'cd "$0"; apt-get download -qq "$@"; for one in *.deb; do dpkg-deb -x "$one" .; rm "$one"; done',
+    folder,
+    ...names
+  )
+
 export const install = (suite) => {
   for (const { name, pins, folder, stamp } of peersOf(suite)) {
     if (existsSync(stamp)) continue
@@ -51,6 +61,7 @@ export const install = (suite) => {
     if (pins.conda)
       run("micromamba", "create", "-y", "-q", "-p", folder, "--override-channels", "-c", "conda-forge", ...pins.conda)
     mkdirSync(folder, { recursive: true })
+    if (pins.debian) unpackDebian(folder, pins.debian)
     if (pins.maven) installJars(folder, pins.maven)
     if (pins.pip) run("python3", "-m", "pip", "install", "-q", "--target", join(folder, "python"), ...pins.pip)
     if (pins.npm) run("npm", "install", "--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", ...pins.npm)

@@ -1,0 +1,156 @@
+/**
+ * Stands in for scheduler and kubelet: starts a real process for each pod, with the arguments, variables, volumes and readiness probe of
+ * its spec. It restarts one that ends, and stops one whose pod is deleted. An image with the tag `missing` never starts.
+ */
+import type { ChildProcess } from "node:child_process"
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { setTimeout as sleep } from "node:timers/promises"
+import { Containers } from "./Containers.js"
+import type { ControlPlane, Json } from "./ControlPlane.js"
+
+export interface RunningPod {
+  readonly pod: Json
+  readonly ip: string
+  child?: ChildProcess | undefined
+  isReady: boolean
+  isStopping: boolean
+  starts: number
+}
+
+const decode = (value: string) => Buffer.from(value, "base64").toString()
+
+export class Kubelet {
+  readonly containers = new Containers()
+  /** By uid. */
+  readonly pods = new Map<string, RunningPod>()
+  /** Called after each round. */
+  onRound: () => Promise<void> | void = () => {}
+  private isClosed = false
+  private readonly loop: Promise<void>
+
+  constructor(private readonly plane: ControlPlane) {
+    this.loop = this.run()
+  }
+
+  /** Those that are not being deleted. */
+  matching(labels: Readonly<Record<string, string>>): Array<RunningPod> {
+    const matches = ({ pod }: RunningPod) => Object.entries(labels).every(([name, value]) => pod.metadata.labels[name] === value)
+    return [...this.pods.values()].filter((one) => !one.isStopping && matches(one))
+  }
+
+  async close(): Promise<void> {
+    this.isClosed = true
+    await this.loop
+    await this.containers.close()
+  }
+
+  private async run(): Promise<void> {
+    // A conflict, or an object that is not there yet, is tried again in the next round.
+    const note = (error: Error) => void this.containers.logs.set("kubelet", error.message)
+    while (!this.isClosed) {
+      const pods = await this.plane.list("pods").catch(note)
+      await Promise.all((pods ?? []).map((pod) => this.tend(pod).catch(note)))
+      await Promise.resolve(this.onRound()).catch(note)
+      await sleep(400)
+    }
+  }
+
+  private async tend(pod: Json): Promise<void> {
+    const { deletionTimestamp, name, uid } = pod.metadata
+    const known = this.pods.get(uid)
+    if (deletionTimestamp !== undefined) return this.stop(pod, known)
+    if (pod.spec.nodeName === undefined) return this.schedule(pod)
+    if (pod.spec.containers[0].image.endsWith(":missing")) return
+    const running = known ?? { pod, ip: this.containers.nextIp(), isReady: false, isStopping: false, starts: 0 }
+    this.pods.set(uid, running)
+    if (running.child === undefined) await this.start(running)
+    const isReady = await this.probe(running)
+    if (isReady === running.isReady && pod.status.podIP !== undefined) return
+    const conditions = [{ type: "Ready", status: isReady ? "True" : "False", lastTransitionTime: new Date().toISOString() }]
+    await this.plane.api("PATCH", `pods/${name}/status`, {
+      metadata: { uid },
+      status: { phase: "Running", podIP: running.ip, conditions }
+    })
+    running.isReady = isReady
+  }
+
+  private async schedule({ metadata: { name }, spec }: Json): Promise<void> {
+    for (const { persistentVolumeClaim: claim } of spec.volumes) {
+      if (claim && (await this.plane.api("GET", `persistentvolumeclaims/${claim.claimName}`)).metadata.deletionTimestamp) return
+    }
+    await this.plane.api("POST", `pods/${name}/binding`, {
+      metadata: { name },
+      target: { kind: "Node", name: `machine-of-${name}` }
+    })
+  }
+
+  private async stop({ metadata: { name, uid }, spec }: Json, running: RunningPod | undefined): Promise<void> {
+    if (running?.child !== undefined) {
+      if (!running.isStopping) running.child.kill("SIGTERM")
+      running.isStopping = true
+      return
+    }
+    this.containers.setName(`${spec.hostname}.${spec.subdomain}.default.svc`, undefined)
+    await this.plane.api("DELETE", `pods/${name}?gracePeriodSeconds=0`)
+    this.pods.delete(uid)
+  }
+
+  private async probe({ child, ip, pod }: RunningPod): Promise<boolean> {
+    const [{ ports, readinessProbe }] = pod.spec.containers
+    if (child === undefined || readinessProbe === undefined) return child !== undefined
+    const { containerPort } = ports.find(({ name }: Json) => name === readinessProbe.httpGet.port)
+    const signal = AbortSignal.timeout(readinessProbe.timeoutSeconds * 1000)
+    return fetch(`http://${ip}:${containerPort}${readinessProbe.httpGet.path}`, { signal }).then(
+      (answer) => answer.text().then(() => answer.ok),
+      () => false
+    )
+  }
+
+  private async valueOf(pod: Json, { value, valueFrom }: Json): Promise<string> {
+    const { configMapKeyRef: map, fieldRef, secretKeyRef: secret } = valueFrom ?? {}
+    if (map) return (await this.plane.api("GET", `configmaps/${map.name}`)).data[map.key]
+    if (secret) return decode((await this.plane.api("GET", `secrets/${secret.name}`)).data[secret.key])
+    const fields: Json = { "spec.nodeName": pod.spec.nodeName, "status.hostIP": "127.0.0.1", "metadata.name": pod.metadata.name }
+    return fieldRef ? fields[fieldRef.fieldPath] : value
+  }
+
+  private async folderOf(pod: Json, { name, persistentVolumeClaim: claim, projected, secret }: Json): Promise<string> {
+    const { api, ca } = this.plane
+    if (claim) return this.containers.volume((await api("GET", `persistentvolumeclaims/${claim.claimName}`)).metadata.uid)
+    const folder = this.containers.volume(`${pod.metadata.uid}-${name}`)
+    const files: Record<string, string> = {}
+    if (secret)
+      for (const [key, value] of Object.entries<string>((await api("GET", `secrets/${secret.secretName}`)).data))
+        files[key] = decode(value)
+    if (projected) {
+      const { status } = await api("POST", `serviceaccounts/${pod.spec.serviceAccountName}/token`, { spec: {} })
+      Object.assign(files, { token: status.token, "ca.crt": ca, namespace: "default" })
+    }
+    for (const [file, content] of Object.entries(files)) writeFileSync(join(folder, file), content)
+    return folder
+  }
+
+  private async start(running: RunningPod): Promise<void> {
+    const { ip, pod } = running
+    const [{ args = [], command, env: variables, volumeMounts }] = pod.spec.containers
+    const env: Record<string, string> = { KUBERNETES_SERVICE_HOST: "127.0.0.1", KUBERNETES_SERVICE_PORT: String(this.plane.port) }
+    for (const variable of variables) env[variable.name] = await this.valueOf(pod, variable)
+    let words: Array<string> = args.map((word: string) =>
+      word.replace(/\$\$|\$\((\w+)\)/g, (all, name) => (all === "$$" ? "$" : (env[name] ?? all)))
+    )
+    for (const { mountPath, name } of volumeMounts) {
+      const folder = await this.folderOf(
+        pod,
+        pod.spec.volumes.find((volume: Json) => volume.name === name)
+      )
+      if (mountPath.endsWith("/serviceaccount")) env.SERVICE_ACCOUNT_DIR = folder
+      else if (mountPath !== "/tmp") words = words.map((word) => word.replace(`=${mountPath}/`, `=${folder}/`))
+    }
+    this.containers.setName(`${pod.spec.hostname}.${pod.spec.subdomain}.default.svc`, ip)
+    running.starts++
+    running.child = this.containers.run({ name: pod.metadata.name, ip, command, args: words, env }).on("exit", () => {
+      running.child = undefined
+    })
+  }
+}

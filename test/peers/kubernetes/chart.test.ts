@@ -1,0 +1,66 @@
+/**
+ * The chart and its alert rules, by Helm and promtool alone.
+ */
+import { spawnSync } from "node:child_process"
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
+import { expect, it, onTestFinished } from "vitest"
+import { installed } from "../installs.mjs"
+import { chart, helm } from "./ControlPlane.js"
+
+const here = (path: string) => fileURLToPath(new URL(path, import.meta.url))
+const render = (values: string, ...more: ReadonlyArray<string>) =>
+  helm(["template", "mq", chart, "--namespace", "ns", "--set", values, ...more])
+const kindsOf = (manifests: string) => manifests.match(/(?<=^kind: ).*/gm)
+
+const promtool = (...args: ReadonlyArray<string>) => {
+  const { status, stderr, stdout } = spawnSync(join(installed("promtool"), "usr/bin/promtool"), args, { encoding: "utf8" })
+  expect(status, stdout + stderr).toBe(0)
+}
+
+it("passes lint, and has the version of the packages", async () => {
+  await helm(["lint", "--strict", chart])
+  const { version } = JSON.parse(readFileSync(here("../../../package.json"), "utf8"))
+  expect(await render("operator.replicas=1")).toContain(`image: effectmq:${version}`)
+})
+
+it.each([
+  "cluster.nodes.replicas=2",
+  "cluster.nodes.storage.size=ten",
+  "cluster.replicas=3",
+  "cluster.externalKafka.type=Ingress"
+])("refuses %s", (values) => expect(render(values)).rejects.toThrow("schema"))
+
+it("installs the operator alone, or a cluster alone", async () => {
+  expect(kindsOf(await render("cluster.enabled=false"))).toEqual(["ServiceAccount", "Role", "RoleBinding", "Deployment"])
+  expect(kindsOf(await render("operator.enabled=false"))).toEqual(["EffectMQCluster", "User"])
+})
+
+it("has a monitor, the dashboard, and rules for its release", async () => {
+  const only = (name: string) =>
+    render(`monitoring.${name}=true,monitoring.labels.release=prometheus`, "--show-only", "templates/monitoring.yaml")
+  expect(await only("serviceMonitor")).toMatch(/"release":"prometheus"[\s\S]*port: admin/)
+  const dashboard = JSON.parse(JSON.parse(/effectmq\.json: (.*)/.exec(await only("dashboard"))?.[1] ?? ""))
+  expect(dashboard).toEqual(JSON.parse(readFileSync(here("../../../docs/operations/grafana-dashboard.json"), "utf8")))
+  const rules = (await only("alerts")).split("\nspec:")[1] as string
+  expect(rules).toContain('up{namespace="ns",job="mq-nodes"}')
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-rules-"))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, "rules.yaml"), rules)
+  promtool("check", "rules", join(folder, "rules.yaml"))
+})
+
+it("has alerts that fire as they should, on metrics and alarms that exist", () => {
+  promtool("test", "rules", here("alerts.test.yaml"))
+  const rules = readFileSync(join(chart, "files/alerts.yaml"), "utf8")
+  const manual = ["operations/metrics.md", "protocols/mqtt-extensions.md"]
+    .map((page) => readFileSync(here(`../../../docs/${page}`), "utf8"))
+    .join()
+  const alarms = [...rules.matchAll(/name=~?"([a-z|-]+)"/g)].flatMap(([, names = ""]) => names.split("|"))
+  for (const name of [...(rules.match(/effectmq_\w+/g) ?? []), ...alarms]) expect(manual).toContain(`\`${name}\``)
+  const tested = readFileSync(here("alerts.test.yaml"), "utf8")
+  for (const name of rules.match(/(?<=alert: )\w+/g) ?? []) expect(tested).toContain(`alertname="${name}"`)
+  expect(rules.match(/ action: /g)?.length).toBe(rules.match(/- alert: /g)?.length)
+})
