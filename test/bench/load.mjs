@@ -9,6 +9,7 @@ import { latency } from "./latency.mjs"
 import { throughput } from "./throughput.mjs"
 
 const options = JSON.parse(process.argv[2])
+const { dial } = options.isQuic ? await import("./quic/dial.mjs") : {}
 const kinds = { throughput, latency, idle, fill, fleetLeaves, fleetReturns, roundTrips }
 
 /** Opens many clients, some at a time. */
@@ -23,11 +24,11 @@ const openAll = async (count, open, atOnce = 100) => {
 
 const result = await kinds[options.kind](options, {
   openAll,
-  open: (clientId, more) => RawClient.open(options.port, clientId, { isTls: options.isTls, ...more }),
+  open: (clientId, more) => RawClient.open(options.port, clientId, { isTls: options.isTls, dial, ...more }),
   /** Publishers may be on another broker, or come in any order: processes behind one port take connections in turn. */
   openPublisher: async (clientId) => {
     if (options.isShuffled) await new Promise((resolve) => setTimeout(resolve, Math.random() * 100))
-    return RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls })
+    return RawClient.open(options.publisherPort ?? options.port, clientId, { isTls: options.isTls, dial })
   }
 })
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0))

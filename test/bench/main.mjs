@@ -21,6 +21,8 @@
  * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
  * `npm run bench -- logins`: a fleet with device secrets or tokens beside an anonymous one, see logins.mjs.
  * `npm run bench -- schemas`: validation beside a bare loop, and the memory of an export, see schemas.mjs.
+ * `npm run bench -- quic`: MQTT over QUIC beside TLS, see quic/main.mjs.
+ * `npm run bench -- sizing`: what idle connections cost, see sizing/main.mjs.
  * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
  *
  * Peers take turns within each run, so that a noisy moment hits all of them.
@@ -61,6 +63,8 @@ const others = {
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
   encryption: async () => (await import("./encryption.mjs")).benchEncryption,
   logins: async () => (await import("./logins.mjs")).benchLogins,
+  quic: async () => (await import("./quic/main.mjs")).benchQuic,
+  sizing: async () => (await import("./sizing/main.mjs")).benchSizing,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   rules: async () => (await import("./rules/main.mjs")).benchRules,
   schemas: async () => (await import("./schemas.mjs")).benchSchemas,
@@ -100,7 +104,7 @@ const seconds = Number(options.seconds)
 const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
 if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
   say(
-    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|logins|metadata|replication|schemas|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
+    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|logins|metadata|quic|replication|schemas|sizing|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
   )
   if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
   process.exit(2)

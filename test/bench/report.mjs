@@ -104,3 +104,14 @@ export const writePage = (path, rows, about, section = "results") => {
   const all = [line(columns), line(columns.map(() => "---")), ...texts.values()].join("\n")
   writeFileSync(path, `${head}${begin}\n\n${all}\n\n${end}${tail}`)
 }
+
+/** Replaces a whole section of docs/benchmarks.md. */
+export const writeSection = (section, lines, machine) => {
+  const page = new URL("../../docs/benchmarks.md", import.meta.url)
+  const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}; ${machine}.\n\n`
+  const between = new RegExp(`(?<=${beginOf(section)})[\\s\\S]*(?=${endOf(section)})`)
+  writeFileSync(
+    page,
+    readFileSync(page, "utf8").replace(between, () => results)
+  )
+}
