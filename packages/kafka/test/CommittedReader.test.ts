@@ -10,7 +10,7 @@ import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { ReadOptions, Shard } from "@effectmq/storage/Shard"
 import { abortedRangesMax, TransactionIndex } from "@effectmq/storage/TransactionIndex"
 
 const builder = new RecordBatchBuilder()
@@ -95,4 +95,34 @@ it("finds the outcome of a transaction in whose time more were aborted than an i
     "aborted",
     "aborted"
   ])
+})
+
+it.each([
+  { name: "is aborted among many short ones", isCommit: false, starts: [0] },
+  { name: "has two readers that share their lookahead", isCommit: true, starts: [0, 30_000] }
+])("reads the log only a few times where a long transaction $name", ({ isCommit, starts }) => {
+  const shard = new ManualShard()
+  const long: Array<number> = []
+  for (let count = 0; count < 2 * abortedRangesMax; count++) {
+    if (count % 100 === 0) long.push(shard.append(batchOf(1), () => {}))
+    for (const batch of [batchOf(2), markerOf(2, false)]) shard.append(batch, () => {})
+  }
+  shard.append(markerOf(1, isCommit), () => {})
+  shard.commit()
+  let readOffsets = 0
+  const counted: Shard = Object.assign(Object.create(shard), {
+    read: (from: number, options: ReadOptions) =>
+      Effect.tap(shard.read(from, options), ({ nextOffset }) => void (readOffsets += nextOffset - from))
+  })
+  const reader = new CommittedReader(counted)
+  const readers = starts.map((position) => ({ position, offsets: [] as Array<number> }))
+  while (readers.some(({ position }) => reader.hasMore(position))) {
+    for (const one of readers.filter(({ position }) => reader.hasMore(position))) {
+      const { batches, nextOffset } = Effect.runSync(reader.read(one.position, { bytesMax: 256 * 1024 }))
+      one.offsets.push(...offsetsIn(batches))
+      one.position = nextOffset
+    }
+  }
+  expect(readers.map(({ offsets }) => offsets)).toEqual(starts.map((from) => long.filter((at) => isCommit && at >= from)))
+  expect(readOffsets).toBeLessThan(5 * shard.committedOffset())
 })

@@ -3,7 +3,7 @@
  * transaction. Everything that gives a topic's records to clients reads through one.
  *
  * It needs nothing but the shard. At a transactional batch it reads ahead to the producer's next marker, and keeps what it saw on the way
- * for the batches that follow. A shard without transactions costs one bit test per batch.
+ * for the batches that follow. A long transaction is searched once, wherever its readers are. A shard without transactions costs one bit test per batch.
  */
 import {
   batchBaseOffset,
@@ -21,7 +21,42 @@ import { TransactionIndex, type TransactionOutcome } from "./TransactionIndex.js
 /** Holds fewer transactions than an index keeps, so one read never pushes out the marker that was looked for. */
 const aheadOptions: ReadOptions = { bytesMax: 512 * 1024 }
 
-const longCommitsMax = 1000
+/** The producer's batches from `from` up to `until` have this outcome. */
+interface LongTransaction {
+  readonly producerId: number
+  readonly from: number
+  readonly until: number
+  readonly outcome: TransactionOutcome
+}
+
+/** Outcomes that took more than one read to find. The one that was used longest ago goes first. */
+class LongTransactions {
+  private static readonly countMax = 1000
+  private readonly all = new Set<LongTransaction>()
+  private readonly byProducer = new Map<number, Set<LongTransaction>>()
+
+  add(found: LongTransaction): void {
+    const { all, byProducer } = this
+    all.add(found)
+    byProducer.set(found.producerId, (byProducer.get(found.producerId) ?? new Set<LongTransaction>()).add(found))
+    if (all.size <= LongTransactions.countMax) return
+    const [oldest] = all
+    all.delete(oldest)
+    const own = byProducer.get(oldest.producerId)
+    if (own?.delete(oldest) === true && own.size === 0) byProducer.delete(oldest.producerId)
+  }
+
+  outcomeOfBatch(batch: Uint8Array): TransactionOutcome | undefined {
+    const offset = batchBaseOffset(batch)
+    for (const one of this.byProducer.get(batchProducerId(batch)) ?? []) {
+      if (offset < one.from || offset >= one.until) continue
+      this.all.delete(one)
+      this.all.add(one)
+      return one.outcome
+    }
+    return undefined
+  }
+}
 
 class Lookahead extends TransactionIndex {
   endOffset: number
@@ -45,11 +80,11 @@ class Lookahead extends TransactionIndex {
 
 const concernsTransaction = (batch: Uint8Array): boolean => batchIsTransactional(batch) || batchIsControl(batch)
 
-/** One for each position that is read on its own: readers that share one are served correctly, but read ahead more often. */
+/** Readers at different positions may share one. */
 export class CommittedReader {
   private lookahead: Lookahead | undefined
-  /** Transactions in whose time more were aborted than an index keeps. Each of their batches would be looked up anew. */
-  private readonly longCommitsByProducer = new Map<number, { readonly from: number; readonly until: number }>()
+  /** The lookahead forgets them when it serves another position, or when more were aborted in their time than an index keeps. */
+  private readonly long = new LongTransactions()
   /** Where the last read met an open transaction, and how far its marker was looked for. */
   private blockedOffset = -1
   private searchedOffset = -1
@@ -69,25 +104,15 @@ export class CommittedReader {
     )
   }
 
-  private rememberCommit(batch: Uint8Array, until: number): TransactionOutcome {
-    if (this.longCommitsByProducer.size >= longCommitsMax) this.longCommitsByProducer.clear()
-    this.longCommitsByProducer.set(batchProducerId(batch), { from: batchBaseOffset(batch), until })
-    return "committed"
-  }
-
-  private isInLongCommit(batch: Uint8Array): boolean {
-    const range = this.longCommitsByProducer.get(batchProducerId(batch))
-    return range !== undefined && range.from <= batchBaseOffset(batch) && batchBaseOffset(batch) < range.until
-  }
-
   private sift(result: ReadResult, fromOffset: number): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     return Effect.gen(this, function* () {
       const batches: Array<Uint8Array> = []
       let ahead = this.lookahead
       for (const batch of result.batches) {
         if (batchIsControl(batch) || batchRecordCount(batch) === 0) continue
-        let outcome = batchIsTransactional(batch) && !this.isInLongCommit(batch) ? ahead?.outcomeOfBatch(batch) : "committed"
-        while (outcome === undefined || outcome === "open") {
+        let outcome = batchIsTransactional(batch) ? ahead?.outcomeOfBatch(batch) : "committed"
+        if (outcome === undefined || outcome === "open") outcome = this.long.outcomeOfBatch(batch) ?? outcome
+        for (let reads = 1; outcome === undefined || outcome === "open"; reads++) {
           if (ahead === undefined || outcome === undefined) this.lookahead = ahead = new Lookahead(batch)
           if (ahead.endOffset >= this.shard.committedOffset()) {
             this.blockedOffset = Math.max(fromOffset, batchBaseOffset(batch))
@@ -98,7 +123,9 @@ export class CommittedReader {
           ahead.extend(yield* this.shard.read(openUntil, aheadOptions))
           outcome = ahead.outcomeOfBatch(batch)
           // The index has dropped the batch's part of the log, but would still list an abort from where it was last seen open.
-          if (outcome === undefined && ahead.startOffset <= openUntil) outcome = this.rememberCommit(batch, openUntil)
+          if (outcome === undefined && ahead.startOffset <= openUntil) outcome = "committed"
+          if (reads > 1 && outcome !== undefined && outcome !== "open")
+            this.long.add({ producerId: batchProducerId(batch), from: batchBaseOffset(batch), until: openUntil, outcome })
         }
         if (outcome === "committed") batches.push(batch)
       }

@@ -18,12 +18,30 @@ export type TransactionOutcome = "open" | "aborted" | "committed"
 /** Beyond these the oldest are dropped, and `startOffset` moves past them. */
 export const abortedRangesMax = 10_000
 
+const firstEndingFrom = (ranges: ReadonlyArray<AbortedRange>, offset: number): number => {
+  let low = 0
+  for (let high = ranges.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if (ranges[middle].lastOffset < offset) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+const addByProducer = (rangesByProducer: Map<number, Array<AbortedRange>>, range: AbortedRange): void => {
+  const ranges = rangesByProducer.get(range.producerId)
+  if (ranges === undefined) rangesByProducer.set(range.producerId, [range])
+  else ranges.push(range)
+}
+
 export class TransactionIndex {
   /** In the order of their offsets. */
   readonly firstOffsetsByProducer = new Map<number, number>()
   /** In the order of their markers. */
   readonly aborted: Array<AbortedRange> = []
   private longestSpan = 0
+  /** Built when `outcomeOf` needs it, which a partition's own index never does. */
+  private abortedByProducer: Map<number, Array<AbortedRange>> | undefined
 
   constructor(public startOffset: number) {}
 
@@ -54,13 +72,15 @@ export class TransactionIndex {
 
   addAborted(range: AbortedRange): void {
     this.aborted.push(range)
+    if (this.abortedByProducer !== undefined) addByProducer(this.abortedByProducer, range)
     this.longestSpan = Math.max(this.longestSpan, range.lastOffset - range.firstOffset)
     if (this.aborted.length > abortedRangesMax) this.forgetBefore(this.aborted[abortedRangesMax / 10].lastOffset)
   }
 
   forgetBefore(offset: number): void {
     if (offset <= this.startOffset) return
-    this.aborted.splice(0, this.firstEndingFrom(offset))
+    this.aborted.splice(0, firstEndingFrom(this.aborted, offset))
+    this.abortedByProducer = undefined
     this.startOffset = offset
   }
 
@@ -68,7 +88,11 @@ export class TransactionIndex {
   abortedIn(from: number, until: number): Array<AbortedRange> {
     const { aborted } = this
     const found: Array<AbortedRange> = []
-    for (let at = this.firstEndingFrom(from); at < aborted.length && aborted[at].lastOffset - this.longestSpan < until; at++) {
+    for (
+      let at = firstEndingFrom(aborted, from);
+      at < aborted.length && aborted[at].lastOffset - this.longestSpan < until;
+      at++
+    ) {
       if (aborted[at].firstOffset < until) found.push(aborted[at])
     }
     return found
@@ -77,17 +101,12 @@ export class TransactionIndex {
   /** Of the producer's batch at an offset that was taken in; undefined where that is not known any more. */
   outcomeOf(producerId: number, offset: number): TransactionOutcome | undefined {
     if ((this.firstOffsetsByProducer.get(producerId) ?? Number.POSITIVE_INFINITY) <= offset) return "open"
-    if (this.abortedIn(offset, offset + 1).some((range) => range.producerId === producerId)) return "aborted"
-    return offset >= this.startOffset ? "committed" : undefined
-  }
-
-  private firstEndingFrom(offset: number): number {
-    let low = 0
-    for (let high = this.aborted.length; low < high; ) {
-      const middle = (low + high) >>> 1
-      if (this.aborted[middle].lastOffset < offset) low = middle + 1
-      else high = middle
+    if (this.abortedByProducer === undefined) {
+      this.abortedByProducer = new Map()
+      for (const range of this.aborted) addByProducer(this.abortedByProducer, range)
     }
-    return low
+    const ranges = this.abortedByProducer.get(producerId) ?? []
+    if ((ranges.at(firstEndingFrom(ranges, offset))?.firstOffset ?? Number.POSITIVE_INFINITY) <= offset) return "aborted"
+    return offset >= this.startOffset ? "committed" : undefined
   }
 }
