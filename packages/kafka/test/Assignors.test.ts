@@ -77,3 +77,32 @@ it("range gives a member the same indexes of each topic", () => {
     [0, 1, 2, 0, 1, 2]
   ])
 })
+
+const crowdOf = (count: number, topicsAt: (at: number) => ReadonlyArray<GroupTopic>) =>
+  Array.from({ length: count }, (_, at) => memberOf(`m${at}`, topicsAt(at)))
+
+const loadsOf = (targets: ReturnType<typeof uniform>) => [...new Set(targets.map(({ length }) => length))].sort()
+
+it("uniform spreads the partitions of one member over thousands in a few steps for each", () => {
+  const topics = topicsOf(...Array.from({ length: 20 }, () => 1000))
+  const [first] = assigned(uniform, [memberOf("first", topics)])
+  for (const current of [first.current, []]) {
+    const budget = { stepsLeft: 10 * 20_000 }
+    expect(loadsOf(uniform([{ ...first, current }, ...crowdOf(1999, () => topics)], budget))).toEqual([10])
+    expect(budget.stepsLeft).toBeGreaterThan(0)
+  }
+})
+
+it("uniform gives out everything when its steps are used up, and later runs even it out", () => {
+  const topics = topicsOf(...Array.from({ length: 30 }, (_, at) => 1 + 3 * at))
+  let members = crowdOf(30, (at) => topics.slice(0, at + 1))
+  let runs = 0
+  for (const budget = { stepsLeft: -1 }; budget.stepsLeft < 0 && runs < 100; runs++) {
+    budget.stepsLeft = 3000
+    members = uniform(members, budget).map((current, at) => ({ ...members[at], current }))
+    expect(sortedKeys(members.flatMap(({ current }) => current))).toEqual(allKeys(members))
+    expect(budget.stepsLeft).toBeGreaterThan(-1000)
+  }
+  expect([runs > 1, runs < 100]).toEqual([true, true])
+  expect(assigned(uniform, members)).toEqual(members)
+})

@@ -3,6 +3,7 @@
  */
 import { afterEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
+import { limits } from "../src/internal/limits.js"
 import { type Fields, KafkaWorld } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld
@@ -40,4 +41,18 @@ it("a pattern that would backtrack is matched, and a malformed or huge one is re
   for (const pattern of ["(", "(?=a)", "a".repeat(16_001), "[ab]{1000}".repeat(30)]) {
     expect((await beat(pattern)).errorCode).toBe(ErrorCode.invalidRegularExpression)
   }
+})
+
+it("a member that takes its group past the limit of partitions is refused, and the others stay", async () => {
+  world = await KafkaWorld.make()
+  const count = Math.ceil(limits.groupPartitionsMax / 1024)
+  for (let at = 0; at < count; at++) await world.createTopic(`wide-${at}`, { partitions: 1024 })
+  const client = world.connect()
+  const beat = (fields: Fields) => client.call("ConsumerGroupHeartbeat", 1, { ...join, ...fields })
+  const { memberEpoch } = await beat({ subscribedTopicNames: ["wide-0"] })
+  expect(await beat({ memberId: "greedy", subscribedTopicRegex: "wide-.*" })).toMatchObject({
+    errorCode: ErrorCode.groupMaxSizeReached,
+    errorMessage: expect.stringContaining("200000 partitions")
+  })
+  expect(await beat({ memberEpoch, topicPartitions: null })).toMatchObject({ errorCode: 0 })
 })

@@ -93,6 +93,8 @@ const handler: Handler<typeof table> = (request, call) => {
       answer.settle(answerOf(result, version))
     }
   )
+  // The connection pays for an assignment that its member has caused in a consumer group.
+  session.budget.charge(0)
   return answer
 }
 

@@ -31,6 +31,10 @@ export const limits = {
   /** Of a subscription's pattern, as written and as compiled. */
   patternCharactersMax: 16_000,
   patternInstructionsMax: 20_000,
+  /** Of all topics that the members of a consumer or share group subscribe to. */
+  groupPartitionsMax: 200_000,
+  /** Of one run of an assignor. More than a group can have subscribed topics in its memory, so each run gets on. */
+  assignorStepsMax: 5_000_000,
   /** Of one group's members, and again of its offsets. */
   groupBytesMax: 32 * mebibyte
 } as const

@@ -6,6 +6,7 @@
  * that write are stored again.
  */
 import type { Time } from "@effectmq/messaging/Time"
+import { indirectWork } from "@effectmq/network/ConnectionBudget"
 import { ClassicGroup } from "../../groups/core/ClassicGroup.js"
 import {
   type Answer,
@@ -65,6 +66,7 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     const modern = this.modernFor(group, request)
     if (!(modern instanceof ModernGroup)) return answer(modern)
     const result = modern.heartbeat(request, this.host.uptimeMs(), this.host.memory.roomBytesOf(group))
+    indirectWork.units += modern.takeWorkUnits()
     if (modern !== group.modern) {
       // A member that is refused converts nothing.
       if ("error" in result) return answer(result)
@@ -78,6 +80,7 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     if (group.modern?.type === "consumer" && group.modern.size === 0) this.dissolve(group)
     if (group.modern === undefined) return false
     const result = joinClassic(group.modern, request, this.host.uptimeMs(), this.host.memory.roomBytesOf(group))
+    indirectWork.units += group.modern.takeWorkUnits()
     this.reply(group, answer, result, joinRefused(unavailable, request.memberId))
     return true
   }

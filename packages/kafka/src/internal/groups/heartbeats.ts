@@ -75,4 +75,6 @@ export const answerHeartbeat = (
         })
       )
     })
+    // The connection pays for an assignment that its heartbeat has caused.
+    session.budget.charge(0)
   })

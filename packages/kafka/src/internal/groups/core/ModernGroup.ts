@@ -7,6 +7,7 @@
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
 import type { GroupError, MemberIdentity } from "../../../groups/core/GroupMessages.js"
+import { limits as fixedLimits } from "../../limits.js"
 import { type Assignor, consumerAssignors, simple } from "./assignors.js"
 import {
   type Assignment,
@@ -35,9 +36,21 @@ import { isReconciled, reconcile, revokeAlso } from "./reconcile.js"
 
 export type ModernState = "empty" | "assigning" | "reconciling" | "stable"
 
-/** A group of more members computes its targets once in `assignmentIntervalMs`, so that many joins cost one computation. */
+/** A group of more members, or more work, computes its targets once in `assignmentIntervalMs`, so that many joins cost one computation. */
 const promptMembersMax = 100
+const promptUnitsMax = 100_000
 const assignmentIntervalMs = 1000
+/** Work units, as of a connection's budget, for each partition and each topic of a member. */
+const entryUnits = 4
+const stepsPerUnit = 16
+
+const partitionsIn = (topics: ReadonlyArray<GroupTopic | undefined>): number =>
+  topics.reduce((sum, topic) => sum + (topic?.partitions ?? 0), 0)
+
+const tooManyPartitions = refusal(
+  "groupMaxSizeReached",
+  `the topics of the group would have more than ${fixedLimits.groupPartitionsMax} partitions`
+)
 
 export class ModernGroup {
   wakeMs = Number.POSITIVE_INFINITY
@@ -49,6 +62,8 @@ export class ModernGroup {
   private assignedTopics: ReadonlyMap<string, GroupTopic | undefined> | undefined
   private comparedList: ReadonlyArray<GroupTopic> | undefined
   private assignedAtMs = Number.NEGATIVE_INFINITY
+  private assignedUnits = 0
+  private untakenUnits = 0
 
   /** `state` has its epochs. Its members have a session from now on. */
   constructor(
@@ -117,6 +132,13 @@ export class ModernGroup {
     return events
   }
 
+  /** The work of the assignments since the last call. */
+  takeWorkUnits(): number {
+    const { untakenUnits } = this
+    this.untakenUnits = 0
+    return untakenUnits
+  }
+
   /** `roomBytes`: what the group may still grow by. */
   heartbeat(request: HeartbeatRequest, nowMs: number, roomBytes: number): HeartbeatResult | Refusal {
     const { epoch, instanceId, memberId, owned } = request
@@ -139,6 +161,7 @@ export class ModernGroup {
     const problem = this.admit(memberId, formerId, subscription, roomBytes)
     if (problem !== undefined) return problem
     const after = this.advance(memberId, owned, nowMs)
+    if (after === undefined) return tooManyPartitions
     if (after.revoking.size === 0) this.stepDueById.delete(memberId)
     else if (after.revoking !== before.revoking) this.expectStep(memberId, nowMs + subscription.rebalanceTimeoutMs)
     const isChanged = after.assigned !== before.assigned && !isSameList([...after.assigned.keys()], [...before.assigned.keys()])
@@ -171,10 +194,11 @@ export class ModernGroup {
     return undefined
   }
 
-  /** Renews a member's session, brings the targets up to date and moves the member towards its own. */
-  advance(memberId: string, owned: ReadonlySet<PartitionKey> | undefined, nowMs: number): Assignment {
+  /** Renews a member's session, brings the targets up to date and moves the member towards its own. undefined: it was removed for the limit of partitions. */
+  advance(memberId: string, owned: ReadonlySet<PartitionKey> | undefined, nowMs: number): Assignment | undefined {
     this.touch(memberId, nowMs)
     this.assign(nowMs)
+    if (!this.state.subscriptionsById.has(memberId)) return undefined
     const before = this.state.assignmentOf(memberId)
     let after =
       this.type === "share"
@@ -307,22 +331,34 @@ export class ModernGroup {
     return false
   }
 
-  /** After a restart the targets are computed again. The epoch only rises if that changes one. */
+  /** After a restart the targets are computed again. The epoch only rises if that changes one. With too many partitions, the member that reads the most is removed instead. */
   private assign(nowMs: number): void {
     const isBumped = this.epochs.epoch > this.epochs.assignmentEpoch
     if (!isBumped && !this.haveTopicsChanged()) return
-    if (this.size > promptMembersMax && nowMs - this.assignedAtMs < assignmentIntervalMs) return
+    const isLarge = this.size > promptMembersMax || this.assignedUnits > promptUnitsMax
+    if (isLarge && nowMs - this.assignedAtMs < assignmentIntervalMs) return
     this.assignedAtMs = nowMs
     const topicsByName = new Map([...this.topicNames()].map((name) => [name, this.topics.get(name)]))
-    this.assignedTopics = topicsByName
     const members = Array.from(this.state.subscriptionsById, ([memberId, { instanceId, matchedNames, topicNames }]) => ({
       memberId,
       instanceId,
       topics: [...new Set([...topicNames, ...matchedNames])].flatMap((name) => topicsByName.get(name) ?? []),
       current: this.state.assignmentOf(memberId).target
     }))
+    const partitions = partitionsIn([...topicsByName.values()])
+    const entries = members.reduce((sum, { topics }) => sum + topics.length, topicsByName.size)
     const assignor = this.type === "share" ? simple : (consumerAssignors.get(this.assignorName()) as Assignor)
-    const targets = assignor(members)
+    const budget = { stepsLeft: fixedLimits.assignorStepsMax as number }
+    const targets = partitions > fixedLimits.groupPartitionsMax ? undefined : assignor(members, budget)
+    const steps = fixedLimits.assignorStepsMax - budget.stepsLeft
+    this.assignedUnits = entryUnits * (entries + (targets === undefined ? 0 : partitions)) + Math.ceil(steps / stepsPerUnit)
+    this.untakenUnits += this.assignedUnits
+    // What is unfinished counts as changed.
+    this.assignedTopics = targets === undefined || budget.stepsLeft < 0 ? undefined : topicsByName
+    if (targets === undefined) {
+      const counts = members.map(({ topics }) => partitionsIn(topics))
+      return this.remove(members[counts.lastIndexOf(counts.reduce((most, count) => Math.max(most, count)))].memberId)
+    }
     const changed = members.flatMap(({ current, memberId }, at) => {
       const target = targets[at] ?? []
       return isSameList(current, target) ? [] : [{ memberId, target }]

@@ -7,6 +7,9 @@
  * | uniform | consumer groups | no member has two more than another that could take one of them; as few as possible move          |
  * | range   | consumer groups | consecutive partitions of each topic, in the order of member names, so that topics are co-located |
  * | simple  | share groups    | every subscriber has a partition of each topic; with more members than partitions they share       |
+ *
+ * The work of each grows with the partitions plus the members' subscribed topics. Only `uniform`, where members subscribe differently, may
+ * need more: it stops evening out when its steps are used up, and a later run on its result goes on from there.
  */
 import { type GroupTopic, type PartitionKey, partitionKey, sortedKeys, topicIdOfKey } from "./PartitionKey.js"
 
@@ -18,11 +21,17 @@ export interface Assignee {
   readonly current: ReadonlyArray<PartitionKey>
 }
 
+/** A step is a look at one member. Below 0 after a run: the result is valid, but may be uneven. */
+export interface AssignorBudget {
+  stepsLeft: number
+}
+
 /** Sorted partitions for each member, in the order of the members. */
-export type Assignor = (members: ReadonlyArray<Assignee>) => ReadonlyArray<ReadonlyArray<PartitionKey>>
+export type Assignor = (members: ReadonlyArray<Assignee>, budget?: AssignorBudget) => ReadonlyArray<ReadonlyArray<PartitionKey>>
 
 interface Seat {
   readonly member: Assignee
+  readonly index: number
   load: number
   readonly keysByTopic: Map<number, Array<PartitionKey>>
 }
@@ -36,9 +45,9 @@ interface Subscribed {
 const nameOf = ({ member }: Seat): string => (member.instanceId === undefined ? `1${member.memberId}` : `0${member.instanceId}`)
 
 const assignor =
-  (fill: (topicsById: ReadonlyMap<number, Subscribed>, seats: ReadonlyArray<Seat>) => void): Assignor =>
-  (members) => {
-    const seats = members.map((member): Seat => ({ member, load: 0, keysByTopic: new Map() }))
+  (fill: (topicsById: ReadonlyMap<number, Subscribed>, seats: ReadonlyArray<Seat>, budget: AssignorBudget) => void): Assignor =>
+  (members, budget = { stepsLeft: Number.POSITIVE_INFINITY }) => {
+    const seats = members.map((member, index): Seat => ({ member, index, load: 0, keysByTopic: new Map() }))
     const ordered = seats.toSorted((left, right) => (nameOf(left) < nameOf(right) ? -1 : 1))
     const topicsById = new Map<number, Subscribed>()
     for (const seat of ordered) {
@@ -48,7 +57,7 @@ const assignor =
         else known.seats.push(seat)
       }
     }
-    fill(topicsById, ordered)
+    fill(topicsById, ordered, budget)
     return seats.map(({ keysByTopic }) => sortedKeys([...keysByTopic.values()].flat()))
   }
 
@@ -59,15 +68,55 @@ const give = (seat: Seat, key: PartitionKey): void => {
   seat.load++
 }
 
-const leastLoaded = (seats: ReadonlyArray<Seat>): Seat => seats.reduce((least, seat) => (seat.load < least.load ? seat : least))
+/** The subscribers of a topic. Topics with the same ones share a pool. */
+class Pool {
+  /** Those that had the load `floor` at the last search, the first at the end. */
+  private lowest: Array<Seat> = []
+  private floor = 0
 
-/** Moves one partition to the least loaded member that can take it, if that evens them out. No member has less than `floor`. */
-const unload = (giver: Seat, topicsById: ReadonlyMap<number, Subscribed>, floor: number): boolean => {
+  constructor(
+    readonly seats: ReadonlyArray<Seat>,
+    private readonly budget: AssignorBudget
+  ) {}
+
+  /** Exact as long as no load has fallen since `reset`. */
+  leastLoaded(): Seat {
+    this.budget.stepsLeft--
+    while (this.lowest.length > 0 && this.lowest[this.lowest.length - 1].load > this.floor) this.lowest.pop()
+    if (this.lowest.length === 0) {
+      this.budget.stepsLeft -= this.seats.length
+      this.floor = this.seats.reduce((least, { load }) => Math.min(least, load), Number.POSITIVE_INFINITY)
+      this.lowest = this.seats.filter(({ load }) => load === this.floor).reverse()
+    }
+    return this.lowest[this.lowest.length - 1]
+  }
+
+  reset(): void {
+    this.lowest = []
+  }
+}
+
+type PoolsByTopic = ReadonlyMap<number, Pool>
+
+const poolsOf = (topicsById: ReadonlyMap<number, Subscribed>, budget: AssignorBudget): PoolsByTopic => {
+  const poolsByMembers = new Map<string, Pool>()
+  const poolsByTopic = new Map<number, Pool>()
+  for (const [topicId, { seats }] of topicsById) {
+    const members = seats.map(({ index }) => index).join()
+    const pool = poolsByMembers.get(members) ?? new Pool(seats, budget)
+    poolsByMembers.set(members, pool)
+    poolsByTopic.set(topicId, pool)
+  }
+  return poolsByTopic
+}
+
+/** Moves one partition to the least loaded member that can take it, if that evens them out. No subscriber has less than `floor`. */
+const unload = (giver: Seat, poolsByTopic: PoolsByTopic, floor: number): boolean => {
   let best: { readonly taker: Seat; readonly topicId: number; readonly keys: Array<PartitionKey> } | undefined
   for (const [topicId, keys] of giver.keysByTopic) {
-    const taker = leastLoaded((topicsById.get(topicId) as Subscribed).seats)
+    const taker = (poolsByTopic.get(topicId) as Pool).leastLoaded()
     if (taker.load < (best?.taker.load ?? giver.load - 1)) best = { taker, topicId, keys }
-    if (taker.load === floor) break
+    if (taker.load <= floor) break
   }
   if (best === undefined) return false
   give(best.taker, best.keys.pop() as PartitionKey)
@@ -78,28 +127,31 @@ const unload = (giver: Seat, topicsById: ReadonlyMap<number, Subscribed>, floor:
   return true
 }
 
-const balance = (topicsById: ReadonlyMap<number, Subscribed>, seats: ReadonlyArray<Seat>): void => {
-  for (let hasMoved = seats.length > 0; hasMoved; ) {
+/** Each pass goes from the highest load down. The last moves nothing, so its pools are exact. */
+const balance = (poolsByTopic: PoolsByTopic, seats: ReadonlyArray<Seat>, budget: AssignorBudget): void => {
+  const subscribers = seats.filter(({ member }) => member.topics.length > 0)
+  const all = new Pool(subscribers, budget)
+  const pools = new Set([all, ...poolsByTopic.values()])
+  for (let hasMoved = subscribers.length > 0; hasMoved; ) {
     hasMoved = false
-    const givers = new Set(seats)
-    let floor = leastLoaded(seats).load
-    let atFloor = 0
-    for (;;) {
-      let giver: Seat | undefined
-      for (const seat of givers) if (giver === undefined || seat.load > giver.load) giver = seat
-      if (giver === undefined || giver.load - floor < 2) break
-      if (!unload(giver, topicsById, floor)) givers.delete(giver)
-      else {
-        hasMoved = true
-        if (--atFloor > 0) continue
-        floor = leastLoaded(seats).load
-        atFloor = seats.filter(({ load }) => load === floor).length
-      }
+    for (const pool of pools) pool.reset()
+    const waiting = subscribers
+      .toReversed()
+      .sort((left, right) => left.load - right.load)
+      .map((seat) => ({ seat, load: seat.load }))
+    for (let givers: Array<Seat> = [], level = 0; givers.length + waiting.length > 0; level--) {
+      if (givers.length === 0) level = waiting[waiting.length - 1].load
+      if (level - all.leastLoaded().load < 2) break
+      while (waiting.at(-1)?.load === level) givers.push((waiting.pop() as { readonly seat: Seat }).seat)
+      givers = givers.filter((giver) => budget.stepsLeft >= 0 && unload(giver, poolsByTopic, all.leastLoaded().load))
+      if (budget.stepsLeft < 0) return
+      hasMoved ||= givers.length > 0
     }
   }
 }
 
-export const uniform = assignor((topicsById, seats) => {
+export const uniform = assignor((topicsById, seats, budget) => {
+  const poolsByTopic = poolsOf(topicsById, budget)
   const taken = new Set<PartitionKey>()
   for (const seat of seats) {
     const endsByTopic = new Map(seat.member.topics.map(({ partitions, topicId }) => [topicId, partitionKey(topicId, partitions)]))
@@ -112,12 +164,13 @@ export const uniform = assignor((topicsById, seats) => {
   // Topics with few subscribers leave the least choice.
   const scarceFirst = [...topicsById.values()].sort((left, right) => left.seats.length - right.seats.length)
   for (const { seats: subscribers, topic } of scarceFirst) {
+    const pool = poolsByTopic.get(topic.topicId) as Pool
     for (let index = 0; index < topic.partitions; index++) {
       const key = partitionKey(topic.topicId, index)
-      if (!taken.has(key)) give(leastLoaded(subscribers), key)
+      if (!taken.has(key)) give(budget.stepsLeft < 0 ? subscribers[key % subscribers.length] : pool.leastLoaded(), key)
     }
   }
-  balance(topicsById, seats)
+  balance(poolsByTopic, seats, budget)
 })
 
 export const range = assignor((topicsById) => {

@@ -78,7 +78,8 @@ export const joinClassic = (group: ModernGroup, request: JoinRequest, nowMs: num
   const formerId = (instanceId === undefined ? undefined : group.state.idsByInstance.get(instanceId)) ?? memberId
   const error = (problem ?? group.admit(memberId, formerId, parsed.subscription, roomBytes))?.error
   if (error !== undefined) return refuse(error)
-  const { epoch } = group.advance(memberId, new Set(keysOf(parsed.owned, group.topics)), nowMs)
+  const epoch = group.advance(memberId, new Set(keysOf(parsed.owned, group.topics)), nowMs)?.epoch
+  if (epoch === undefined) return refuse("groupMaxSizeReached")
   group.expectStep(memberId, nowMs + request.rebalanceTimeoutMs)
   const leading = { leaderId: "", skipAssignment: false, members: [] }
   return { error: undefined, memberId, generation: epoch, protocolType, protocolName: first?.name, ...leading }
