@@ -13,7 +13,7 @@ import * as TopicKeeper from "./TopicKeeper.js"
 
 const ofGroup = (groupId: number) =>
   Layer.provide(
-    Layer.mergeAll(TopicMoves.layer, IdlePartitions.layer(groupId), TopicKeeper.layer(groupId)),
+    Layer.mergeAll(TopicMoves.layer(groupId), IdlePartitions.layer(groupId), TopicKeeper.layer(groupId)),
     DeletedTopics.layer(groupId)
   )
 

@@ -4,6 +4,7 @@
  * Opening a shard begins its move, so this opens all that there are, at the start and with each change.
  */
 import { topicOf } from "@effectmq/metadata/core/Image"
+import { ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -17,13 +18,17 @@ import * as Schedule from "effect/Schedule"
 const retryMs = 10_000
 
 /** Waits for a store that is down. */
-const move = ({ engine: goal, name, tenant }: Topic): Effect.Effect<void, never, Metadata | ShardEngines> =>
+const move = (groupId: number, { engine: goal, name, tenant }: Topic): Effect.Effect<void, never, Metadata | ShardEngines> =>
   Effect.gen(function* () {
-    const topic = topicOf((yield* Metadata).image(), tenant, name)
+    const image = (yield* Metadata).image()
+    const topic = topicOf(image, tenant, name)
     if (topic?.engine !== goal) return
     const engines = yield* ShardEngines
     const engine = yield* engines.engine(topic.engine)
-    for (const id of yield* StoredShards.list(engines, topic)) yield* engine.open(id, shardOptionsOf(topic))
+    for (const id of yield* StoredShards.list(engines, topic)) {
+      // Not a copy of another group's partition: in a shared store its move would set and remove the marker of the owner's.
+      if ((ownerOf(image, topic, id.partition) ?? groupId) === groupId) yield* engine.open(id, shardOptionsOf(topic))
+    }
   }).pipe(
     Effect.tapError((error) => Effect.logError("a topic cannot be moved to its engine", error)),
     Effect.retry({ schedule: Schedule.spaced(retryMs), while: ({ reason }) => reason === "io" }),
@@ -31,18 +36,19 @@ const move = ({ engine: goal, name, tenant }: Topic): Effect.Effect<void, never,
     Effect.annotateLogs({ topic: name, engine: goal })
   )
 
-export const layer: Layer.Layer<never, never, Metadata | ShardEngines> = Layer.scopedDiscard(
-  Effect.gen(function* () {
-    const metadata = yield* Metadata
-    const run = yield* FiberSet.makeRuntime<Metadata | ShardEngines>()
-    yield* Effect.acquireRelease(
-      Effect.sync(() =>
-        metadata.onChange(({ topics }) => {
-          for (const { after, before } of topics.changed.values()) if (before.engine !== after.engine) run(move(after))
-        })
-      ),
-      (stop) => Effect.sync(stop)
-    )
-    for (const topic of metadata.image().topicsByName.values()) if (topic.formerEngines !== undefined) run(move(topic))
-  })
-)
+export const layer = (groupId: number): Layer.Layer<never, never, Metadata | ShardEngines> =>
+  Layer.scopedDiscard(
+    Effect.gen(function* () {
+      const metadata = yield* Metadata
+      const run = yield* FiberSet.makeRuntime<Metadata | ShardEngines>()
+      yield* Effect.acquireRelease(
+        Effect.sync(() =>
+          metadata.onChange(({ topics }) => {
+            for (const { after, before } of topics.changed.values()) if (before.engine !== after.engine) run(move(groupId, after))
+          })
+        ),
+        (stop) => Effect.sync(stop)
+      )
+      for (const topic of metadata.image().topicsByName.values()) if (topic.formerEngines !== undefined) run(move(groupId, topic))
+    })
+  )

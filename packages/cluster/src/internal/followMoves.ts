@@ -52,9 +52,10 @@ export const followMoves = (group: MovingGroup) =>
     const taskOf = (topic: Topic, partition: number): readonly [name: string, work: Work] | undefined => {
       const move = moveOf(topic, partition)
       const isOwn = ownerOf(metadata.image(), topic, partition) === groupId
+      // With other options the copying begins anew: by the old ones, the copy may have dropped records that the partition now keeps.
       if (move?.groupId === groupId)
         return [
-          `take ${topic.topicId} ${topic.engine} ${move.from}`,
+          `take ${topic.topicId} ${topic.engine} ${move.from} ${JSON.stringify(shardOptionsOf(topic))}`,
           inTurn(takePartition(group, topic, partition, move.from as number))
         ]
       if (isOwn && move?.sealedAt !== undefined) {

@@ -94,8 +94,8 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
     const id = shardIdOf(topic, partition)
     const epoch = groupOf(metadata.image(), from)?.epoch ?? 0
     yield* advance(group, topic, partition, "resume")
-    group.gate.departed.delete(shardIdToString(id))
     if (copiedIn !== epoch) yield* removeCopy(group, topic, partition)
+    group.gate.departed.delete(shardIdToString(id))
     copiedIn = epoch
     const latest = () => topicOf(metadata.image(), tenant, name) ?? topic
     const options = { ...shardOptionsOf(latest()), durability: "fsync", formerEngines: undefined } as const
@@ -112,7 +112,8 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
       return yield* Effect.fail({ message: `the copy ends at offset ${copy.committedOffset()}, the partition at ${endOffset}` })
     }
     if (copy !== undefined) yield* copy.trim(startOffset)
-    for (const [part, state] of group.carried) yield* state.load(topic, partition, states.find((one) => one.name === part)?.bytes)
+    for (const [part, state] of group.carried)
+      yield* state.load(latest(), partition, states.find((one) => one.name === part)?.bytes)
     yield* advance(group, topic, partition, "finish", sealedAt)
   }).pipe(
     Effect.scoped,

@@ -49,8 +49,11 @@ export const reassign = (image: Image, nodeId: number, { mayResize, partition, r
       const why = isReassigned(group) ? "it moves with its shard group, by `effectmq cluster`" : null
       return verdict(ErrorCode.noReassignmentInProgress, why)
     }
+    const isInMemory = topic.engine === "memory"
+    if (isInMemory && replicas !== null && replicas.length > 1)
+      return verdict(ErrorCode.invalidReplicationFactor, "topics of engine memory are not replicated")
     if (!isMoving && String(replicas) === String(group.target)) return verdict(ErrorCode.none)
-    if (!mayResize && replicas !== null && replicas.length !== group.copies)
+    if (!mayResize && !isInMemory && replicas !== null && replicas.length !== group.copies)
       return verdict(ErrorCode.invalidReplicationFactor, `it has ${group.copies} replicas, and the request forbids a change`)
     const { name, tenant, topicId } = topic
     const command = { _tag: "MovePartition", ...(yield* stamp), tenant, name, topicId, partition } as const

@@ -1,0 +1,167 @@
+/**
+ * A partition that moves between two groups, over memory engines, while its topic is changed.
+ */
+import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
+import { apply } from "@effectmq/metadata/core/apply"
+import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
+import { decide } from "@effectmq/metadata/core/decide"
+import { changed, groupOf, implicitGroup } from "@effectmq/metadata/core/Groups"
+import { emptyImage, topicOf } from "@effectmq/metadata/core/Image"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import { type NodeLinkAcceptor, NodeTransport } from "@effectmq/network/NodeTransport"
+import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import type { Scope } from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { expect, it } from "vitest"
+import { followMoves } from "../src/internal/followMoves.js"
+import { LocalLink } from "../src/internal/LocalLink.js"
+import * as TopicMoves from "../src/internal/TopicMoves.js"
+import type { PartitionState } from "../src/ShardGroups.js"
+
+const id = { tenant: "default", topic: "t", partition: 0 }
+const kept = { durability: "os", cleanup: "delete" } as const
+const hourMs = 3_600_000
+const until = (holds: () => boolean) => Effect.promise(() => expect.poll(holds, { timeout: 20_000 }).toBe(true))
+
+/** Group 1 has the topic, with a record of two hours ago and a new one. Its move to group 2 has copied them, and waits for `seals`. */
+const moving = Effect.gen(function* () {
+  let image = emptyImage
+  const listeners = new Set<(delta: Delta) => void>()
+  const record = (events: ReadonlyArray<MetadataEvent>) => {
+    const before = image
+    for (const event of events) image = apply(image, event, image.version + 1)
+    for (const listener of listeners) listener(deltaOf(before, image))
+  }
+  const decided = (command: object) => {
+    const stamped = { atMs: 1, commandId: `c${image.version}`, tenant: "default", name: "t", ...command }
+    return Either.map(decide(image, stamped as MetadataCommand), ({ events }) => record(events))
+  }
+  const submit = (command: object) => Either.getOrThrowWith(decided(command), (error) => error)
+  const topic = () => topicOf(image, "default", "t") as Topic
+  for (const nodeId of [1, 2]) {
+    record([
+      { _tag: "NodeRegistered", nodeId, name: "n", version: "0.6.0", addresses: [], roles: ["broker"], registeredAtMs: 0 },
+      { _tag: "NodeLocated", nodeId, host: `host-${nodeId}`, groups: 1, isDraining: false },
+      { _tag: "GroupPut", ...changed(implicitGroup(nodeId), { copies: 1 }) }
+    ])
+  }
+  submit({ _tag: "CreateTenant", quota: {} })
+  submit({ _tag: "CreateTopic", engine: "memory", partitions: 1, replicas: 1, assignment: [[1]], retentionMs: hourMs })
+
+  const seals = yield* Effect.makeLatch()
+  let hasCopied = false
+  const controller = {
+    submit: (command: MetadataCommand) => {
+      const isSeal = command._tag === "AdvanceMove" && command.step === "seal"
+      hasCopied ||= isSeal
+      return Effect.flatMap(isSeal ? seals.await : Effect.void, () => decided(command))
+    }
+  } as ControllerService
+  const metadata: MetadataService = {
+    image: () => image,
+    sync: Effect.sync(() => image),
+    isStale: () => false,
+    fault: () => undefined,
+    changes: Stream.never,
+    onChange: (listener) => {
+      listeners.add(listener)
+      return () => void listeners.delete(listener)
+    }
+  }
+  const acceptors = new Map<number, NodeLinkAcceptor>()
+  const loadedFor: Array<Topic> = []
+  const state: PartitionState = {
+    save: () => Effect.succeed(Uint8Array.of(1)),
+    load: (of, _, bytes) => Effect.sync(() => void (bytes && loadedFor.push(of)))
+  }
+  const activate = (groupId: number) =>
+    Effect.gen(function* () {
+      const engines = Context.get(yield* Layer.build(Layer.fresh(ShardEngines.layer({}))), ShardEngines.ShardEngines)
+      const memory = yield* engines.engine("memory")
+      // Retention comes later to the partition than to its copy.
+      const engine = groupId === 2 ? memory : { ...memory, open: (shardId: ShardId) => memory.open(shardId, kept) }
+      const services = Context.make(ShardEngines.ShardEngines, { ...engines, engine: () => Effect.succeed(engine) }).pipe(
+        Context.add(Metadata, metadata),
+        Context.add(Controller, controller),
+        Context.add(NodeTransport, {
+          nodeId: groupId,
+          host: "",
+          port: 0,
+          accept: (_, acceptor) => Effect.sync(() => void acceptors.set(groupId, acceptor)),
+          connect: ({ nodeId }, _, acceptor) =>
+            Effect.sync(() => {
+              const link = new LocalLink(groupId)
+              link.other.handler = acceptors.get(nodeId)?.(link.other)
+              link.handler = acceptor(link)
+              return link
+            })
+        })
+      )
+      const group = { groupId, epoch: groupOf(image, groupId)?.epoch ?? 0, gate: { departed: new Set<string>() } }
+      yield* Effect.provide(followMoves({ ...group, carried: new Map([["state", state]]) }), services)
+      return memory
+    })
+  const [from, to] = [yield* activate(1), yield* activate(2)]
+  const source = yield* from.open(id, kept)
+  for (const hours of [2, 0]) {
+    const batch = new RecordBatchBuilder()
+    batch.append(Date.now() - hours * hourMs, "k", Buffer.from("v"))
+    yield* Effect.promise(() => new Promise((resolve) => source.append(batch.finish(), resolve)))
+  }
+  submit({ _tag: "MovePartition", topicId: topic().topicId, partition: 0, replicas: [2] })
+  yield* until(() => hasCopied)
+  const finish = Effect.zipRight(
+    seals.open,
+    until(() => topic().owners?.[0] === 2 && topic().copies === undefined)
+  )
+  return { finish, from, loadedFor, metadata, submit, to }
+})
+
+const run = <A, E>(test: Effect.Effect<A, E, Scope>) =>
+  test.pipe(Effect.scoped, Effect.provide(Logger.remove(Logger.defaultLogger)), Effect.runPromise)
+
+it("keeps the records that the copy dropped before the retention was raised", () =>
+  Effect.gen(function* () {
+    const { finish, from, submit, to } = yield* moving
+    yield* to.clean
+    submit({ _tag: "ConfigureTopic", retentionMs: 3 * hourMs })
+    yield* finish
+    const shard = yield* to.open(id, kept)
+    expect([shard.startOffset(), shard.committedOffset(), yield* from.list]).toEqual([0, 2, []])
+  }).pipe(run))
+
+it("carries the state of a topic that was bound to MQTT during the move", () =>
+  Effect.gen(function* () {
+    const { finish, loadedFor, submit } = yield* moving
+    submit({ _tag: "ConfigureTopic", mqttFilter: "a/#" })
+    yield* finish
+    expect(loadedFor).toMatchObject([{ mqttFilter: "a/#" }])
+  }).pipe(run))
+
+it("moves a partition to another engine only in the group that has it, not where it is being copied to", () =>
+  Effect.gen(function* () {
+    const { metadata, submit, to } = yield* moving
+    const openedBy: Array<number> = []
+    for (const groupId of [2, 1]) {
+      const open = (shardId: ShardId) => Effect.tap(to.open({ ...shardId, topic: "other" }, kept), () => openedBy.push(groupId))
+      const engine = { ...to, list: Effect.succeed([id]), open }
+      const engines = { all: [engine], engine: () => Effect.succeed(engine) } as ShardEngines.ShardEnginesService
+      yield* Layer.build(TopicMoves.layer(groupId)).pipe(
+        Effect.provideService(Metadata, metadata),
+        Effect.provideService(ShardEngines.ShardEngines, engines)
+      )
+    }
+    submit({ _tag: "ConfigureTopic", engine: "s3" })
+    yield* until(() => openedBy.includes(1))
+    expect(openedBy).toEqual([1])
+  }).pipe(run))
