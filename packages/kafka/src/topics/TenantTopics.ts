@@ -33,6 +33,9 @@ export class TenantTopics {
   private readonly partitionsByTopic = new Map<string, Array<Partition | undefined>>()
   private readonly groupByPartition = new WeakMap<Partition, PartitionGroup>()
   private readonly opening = Effect.unsafeMakeSemaphore(1)
+  /** Each Produce looks its topics up several times, which in the image costs a microsecond. */
+  private readonly foundByName = new Map<string, Topic>()
+  private foundIn: Image["topicsByName"] | undefined = undefined
   private indexed: Image["topicsByName"] | undefined = undefined
   private topicsById = new Map<number, Topic>()
   private sorted: ReadonlyArray<Topic> = []
@@ -49,7 +52,16 @@ export class TenantTopics {
   ) {}
 
   get(name: string): Topic | undefined {
-    return isOwn(name) ? undefined : topicOf(this.metadata.image(), this.tenant, name)
+    const image = this.metadata.image()
+    if (image.topicsByName !== this.foundIn) {
+      this.foundIn = image.topicsByName
+      this.foundByName.clear()
+    }
+    const known = this.foundByName.get(name)
+    if (known !== undefined || isOwn(name)) return known
+    const topic = topicOf(image, this.tenant, name)
+    if (topic !== undefined) this.foundByName.set(topic.name, topic)
+    return topic
   }
 
   /** By name. */
