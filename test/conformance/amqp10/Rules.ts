@@ -94,15 +94,6 @@ const flowRules: Record<string, Rule> = {
     expect(await narrow.take(handle)).toMatchObject({ text: body.toString(), frameCount: 7 })
   },
 
-  "an aborted transfer leaves nothing": async ({ name, wire }) => {
-    const address = await wire.queue(name)
-    const sender = await wire.sender(address)
-    wire.transfer(sender, encode({ body: data("never") }).subarray(0, 6), { more: true })
-    wire.send("transfer", { handle: sender, aborted: true })
-    expect(await wire.publish(sender, "after")).toBe("accepted")
-    expect(texts(await wire.drain(await wire.receiver(address, 0)))).toEqual(["after"])
-  },
-
   "a sender gets credit and window again and again": async ({ name, wire }) => {
     const address = await wire.queue(name)
     const { handle } = await wire.attach(false, { address }, { snd_settle_mode: 1 })
@@ -301,7 +292,7 @@ const addressRules: Record<string, Rule> = {
     const send = (colour: string) => wire.publish(sender, { body: "x", application_properties: { colour } })
     expect([await send("red"), await send("blue")]).toEqual(["accepted", "released"])
     expect((await wire.manage("GET", queue)).body).toMatchObject({
-      ...declared,
+      arguments: declared.arguments,
       name,
       vhost: "/",
       type: "classic",

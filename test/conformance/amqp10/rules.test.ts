@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { isFull } from "../../support/Full.js"
 import { until } from "../../support/Until.js"
 import { isGuest, isStandIn, startInProcess } from "../broker.js"
-import { fill, obey, type Rule, rules, texts } from "./Rules.js"
+import { fill, got, obey, type Rule, rules, texts } from "./Rules.js"
 import { transactionRules } from "./TransactionRules.js"
 import { composite, data, encode, type Fields, outcomes, request, types, Wire } from "./Wire.js"
 
@@ -15,6 +15,22 @@ const frame = (body: Buffer) => Buffer.concat([hex((body.length + 8).toString(16
 const nested = (depth: number): unknown => (depth === 0 ? "x" : [nested(depth - 1)])
 
 const ownRules: Record<string, Rule> = {
+  "an aborted transfer leaves nothing": async ({ name, wire }) => {
+    const address = await wire.queue(name)
+    const sender = await wire.sender(address)
+    wire.transfer(sender, encode({ body: data("never") }).subarray(0, 6), { more: true })
+    wire.send("transfer", { handle: sender, aborted: true })
+    expect(await wire.publish(sender, "after")).toBe("accepted")
+    expect(texts(await wire.drain(await wire.receiver(address, 0)))).toEqual(["after"])
+  },
+
+  "a message may have no body": async ({ channel, name, wire }) => {
+    const [sender, bare] = [await wire.sender(name), hex("005373c00401a10169")]
+    expect([await wire.publish(sender, bare), await wire.publish(sender, bare)]).toEqual(["accepted", "accepted"])
+    expect(await got(await channel(), name)).toMatchObject({ content: hex(""), properties: { messageId: "i", type: undefined } })
+    expect((await wire.take(await wire.receiver(name))).bytes.subarray(-bare.length)).toEqual(bare)
+  },
+
   "a receiver that settles second is answered": async ({ name, wire }) => {
     const address = await wire.queue(name)
     const sender = await wire.sender(address, { rcv_settle_mode: 1 })
@@ -165,7 +181,7 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
   it("logs the cause", () => until(() => log.some((line) => line.includes("amqp:connection:framing-error")), "a line"))
 
   it.each<[string, Buffer, string]>([
-    ["no body", hex("00537045"), "amqp:decode-error"],
+    ["no section", hex(""), "amqp:decode-error"],
     ["sections out of order", hex("005375a000 00537045"), "amqp:decode-error"],
     ["a data section that is no binary", hex("005375a10178"), "amqp:decode-error"],
     ["a map with an odd count", hex("005374c1020140 005375a000"), "amqp:decode-error"],

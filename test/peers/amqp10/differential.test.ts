@@ -79,7 +79,8 @@ const observe = async (port: number, seed: number): Promise<ReadonlyArray<string
         const message = { to, body, durable: random.chance(0.5), subject: `s${step}`, application_properties: { step } }
         seen.push(await wire.publish(sender, priority === undefined ? message : { ...message, priority }))
       } else if (operation === "drain") {
-        const all = await wire.drain(receiver, random.int(1, 3))
+        // RabbitMQ's quorum queues redeliver in the order of return, so only one message is out at a time.
+        const all = await wire.drain(receiver, isQuorum ? 1 - held.length : random.int(1, 3))
         held.push(...all.filter(({ settled }) => !settled).map(({ id }) => id))
         seen.push(...all.map((one) => shown(one, isQuorum)), "drained")
       } else if (operation === "count") seen.push(`ready ${(await wire.manage("GET", address)).body.message_count}`)

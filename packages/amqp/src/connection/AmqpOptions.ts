@@ -7,6 +7,8 @@ export interface AmqpOptions {
   readonly version: string
   /** As `version`, for clients of AMQP 1.0. Absent: 4.2.0. */
   readonly version10?: string | undefined
+  /** Told to clients of AMQP 1.0. Absent: `effectmq`. */
+  readonly nodeName?: string | undefined
   /** Who it really is. */
   readonly platform: string
   /** Of a frame, in bytes; a client may ask for less, down to 4096. */

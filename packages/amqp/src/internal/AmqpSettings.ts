@@ -9,6 +9,7 @@ export const amqpOptions = (settings: Settings): AmqpOptions => ({
   product: settings["amqp.product"],
   version: settings["amqp.version"],
   version10: settings["amqp.version10"],
+  nodeName: settings["node.name"],
   platform: `EffectMQ ${version}`,
   frameMax: settings["amqp.frameMax"],
   channelMax: settings["amqp.channelMax"],

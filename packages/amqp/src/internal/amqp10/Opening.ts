@@ -13,7 +13,7 @@ import { amqpHeader, encodeFrame, frameHeadBytes, frameMin, frameSizeAt, FrameTy
 import { boolean, lookUp, pairsOf, string, symbol, textOf } from "./codec/Value.js"
 import { readValue } from "./codec/ValueReader.js"
 import { limits } from "./limits.js"
-import type { Amqp10Context } from "./Peer.js"
+import { type Amqp10Context, nodeNameOf } from "./Peer.js"
 
 /** The name under which connections are relayed between nodes. */
 export const relayedProtocol = "amqp-1.0"
@@ -133,10 +133,11 @@ export class Opening {
       product: string(product),
       version: string(version10),
       platform: string(platform),
+      node: string(nodeNameOf(context)),
       ...(isFailing && { "amqp:connection-establishment-failed": boolean(true) })
     })
     const open = composite("open", {
-      containerId: "effectmq",
+      containerId: nodeNameOf(context),
       maxFrameSize: frameMax,
       channelMax,
       // Half of the real one, as the standard advises.

@@ -17,6 +17,8 @@ export interface Amqp10Context extends ConnectionContext {
   isOpen(): boolean
 }
 
+export const nodeNameOf = ({ options }: ConnectionContext): string => options.nodeName ?? "effectmq"
+
 export interface Peer extends TransactionConnection {
   readonly output: Connection
   readonly context: Amqp10Context

@@ -6,7 +6,7 @@
  * They begin with `00 53`, which 0.9.1's property flags never do, so the bytes tell their own format wherever they are stored.
  *
  * Most bodies are one data section or one string or binary value. Then the mark is that section's descriptor and format code, and the
- * message's body is the bare payload, as other protocols read it. Without a mark the body is the body sections, encoded.
+ * message's body is the bare payload, as other protocols read it. Without a mark the body is the body sections, encoded, if there are any.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
@@ -123,7 +123,9 @@ export class ScannedMessage {
         throw new BytesError("a body section has the wrong type")
       skipValue(reader)
     }
-    if (bodyAt < 0) throw new BytesError("the message has no body")
+    if (before === 0) throw new BytesError("the message is empty")
+    // JMS has messages without a body.
+    if (bodyAt < 0) bodyAt = footerAt
     if (!isUsual) {
       const usual = withShortDescriptors(bytes, start, end)
       return this.scan(usual, 0, usual.length, isAddressed)

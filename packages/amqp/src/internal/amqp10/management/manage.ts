@@ -26,7 +26,7 @@ import { percentDecoded, percentEncoded } from "../Address.js"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { boolean, integer, list, lookUp, map, pairsOf, string, textOf, type Value } from "../codec/Value.js"
 import { isShortText, pairsOfTable, tableOfPairs } from "../message/FieldValues.js"
-import type { LinkSession } from "../Peer.js"
+import { type LinkSession, nodeNameOf } from "../Peer.js"
 
 export interface ManagementRequest {
   readonly method: string
@@ -158,6 +158,7 @@ class Managing {
   }
 
   private queueValue(definition: QueueDefinition, isExclusive: boolean, ready: number, consumers: number): Value {
+    const node = string(nodeNameOf(this.session.peer.context))
     return object({
       name: string(definition.name),
       vhost: string(this.session.client.host.name),
@@ -166,8 +167,9 @@ class Managing {
       exclusive: boolean(isExclusive),
       type: string(String(typeOf(definition))),
       arguments: map(pairsOfTable(definition.arguments)),
-      // Clients would connect to the node that these name. Every node serves every queue.
-      replicas: { type: "array", value: [] },
+      // Clients look for the node that these name. Every node serves every queue, so they may stay.
+      leader: node,
+      replicas: { type: "array", value: [node] },
       message_count: integer("ulong", ready),
       consumer_count: integer("uint", consumers)
     })

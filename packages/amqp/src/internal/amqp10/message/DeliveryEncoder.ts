@@ -45,7 +45,7 @@ export class DeliveryEncoder {
     else reader.reset(this.convert(as091(message)))
     const bytes = reader.buffer
     writer.reset(65_536)
-    this.header(redelivered, failures)
+    this.header(redelivered || message.hasDied, failures)
     if (this.isAt(codes.deliveryAnnotations)) skipValue(reader)
     this.annotations(message)
     const bareStart = reader.position

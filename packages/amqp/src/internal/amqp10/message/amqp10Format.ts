@@ -15,7 +15,8 @@ import { withChanges, withHeaderFields } from "./sectionsOfProperties.js"
 export const amqp10Format: AmqpFormat = {
   to091: (message) => {
     const { body, exchange, expirationMs, persistent, priority, publishedAtMs, routingKey } = message
-    const properties = writeProperties(propertiesOfSections(readSections(message.properties)))
+    const sections = readSections(message.properties)
+    const properties = writeProperties(propertiesOfSections(body.length === 0 ? { ...sections, mark: dataMark } : sections))
     return framedMessage(exchange, routingKey, properties, body, { persistent, priority, expirationMs, publishedAtMs })
   },
 
@@ -30,7 +31,7 @@ export const amqp10Format: AmqpFormat = {
     const before = readSections(message.properties)
     const sections = withChanges(before, propertiesOfSections(before), readProperties(properties))
     const { mark } = sections
-    const fits = mark === 0 ? isEncodedBody(body, 0, body.length) : !isTextMark(mark) || isUtf8(body)
+    const fits = mark === 0 ? body.length === 0 || isEncodedBody(body, 0, body.length) : !isTextMark(mark) || isUtf8(body)
     const facts = { persistent, priority, expirationMs, publishedAtMs, format: messageFormat.amqp10 }
     return packedMessage(exchange, routingKey, writeSections({ ...sections, mark: fits ? mark : dataMark }), [body], facts)
   }
