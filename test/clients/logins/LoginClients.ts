@@ -6,6 +6,7 @@ import { Kafka, logLevel, type SASLOptions } from "kafkajs"
 import { connectAsync, type IClientOptions, type MqttClient } from "mqtt"
 import { onTestFinished } from "vitest"
 import type { BrokerProcess } from "../../support/BrokerProcess.js"
+import { Wire } from "../../conformance/amqp10/Wire.js"
 
 const ignore = () => undefined
 
@@ -84,6 +85,11 @@ export const loginClients = (broker: () => BrokerProcess) => {
     mqtt,
     kafka,
     amqp: rabbit,
+    amqp10: async (username: string, password: string) => {
+      const wire = await Wire.open(broker().amqpPort, { login: `${username}:${password}` })
+      onTestFinished(() => wire.close())
+      return wire
+    },
     api,
     set,
     command: (...args: ReadonlyArray<string>) => broker().command(...args, "--token", adminToken),

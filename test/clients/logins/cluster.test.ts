@@ -98,11 +98,15 @@ describe.runIf(needs("logins in a cluster", "slapd", "openssl"))("in a cluster",
     const through = nodes.map(async (node, at) => {
       const [stays, ends] = [await node.mqtt(await kept(`stays-${at}`, short)), await node.mqtt(await kept(`ends-${at}`, short))]
       const [amqpStays, amqpEnds] = [await node.amqp("", short), await node.amqp("", short)]
+      const [stays10, ends10] = [await node.amqp10("any", short), await node.amqp10("any", short)]
+      expect((await stays10.manage("PUT", "/auth/tokens", Buffer.from(long))).status).toBe(204)
       const ended = Promise.all([disconnected(ends), once(amqpEnds, "error")])
       await Promise.all([reauthenticate(stays, long), amqpStays.updateSecret(Buffer.from(long), "renewal")])
       expect(await ended).toMatchObject([0x87, [{ code: 530 }]])
       await stays.publishAsync("line/1", "x", { qos: 1 })
       await (await amqpStays.createChannel()).assertQueue("line")
+      expect(await ends10.ending()).toBe("close amqp:unauthorized-access")
+      expect((await stays10.manage("GET", "/queues/line")).status).toBe(200)
     })
     await Promise.all(through)
   })
