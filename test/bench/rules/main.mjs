@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- rules [--runs N] [--write]`: a filter rule beside a bare loop that parses and checks the same 200-byte JSON, and what
+ * `npm run bench -- rules [--cases other-topics,filter] [--runs N] [--write]`: a filter rule beside a bare loop that parses and checks the same 200-byte JSON, and what
  * rules on other topics cost. Ratios are by processor time; those by the clock stand beside them.
  */
 import { fileURLToPath } from "node:url"
@@ -92,7 +92,7 @@ const compare = async (runs, ours, reference) => {
   }
 }
 
-export const benchRules = async ({ runs, write, say, machine }) => {
+export const benchRules = async ({ chosen = ["other-topics", "filter"], runs, write, say, machine }) => {
   const [ruled, plain] = [await startBroker(), await startBroker()]
   const rows = []
   const add = (name, what, least, { clock, cpu, ours, reference }) =>
@@ -107,24 +107,28 @@ export const benchRules = async ({ runs, write, say, machine }) => {
       met: cpu >= least ? "yes" : "no"
     })
   try {
-    for (let first = 0; first < 1000; first += 50) {
-      await Promise.all(Array.from({ length: 50 }, (_, at) => ruled.addRule(`r${first + at}`, `other/${first + at}/#`)))
+    if (chosen.includes("other-topics")) {
+      for (let first = 0; first < 1000; first += 50) {
+        await Promise.all(Array.from({ length: 50 }, (_, at) => ruled.addRule(`r${first + at}`, `other/${first + at}/#`)))
+      }
+      const others = await compare(
+        runs,
+        () => ruled.send("sensors/1", 3000),
+        () => plain.send("sensors/1", 3000)
+      )
+      add("other-topics", "1,000 rules on other topics, beside a broker without rules", 0.95, others)
     }
-    const others = await compare(
-      runs,
-      () => ruled.send("sensors/1", 3000),
-      () => plain.send("sensors/1", 3000)
-    )
-    add("other-topics", "1,000 rules on other topics, beside a broker without rules", 0.95, others)
-    await plain.addRule("filter", "sensors/#")
-    const filtered = await compare(
-      runs,
-      () => plain.send("sensors/1", 500),
-      () => bare(500)
-    )
-    const { status } = await plain.call("GET", "rules/filter")
-    if (status.filtered !== (runs + 1) * 500 * chunkMessages) throw new Error(`the rule filtered ${status.filtered}`)
-    add("filter", "the whole broker with a filter rule, beside a bare loop", 0.5, filtered)
+    if (chosen.includes("filter")) {
+      await plain.addRule("filter", "sensors/#")
+      const filtered = await compare(
+        runs,
+        () => plain.send("sensors/1", 500),
+        () => bare(500)
+      )
+      const { status } = await plain.call("GET", "rules/filter")
+      if (status.filtered !== (runs + 1) * 500 * chunkMessages) throw new Error(`the rule filtered ${status.filtered}`)
+      add("filter", "the whole broker with a filter rule, beside a bare loop", 0.5, filtered)
+    }
   } finally {
     await Promise.all([ruled.stop(), plain.stop()])
   }
