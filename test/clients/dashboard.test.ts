@@ -182,23 +182,23 @@ describe.runIf(canRun)("the dashboard", () => {
   it("tries and adds a rule, and shows why a connector waits", async () => {
     await open("rules")
     await page.getByText("Try a sample").click()
-    await page.getByLabel("Payload", { exact: true }).fill('{"temp": 20}')
+    await page.getByLabel(/^Payload(?! template)/).fill('{"temp": 20}')
     await page.getByRole("button", { name: "Try", exact: true }).click()
     await page.getByText("No output: WHERE temp > 30 does not hold: temp is 20").waitFor()
     await page.getByText("Add a rule").click()
-    const fields = { Name: "hot", SQL: 'SELECT payload.temp FROM "sensors/#"', Destination: "alarms" }
+    const fields = { Name: "hot", SQL: 'SELECT payload.temp FROM "plant/#"', Destination: "alarms" }
     for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text)
     await page.getByRole("button", { name: "Add", exact: true }).click()
     await page.getByRole("link", { name: "hot" }).waitFor()
 
     await open("connectors")
     await page.getByText("Add a connector").click()
-    const hook = { Name: "hook", URL: `http://127.0.0.1:${await freePort()}/secret`, "or MQTT filter": "sensors/#" }
+    const hook = { Name: "hook", URL: `http://127.0.0.1:${await freePort()}/secret`, "or MQTT filter": "plant/#" }
     for (const [label, text] of Object.entries(hook)) await page.getByLabel(label, { exact: true }).fill(text)
     await page.getByRole("button", { name: "Add", exact: true }).click()
     await page.getByRole("link", { name: "hook" }).click()
     const client = await mqtt.connectAsync({ port: broker.port, host: "127.0.0.1" })
-    await client.publishAsync("sensors/1", "<b>no JSON</b>", { qos: 1 })
+    await client.publishAsync("plant/1", "<b>no JSON</b>", { qos: 1 })
     await client.endAsync()
     await page.getByText(/Retrying: .*ECONNREFUSED/).waitFor()
     expect(await page.content()).not.toContain("/secret")

@@ -96,8 +96,15 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       })
       client.handleMessage = (packet, acknowledge) => void receive(packet).then(() => acknowledge(), broken)
       client.on("error", broken).on("close", () => broken("the other broker closed the connection"))
-      const ready = new Promise<Connection>((resolve) =>
-        client.once("connect", ({ properties: offers = {} }) => resolve({ client, offers }))
+      // It subscribes before it sends: else its own retained messages would come back with the subscription.
+      const ready = new Promise<IConnackPacket>((resolve) => client.once("connect", resolve)).then(
+        async ({ properties: offers = {} }): Promise<Connection> => {
+          const wanted = { qos: 1, ...(isVersion5 && { nl: true, rap: true, rh: 1 }) } as const
+          const granted = isHome ? await client.subscribeAsync([...subscribe], wanted) : []
+          const refused = granted.find(({ qos }) => qos >= 0x80)
+          if (refused !== undefined) throw new Outage(`the other broker refused the subscription to ${refused.topic}`)
+          return { client, offers }
+        }
       )
       return { ready, close: () => void client.end(true) }
     })
@@ -137,10 +144,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       return rejections
     }
 
-    const listen = async ({ client }: Connection, working: () => void): Promise<never> => {
-      const granted = await client.subscribeAsync([...subscribe], { qos: 1, ...(isVersion5 && { nl: true, rap: true, rh: 1 }) })
-      const refused = granted.find(({ qos }) => qos >= 0x80)
-      if (refused !== undefined) throw new Outage(`the other broker refused the subscription to ${refused.topic}`)
+    const listen = (working: () => void): Promise<never> => {
       working()
       return new Promise(() => {})
     }
@@ -153,7 +157,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
         bytesMax: 1024 * 1024,
         send: ({ records }) => sending.withPermits(1)(attempt(() => link.use((connection) => send(connection, records))))
       },
-      feed: (working) => attempt(() => link.use((connection) => listen(connection, working), 0))
+      feed: (working) => attempt(() => link.use(() => listen(working), 0))
     }
     return connector
   })
