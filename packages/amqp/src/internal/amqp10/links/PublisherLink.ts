@@ -23,6 +23,9 @@ import { acceptedOutcome, IncomingLink, settledTag } from "./IncomingLink.js"
 const scanned = new ScannedMessage()
 const released = composite("released", {})
 
+/** The annotation by which JMS says that `to` is a topic: `x-opt-jms-dest` with the byte 1. */
+const toJmsTopic = Buffer.from("\xa3\x0ex-opt-jms-dest\x51\x01", "latin1")
+
 const refusalBy = (reason: string, description: string) =>
   new Amqp10Error("amqp:resource-limit-exceeded", description, "link", pairsOf(symbol, { reason: symbol(reason) }))
 const full = refusalBy("maxlen", "a queue has refused the message")
@@ -151,7 +154,7 @@ export class PublisherLink extends IncomingLink implements Publisher {
           `user-id is '${user}', but the authenticated user is '${username ?? ""}'`
         )
     }
-    if (this.isAddressed) this.aim(this.address ?? this.addressOf(textOf(found.to)), textOf(found.subject))
+    if (this.isAddressed) this.aim(this.address ?? this.addressOf(found), textOf(found.subject))
     return new AmqpMessage(
       this.exchangeName,
       this.routingKey,
@@ -169,12 +172,15 @@ export class PublisherLink extends IncomingLink implements Publisher {
     )
   }
 
-  private addressOf(to: string | undefined): Address {
+  private addressOf(found: ScannedMessage): Address {
+    const to = textOf(found.to)
     if (to === undefined) throw invalid("a message on an anonymous link must have the property 'to'")
     if (to !== this.lastTo) this.lastAddress = parseAddress(to)
     this.lastTo = to
     if (this.lastAddress === undefined || this.lastAddress.kind === "management") throw invalid(`'${to}' is not a valid address`)
-    return this.lastAddress
+    const isPlain = this.lastAddress.kind === "queue" && this.lastAddress.isPlain
+    if (!isPlain || !found.bytes.subarray(found.sectionsStart, found.sectionsEnd).includes(toJmsTopic)) return this.lastAddress
+    return { kind: "exchange", exchange: "amq.topic", routingKey: to, isOld: true }
   }
 
   private aim(address: Address, subject: string | undefined): void {
