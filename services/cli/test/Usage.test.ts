@@ -181,7 +181,7 @@ describe("exit codes", () => {
     expect(await run(["topic", "creat", "x"])).toMatchObject({
       code: 2,
       stdout: "",
-      stderr: "effectmq: effectmq topic has no command creat; it has alter, create, delete, list, read, show\n"
+      stderr: "effectmq: effectmq topic has no command creat; it has alter, create, delete, export, list, read, show\n"
     })
     expect(await run(["pub"])).toMatchObject({
       code: 2,
