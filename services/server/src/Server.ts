@@ -164,7 +164,7 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
   const { settings } = serverSettings.atStart
   const whole = RegistryServer.layer.pipe(
     Layer.provideMerge(AdminApi.layer),
-    Layer.provide(SchemaAdmin.layer),
+    Layer.provideMerge(SchemaAdmin.layer),
     Layer.provideMerge(roles(serverSettings, replaced, protocols)),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
     Layer.provideMerge(common(serverSettings)),
