@@ -4,6 +4,7 @@
  */
 import { writeFileSync, readFileSync } from "node:fs"
 import { createConnection } from "node:net"
+import { loadavg } from "node:os"
 import { join } from "node:path"
 import { exportJWK, generateKeyPair, SignJWT } from "jose"
 import { generate } from "mqtt-packet"
@@ -105,7 +106,7 @@ export const benchLogins = async ({ chosen = Object.keys(cases), runs, write, sa
   say(lines.join("\n"))
   if (write) {
     const page = new URL("../../docs/benchmarks.md", import.meta.url)
-    const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}, medians of ${runCount} runs; ${machine}.\n\n`
+    const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}, ${runCount === 1 ? "one run" : `medians of ${runCount} runs`}, load ${loadavg()[0].toFixed(1)}; ${machine}.\n\n`
     const between = /(?<=<!-- logins: begin -->)[\s\S]*(?=<!-- logins: end -->)/
     writeFileSync(
       page,
