@@ -12,6 +12,8 @@ import { obey, type Rule, rules, send, take, texts } from "./Rules.js"
 import { transacted } from "./Transacted.js"
 import { isFull } from "../../support/Full.js"
 import type { Socket } from "node:net"
+import * as amqp10 from "../amqp10/Rules.js"
+import { transactionRules } from "../amqp10/TransactionRules.js"
 
 const placed = (locator: string, more: object = {}) => ({ arguments: { "x-queue-leader-locator": locator, ...more } })
 const here = (more?: object) => placed("client-local", more)
@@ -53,7 +55,10 @@ describe("a virtual host over several shard groups", () => {
     }>
 
   beforeAll(async () => {
-    cluster = await ClusterProcesses.start({ nodes: 3, settings: { "amqp.tcp.port": 0, "kafka.tcp.enabled": false } })
+    cluster = await ClusterProcesses.start({
+      nodes: 3,
+      settings: { "amqp.tcp.port": 0, "kafka.tcp.enabled": false, "amqp.transactionBytesMax": 200_000 }
+    })
     for (const nodeId of cluster.nodeIds) await look(nodeId)
     await until(async () => {
       await (await channelAt(1)).assertQueue("first", placed("home"))
@@ -95,6 +100,11 @@ describe("a virtual host over several shard groups", () => {
       return rule(world)
     }
   it.each(everywhere)("in a queue of another node: %s", (_, rule) => obey(urls.get(second) as string, located("home", rule)))
+
+  // Its queues are balanced, so two of three are on another node.
+  it.runIf(isFull).each(Object.entries({ ...amqp10.rules, ...transactionRules }))("by AMQP 1.0: %s", (_, rule) =>
+    amqp10.obey(Number(new URL(urls.get(second) as string).port), rule)
+  )
 
   it("routes by a transient binding on every node as soon as it is confirmed, and ends an exclusive queue with its client", async () => {
     const owner = await connection(second)
