@@ -194,3 +194,12 @@ it("removes a queue by its id, or when a newer one takes its name", async () => 
   world.server.remove("one")
   expect([world.removed, world.server.kept().length]).toEqual([["q with 1"], 1])
 })
+
+it("asks again for a queue's preparation if the link ends first", async () => {
+  const world = new LinkedWorld()
+  const answers: Array<boolean | undefined> = []
+  world.link.call({ is: "prepare", tenant: "t", name: "q" }, 5000, (answer) => answers.push(answer?.isDone))
+  world.cut()
+  await world.settle(1000)
+  expect(answers).toEqual([true])
+})

@@ -74,12 +74,21 @@ export class QueueLink implements SessionOwner {
     this.wanting.delete(queue)
   }
 
-  /** Waits for a session for so long. */
+  /** For what may be asked twice. It is tried for so long: a group that is being activated ends the links that it gets. */
   call(call: Call, waitMs: number, answered: Answered): void {
-    if (this.session !== undefined) return this.session.call(call, answered)
-    this.calls.push({ call, answered, dueMs: this.nowMs() + waitMs })
+    const waiting = { call, answered, dueMs: this.nowMs() + waitMs }
+    if (this.session !== undefined) return this.send(this.session, waiting)
+    this.calls.push(waiting)
     this.connect()
     this.reviewLater()
+  }
+
+  private send(session: LinkSession, waiting: WaitingCall): void {
+    session.call(waiting.call, (answer) => {
+      if (answer !== undefined || this.isStopped) return waiting.answered(answer)
+      this.calls.push(waiting)
+      this.reviewLater()
+    })
   }
 
   /** Brings the counts of the attached queues up to date, if there is a session. */
@@ -121,7 +130,7 @@ export class QueueLink implements SessionOwner {
       this.isConnecting = false
       this.session = session
       session.wire.control({ is: "hello", ...this.ports.hello })
-      for (const { answered, call } of this.calls.splice(0)) session.call(call, answered)
+      for (const waiting of this.calls.splice(0)) this.send(session, waiting)
       for (const queue of this.wanting) queue.attach(session)
       if (this.isStopped) session.wire.close("the shard group has left")
       return session.wire

@@ -3,7 +3,7 @@
  */
 import { type Channel, type ChannelModel, connect, type ConsumeMessage, type Message } from "amqplib"
 import { connectAsync } from "mqtt"
-import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
 import { ClusterProcesses } from "../../support/ClusterProcesses.js"
 import { until } from "../../support/Until.js"
 import { exchangeRules } from "./ExchangeRules.js"
@@ -24,6 +24,8 @@ describe("a virtual host over several shard groups", () => {
   let [home, second, third] = [0, 0, 0]
   const urls = new Map<number, string>()
   const open: Array<ChannelModel> = []
+  /** Why the broker has closed connections. */
+  const reasons: Array<string> = []
 
   const look = async (nodeId: number) => {
     const { listeners } = (await cluster.call(nodeId, "GET", "status")).body as {
@@ -32,7 +34,7 @@ describe("a virtual host over several shard groups", () => {
     urls.set(nodeId, `amqp://guest:guest@127.0.0.1:${listeners.find(({ name }) => name === "amqp.tcp")?.port}`)
   }
   const connection = async (nodeId: number) => {
-    open.push((await connect(urls.get(nodeId) as string, { noDelay: true })).on("error", () => {}))
+    open.push((await connect(urls.get(nodeId) as string, { noDelay: true })).on("error", ({ message }) => reasons.push(message)))
     return open.at(-1) as ChannelModel
   }
   const channelAt = async (nodeId: number) => (await (await connection(nodeId)).createConfirmChannel()).on("error", () => {})
@@ -67,6 +69,9 @@ describe("a virtual host over several shard groups", () => {
       ;[second = 0, third = 0] = cluster.nodeIds.filter((nodeId) => nodeId !== home)
       return home !== 0
     }, "the virtual host has a node")
+  })
+  afterEach(({ task }) => {
+    if (task.result?.state === "fail") expect(reasons).toEqual([])
   })
   afterAll(async () => {
     for (const one of open) await one.close().catch(() => {})
