@@ -2,15 +2,26 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
+import java.util.UUID;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.Executors;
+import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.utils.Exit;
@@ -42,6 +53,7 @@ public class Driver {
       case "create", "delete" -> administer(command, args);
       case "latency" -> latency(args[0], args[1], Integer.parseInt(args[2]));
       case "transactions" -> transactions(args[0], args[1], Integer.parseInt(args[2]));
+      case "shares" -> shares(args[0], args[1], Integer.parseInt(args[2]));
       case "touch" -> touch(args[0], args[1]);
       case "failover" -> failover(args[0], args[1], args[2], args[3].split(","));
       default -> Class.forName("org.apache.kafka.tools." + command).getMethod("main", String[].class).invoke(null, (Object) args);
@@ -129,5 +141,41 @@ public class Driver {
       }
       System.out.println(count / ((System.nanoTime() - begin) / 1e9));
     }
+  }
+
+  /**
+   * How many records a new share group of 10 accepts in a second, from when every member has had its first. ShareConsumerPerformance also counts
+   * the time that joining takes.
+   */
+  static void shares(String server, String topic, int count) throws Exception {
+    var group = UUID.randomUUID().toString();
+    try (var admin = Admin.create(properties(server))) {
+      var earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
+      admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, group), List.of(earliest))).all().get();
+    }
+    var accepted = new AtomicLong();
+    long[] begin = new long[2];
+    var end = new AtomicLong();
+    var joined = new CyclicBarrier(10, () -> {
+      begin[0] = System.nanoTime();
+      begin[1] = accepted.get();
+    });
+    Callable<Void> member = () -> {
+      try (var consumer = new KafkaShareConsumer<>(properties(server, "group.id", group), new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+        consumer.subscribe(List.of(topic));
+        int first = 0;
+        while (first == 0) first = consumer.poll(Duration.ofMillis(100)).count();
+        consumer.commitSync();
+        accepted.addAndGet(first);
+        joined.await();
+        while (accepted.addAndGet(consumer.poll(Duration.ofMillis(100)).count()) < count) {}
+        end.compareAndSet(0, System.nanoTime());
+      }
+      return null;
+    };
+    var threads = Executors.newCachedThreadPool();
+    for (var one : threads.invokeAll(Collections.nCopies(joined.getParties(), member))) one.get();
+    threads.shutdown();
+    System.out.println((count - begin[1]) / ((end.get() - begin[0]) / 1e9));
   }
 }

@@ -49,17 +49,17 @@ const loop =
 
 export const cases = {
   "produce-large": {
-    title: "produce 500 MB of 1 KiB records, batches of 1 MB",
+    title: "produce 300 MB of 1 KiB records, batches of 1 MB",
     unit: "records/s",
     must: 1.3,
-    measure: produce(500_000, 1024, largeBatches)
+    measure: produce(300_000, 1024, largeBatches)
   },
   "produce-small": {
     title: "produce 100-byte records, default batching",
     unit: "records/s",
     must: 1.5,
     orWork: 0.5,
-    measure: produce(1_500_000, 100)
+    measure: produce(1_000_000, 100)
   },
   "consume-large": {
     title: "consume 500 MB of 1 KiB records",
@@ -69,23 +69,30 @@ export const cases = {
     measure: consume(500_000)
   },
   "consume-small": {
-    title: "consume 300 MB of 100-byte records",
+    title: "consume 200 MB of 100-byte records",
     unit: "records/s",
     must: 1,
-    fill: produce(3_000_000, 100),
-    measure: consume(3_000_000)
+    fill: produce(2_000_000, 100),
+    measure: consume(2_000_000)
   },
   latency: {
     title: "from producer to consumer, one record at a time, p99",
     unit: "ms",
     must: 1,
     isLower: true,
-    measure: loop("latency", 3000)
+    measure: loop("latency", 2000)
   },
   transactions: {
     title: "transactions of 100 records of 100 bytes, one producer",
     unit: "transactions/s",
     must: 1.2,
     measure: loop("transactions", 100)
+  },
+  "share-group": {
+    title: "a share group of 10 accepts 100-byte records",
+    unit: "records/s",
+    must: 1.2,
+    fill: produce(300_000, 100),
+    measure: loop("shares", 300_000)
   }
 }

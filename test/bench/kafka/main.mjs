@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- kafka`: EffectMQ beside Apache Kafka, driven by Kafka's own perf tools. Both stay up for all cases and take turns.
- * A case is a fixed amount of work, so `--seconds` has no say.
+ * A case is a fixed amount of work, so `--seconds` has no say. `--write` replaces each row as its case ends, and keeps the others.
  */
 import { spawnSync } from "node:child_process"
 import { fileURLToPath } from "node:url"
@@ -11,8 +11,9 @@ import { brokers, folderUntilExit } from "./brokers.mjs"
 import { cases } from "./cases.mjs"
 import { startDriver } from "./driver.mjs"
 
+const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
 const warmUpRuns = 2
-const memory = { title: "peak resident memory over these cases", unit: "MiB", must: 0.5, isLower: true }
+const memory = { title: "peak resident memory over all cases", unit: "MiB", must: 0.5, isLower: true }
 
 /** The medians of a case for each broker: its figure, and the broker's processor time for a run. */
 const measureCase = async (name, running, { folder, run, runs, say }) => {
@@ -72,20 +73,23 @@ export const benchKafka = async ({ chosen = Object.keys(cases), asked = Object.k
   }
   install("kafka")
   const [folder, driver, running, rows] = [folderUntilExit(), startDriver(), [], []]
+  const about = `${new Date().toISOString().slice(0, 10)}, medians of ${runs} runs; Kafka ${brokers.kafka.version()}; ${machine}`
+  const report = (row) => {
+    rows.push(row)
+    if (write) writePage(page, [row], about, "kafka")
+  }
   try {
     for (const name of asked) running.push({ ...brokers[name], ...(await brokers[name].start()) })
     for (const name of chosen) {
-      rows.push(rowOf(name, cases[name], running, await measureCase(name, running, { folder, run: driver.run, runs, say })))
+      report(rowOf(name, cases[name], running, await measureCase(name, running, { folder, run: driver.run, runs, say })))
     }
     const peaks = running.map(({ pid }) => ({ value: peakResidentBytes(pid) / 1024 / 1024 }))
-    rows.push(rowOf("memory", memory, running, peaks))
+    const peak = rowOf("memory", memory, running, peaks)
+    if (Object.keys(cases).every((name) => chosen.includes(name))) report(peak)
+    else rows.push({ ...peak, what: "peak resident memory over these cases" })
   } finally {
     await Promise.all([driver, ...running].map((one) => one.stop()))
   }
   say(`\n${table(rows)}`)
-  if (write) {
-    const about = `${new Date().toISOString().slice(0, 10)}, medians of ${runs} runs; Kafka ${brokers.kafka.version()}; ${machine}`
-    writePage(fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url)), rows, about, "kafka")
-  }
   return 0
 }
