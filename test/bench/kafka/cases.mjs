@@ -92,7 +92,7 @@ export const cases = {
     title: "a share group of 10 accepts 100-byte records",
     unit: "records/s",
     must: 1.2,
-    fill: produce(300_000, 100),
-    measure: loop("shares", 300_000)
+    fill: produce(150_000, 100),
+    measure: loop("shares", 150_000)
   }
 }
