@@ -7,7 +7,13 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 60s
   healthcheck:
-    test: [CMD, node, -e, "fetch('http://127.0.0.1:9644/health/ready').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
+    test:
+      [
+        CMD,
+        node,
+        -e,
+        "fetch('http://127.0.0.1:9644/health/ready').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))",
+      ]
     interval: 5s
     start_period: 2m
 

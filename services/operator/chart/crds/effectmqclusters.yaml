@@ -5,7 +5,8 @@ metadata:
 spec:
   group: effectmq.io
   scope: Namespaced
-  names: { kind: EffectMQCluster, plural: effectmqclusters, singular: effectmqcluster, shortNames: [emqc], categories: [effectmq] }
+  names:
+    { kind: EffectMQCluster, plural: effectmqclusters, singular: effectmqcluster, shortNames: [emqc], categories: [effectmq] }
   versions:
     - name: v1alpha1
       served: true
@@ -99,7 +100,7 @@ spec:
                   description: Values of topology.kubernetes.io/zone. Each new node is bound to one, which is its rack.
                   type: array
                   x-kubernetes-list-type: set
-                  items: { type: string, maxLength: 63, pattern: '^[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?$' }
+                  items: { type: string, maxLength: 63, pattern: "^[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?$" }
                 config:
                   description: Settings of the broker by their dotted keys. A change restarts the nodes one by one.
                   type: object
@@ -111,7 +112,8 @@ spec:
                   default: {}
                   properties:
                     clientsSecret: { type: string, description: A Secret with tls.crt and tls.key for clients and the admin API. }
-                    nodesSecret: { type: string, description: "A Secret with tls.crt, tls.key and ca.crt for traffic between nodes." }
+                    nodesSecret:
+                      { type: string, description: "A Secret with tls.crt, tls.key and ca.crt for traffic between nodes." }
                 service:
                   description: The Service for clients.
                   type: object
@@ -127,7 +129,12 @@ spec:
                       message: load balancers need a host with {id} in it
                   properties:
                     type: { type: string, enum: [NodePort, LoadBalancer] }
-                    host: { type: string, maxLength: 253, description: With NodePort the default is the address of the pod's machine. }
+                    host:
+                      {
+                        type: string,
+                        maxLength: 253,
+                        description: With NodePort the default is the address of the pod's machine.,
+                      }
                     firstNodePort: { type: integer, minimum: 1, maximum: 65535, default: 30092 }
                     annotations: *strings
                 deletionPolicy:

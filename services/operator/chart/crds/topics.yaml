@@ -50,4 +50,9 @@ spec:
                 cleanup: { type: string, enum: [delete, compact, "compact,delete"] }
                 durability: { type: string, enum: [fsync, interval, os] }
                 mqttFilter: { type: string, description: MQTT messages that match are appended to the topic. }
-                settings: { type: object, additionalProperties: { type: string }, description: All of the topic's further Kafka settings. }
+                settings:
+                  {
+                    type: object,
+                    additionalProperties: { type: string },
+                    description: All of the topic's further Kafka settings.,
+                  }
