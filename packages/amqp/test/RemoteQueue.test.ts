@@ -185,6 +185,25 @@ it("keeps a dead letter and an auto-delete queue over a broken link", async () =
   expect(world.endedQueues).toEqual(["q"])
 })
 
+it.each([
+  ["x-expires", { expiresMs: 60_000 }, false, 50_000],
+  ["auto-delete", {}, true, 10_000]
+])("does not end a queue with %s for the time that its virtual host was away", async (_, settings, autoDelete, keptMs) => {
+  const world = new LinkedWorld()
+  const subscription = world.remote(settings, { autoDelete }).consume(new TestConsumer(), plainConsume)
+  await world.settle()
+  world.isReachable = false
+  world.cut()
+  subscription.cancel()
+  await world.settle(100_000)
+  world.isReachable = true
+  await world.settle(1000)
+  await world.settle(keptMs)
+  expect(world.endedQueues).toEqual([])
+  await world.settle(20_000)
+  expect(world.endedQueues).toEqual(["q"])
+})
+
 it("removes a queue by its id, or when a newer one takes its name", async () => {
   const world = new LinkedWorld()
   world.remote().publish(messageOf(1), undefined, 0)

@@ -7,7 +7,7 @@
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { stateOf } from "./internal/LinkTypes.js"
-import { ServedSession, type ServerRequest, type SessionServer } from "./internal/ServedSession.js"
+import { ServedSession, type ServerRequest, type SessionServer, spareMs } from "./internal/ServedSession.js"
 import type { DeadLetter, Progress, Publisher, Queue, QueueDeclaration, QueueHost } from "./Queue.js"
 import type { Time } from "./Time.js"
 
@@ -158,6 +158,9 @@ export class QueueServer implements SessionServer {
         attach(session, request, queue)
         next()
       }
+      // No client could use it while its virtual host was away, so that time does not count towards its end.
+      kept.queue?.touch()
+      kept.queue?.spare?.(spareMs)
       if (kept.queue !== undefined || session.wire.isClosed || this.keptById.get(id) !== kept) return opened(kept.queue)
       // The host has declared the name anew, so the older queue was deleted.
       const older = this.keptByKey.get(key)

@@ -21,7 +21,7 @@ import { Wire, type WireHandler } from "../Wire.js"
 import { type Request, stateOf } from "./LinkTypes.js"
 
 /** How long a queue that would end without consumers waits for those of a broken link. */
-const spareMs = 15_000
+export const spareMs = 15_000
 
 export type ServerRequest = Extract<Request, { readonly is: "hello" | "attach" | "prepare" | "remove" }>
 
