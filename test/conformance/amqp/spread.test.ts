@@ -218,6 +218,8 @@ describe("a virtual host over several shard groups", () => {
     await channel.prefetch(10)
     await send(channel, "work", "held", "waiting")
     await send(channel, "log", "before")
+    await doomed.assertQueue("backlog", here({ "x-queue-type": "quorum" }))
+    await send(channel, "backlog", "kept")
     const tx = await transacted(await connection(second))
     tx.channel.ack((await tx.channel.get("work")) as Message)
     const log = await listen(channel, "log", { arguments: { "x-stream-offset": "first" } })
@@ -225,6 +227,8 @@ describe("a virtual host over several shard groups", () => {
     await until(() => log.length + work.length === 2, "both consumers have their first")
 
     await cluster.node(third).kill9()
+    // The home last saw it empty.
+    expect((await cluster.call(home, "DELETE", "amqp/queues/backlog?ifEmpty=true")).status).toBe(409)
     const isSent = (queue: string) =>
       send(channel, queue, "after").then(
         () => true,
@@ -237,6 +241,7 @@ describe("a virtual host over several shard groups", () => {
       () => `all arrive: ${texts(log)}; ${texts(work)}`
     )
     expect(texts(log)).toEqual(["before", "after"])
+    expect(texts(await take(channel, "backlog", 1, { noAck: true }))).toEqual(["kept"])
     expect(texts(work)).toEqual(["waiting", "held", "waiting", "after"])
     expect(work.map(({ fields }) => fields.redelivered)).toEqual([false, true, true, false])
     expect((await cluster.call(home, "GET", `amqp/queues/${exclusive}`)).status).toBe(404)

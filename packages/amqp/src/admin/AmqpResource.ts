@@ -86,6 +86,9 @@ const deleteQueue = Effect.gen(function* () {
   const { ifEmpty, ifUnused, tenant } = yield* query(DeleteQueueQuery)
   const vhost = yield* hostOf(yield* knownTenant(tenant))
   const hosted = yield* queueNamed(vhost, yield* pathPart("name"))
+  // The counts of a queue in another shard group are old until it has answered.
+  if ((ifEmpty || ifUnused) && hosted.queue.whenCurrent !== undefined)
+    yield* asked((done) => hosted.queue.whenCurrent?.(() => done(undefined)))
   const { consumers, ready } = hosted.queue.counts()
   const what = `queue '${hosted.definition.name}' in vhost '${vhost.name}'`
   if ((ifEmpty || ifUnused) && (isDetached(vhost) || hosted.queue.fault !== undefined))

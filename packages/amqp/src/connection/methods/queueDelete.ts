@@ -17,7 +17,7 @@ export const queueDelete: Handler<"queue.delete"> = (channel, { ifEmpty, ifUnuse
   }
   const hosted = host.queueNamed(name, connection)
   channel.whenCurrent(hosted.queue, "queue.delete", () => {
-    if (ifEmpty) channel.checkAvailable(hosted.queue)
+    if (ifEmpty || ifUnused) channel.checkAvailable(hosted.queue)
     const { consumers, ready } = hosted.queue.counts()
     if (ifUnused && consumers > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' in use`)
     if (ifEmpty && ready > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' not empty`)
