@@ -59,6 +59,26 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
     })
   )
 
+  for (const [limit, reason] of [
+    ["connectionsMax", "total-limit"],
+    ["connectionsPerAddressMax", "address-limit"]
+  ] as const) {
+    it.scopedLive(`refuses a client beyond ${limit} without a handshake`, () =>
+      Effect.gen(function* () {
+        const { connections, echoes, port } = yield* start()
+        yield* echoes()
+        const outcome = yield* Effect.promise(() => quicClient(port).then(() => "connected", String))
+        expect(outcome).toBe("Error: QUIC error 2")
+        expect((yield* Meters).snapshot().get(`effectmq_connections_refused_total{reason="${reason}"}`)).toBeGreaterThan(0)
+        expect(connections()).toBe(1)
+      }).pipe(
+        Effect.provide(
+          Layer.provideMerge(ConnectionLimits.layer({ ...ConnectionLimits.defaultConnectionLimits, [limit]: 1 }), layerMemory)
+        )
+      )
+    )
+  }
+
   for (const clientCertificate of ["required", "optional"] as const) {
     live(
       `checks client certificates that are ${clientCertificate}`,

@@ -77,6 +77,33 @@ export class AcceptGate {
       this.refusals.refused(reason, address, this.nowMs())
       return undefined
     }
+    return this.arrive(socket, address)
+  }
+
+  /** `enter`, `place` and `wait` for a socket that is costly to make: `open` is called only once it has both places. */
+  admit<S extends ClientSocket>(remoteAddress: string, open: () => S): S | undefined {
+    const address = clientAddress(remoteAddress)
+    const notEntered = this.admission.enter(this.nowMs())
+    const reason = notEntered ?? this.admission.place(address)
+    if (reason !== undefined) {
+      if (notEntered === undefined) this.admission.leave(address, false)
+      this.refusals.refused(reason, address, this.nowMs())
+      return undefined
+    }
+    let socket: S
+    try {
+      socket = open()
+    } catch (error) {
+      this.admission.leave(address, true)
+      throw error
+    }
+    const arrival = this.arrive(socket, address)
+    arrival.placed = true
+    this.wait(arrival)
+    return socket
+  }
+
+  private arrive(socket: ClientSocket, address: string): Arrival {
     const localAddress = socket.localAddress === undefined ? undefined : clientAddress(socket.localAddress)
     const arrival = new Arrival(this, socket, address, socket.remotePort ?? 0, socket.localPort ?? 0, localAddress)
     ;(socket as ArrivedSocket)[arrivalOf] = arrival

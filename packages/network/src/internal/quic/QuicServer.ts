@@ -21,6 +21,7 @@ import { describeCertificate } from "../TlsStage.js"
 import type { Config, Header, Host } from "./Binding.js"
 import { connectionIdBytes, datagramBytesMax, loadQuiche, pingAfterMs, serverConfig } from "./Quiche.js"
 import { QuicStream } from "./QuicStream.js"
+import { refusalPacket } from "./refusalPacket.js"
 import { RetryTokens } from "./RetryTokens.js"
 
 const longHeader = 0x80
@@ -146,12 +147,14 @@ export class QuicServer implements PortServer {
       answer((bytes) => quiche.retry(scid, dcid, id, this.tokens.issue(from.host, id, dcid, this.nowMs()), version, bytes))
       return
     }
-    const quic = quiche.Connection.accept(dcid, originalId, this.local, from, this.config)
-    const stream = new QuicStream(quic, this.udp, this.local, from, this)
-    // Before the gate: a refusal can only be sent with the keys of this packet.
-    stream.receive(datagram, from)
-    const arrival = this.gate.enter(stream)
-    if (arrival === undefined || !this.gate.place(arrival)) return
+    const stream = this.gate.admit(from.host, () => {
+      const quic = quiche.Connection.accept(dcid, originalId, this.local, from, this.config)
+      return new QuicStream(quic, this.udp, this.local, from, this)
+    })
+    if (stream === undefined) {
+      this.udp.send(refusalPacket(scid, dcid), from.port, from.host)
+      return
+    }
     const ids = new Set([keyOf(dcid)])
     this.idsByStream.set(stream, ids)
     this.streamsById.set(keyOf(dcid), stream)
@@ -159,7 +162,7 @@ export class QuicServer implements PortServer {
       for (const id of ids) this.streamsById.delete(id)
       this.idsByStream.delete(stream)
     })
-    this.gate.wait(arrival)
+    stream.receive(datagram, from)
   }
 
   onProgress(stream: QuicStream): void {

@@ -74,8 +74,13 @@ export class QuicStream extends Duplex {
   /** Pings a peer that was not heard since the last call. */
   keepAlive(): void {
     if (!this.wasHeard) {
-      this.quic.sendAckEliciting()
-      this.schedule()
+      try {
+        this.quic.sendAckEliciting()
+        this.schedule()
+      } catch (error) {
+        // No path to the peer is left.
+        this.destroy(error as Error)
+      }
     }
     this.wasHeard = false
   }
