@@ -10,7 +10,7 @@ import * as FiberMap from "effect/FiberMap"
 import { carryOut } from "./carryOut.js"
 import * as ClusterAdmin from "./ClusterAdmin.js"
 import { secretName } from "./core/Names.js"
-import { isDeleted, type Kind, type Pod } from "./core/Objects.js"
+import { isDeleted, type Kind, type KubeObject, type Pod } from "./core/Objects.js"
 import { reconcileCluster } from "./core/reconcileCluster.js"
 import * as Declarations from "./core/reconcileDeclarations.js"
 import type { ClusterResource, Declaration, UserResource } from "./core/Resources.js"
@@ -24,7 +24,7 @@ const idleMs = 3000
 const resyncMs = 60_000
 const retryMs = 5000
 
-const parts: ReadonlyArray<Kind> = ["ConfigMap", "StatefulSet", "PersistentVolumeClaim", "Pod", "Service", "PodDisruptionBudget"]
+const parts: ReadonlyArray<Kind> = ["ConfigMap", "StatefulSet", "Pod", "Service", "PodDisruptionBudget"]
 
 const selectorOf = ({ metadata }: ClusterResource) => `${labelNames.cluster}=${metadata.name}`
 
@@ -46,6 +46,9 @@ const clusterPass = (name: string) =>
     const cluster = yield* kubernetes.get<ClusterResource>("EffectMQCluster", name)
     if (cluster === undefined || isDeleted(cluster)) return true
     const listed = (yield* Effect.forEach(parts, (kind) => kubernetes.list(kind, selectorOf(cluster)), { concurrency: 3 })).flat()
+    const claims = yield* kubernetes.list("PersistentVolumeClaim")
+    const isOwn = ({ metadata }: KubeObject) => metadata.labels?.[labelNames.cluster] === name
+    const otherClaims = claims.filter((claim) => !isOwn(claim)).map(({ metadata }) => metadata.name)
     const secret = yield* kubernetes.get("Secret", secretName(cluster))
     const admin = yield* Effect.either(
       ClusterAdmin.connect(
@@ -53,9 +56,9 @@ const clusterPass = (name: string) =>
         secret
       )
     )
-    const objects = secret === undefined ? listed : [...listed, secret]
+    const objects = [...listed, ...claims.filter(isOwn), ...(secret === undefined ? [] : [secret])]
     const seen = Either.isRight(admin) ? { live: admin.right.live } : { live: undefined, unreachable: admin.left.message }
-    return yield* carryOut(cluster, reconcileCluster({ cluster, objects, ...seen }), callOf(admin))
+    return yield* carryOut(cluster, reconcileCluster({ cluster, objects, otherClaims, ...seen }), callOf(admin))
   })
 
 const clusters = Effect.gen(function* () {

@@ -26,6 +26,7 @@ export class World {
   /** Three groups. */
   replicas: Array<Array<number>> = []
   plan!: Plan
+  otherClaims: ReadonlyArray<string> = []
   private copies = 0
   private readonly draining = new Set<number>()
   /** Of running nodes: ticks since their start. */
@@ -50,7 +51,12 @@ export class World {
       metadata: { name: "mq", namespace: "ns", uid: "u" },
       spec: this.spec
     }
-    this.plan = reconcileCluster({ cluster, objects: [...this.objects.values()], live: this.live() })
+    this.plan = reconcileCluster({
+      cluster,
+      objects: [...this.objects.values()],
+      otherClaims: this.otherClaims,
+      live: this.live()
+    })
     for (const step of [...this.plan.upkeep, ...this.plan.steps].slice(0, stepsMax)) this.run(step)
     this.tick()
   }

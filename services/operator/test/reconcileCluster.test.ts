@@ -120,6 +120,27 @@ it("finds its nodes again when the roster is deleted", () => {
   expect(names(world, "StatefulSet").sort()).toEqual(["mq-2", "mq-3", "mq-4"])
 })
 
+it("does not take a volume that is not its own", () => {
+  const refused = new World({ ...base, nodes: { replicas: 3 } })
+  refused.otherClaims = ["mq-1"]
+  expect(refused.settle().conditionOf("Refused")?.reason).toBe("OtherVolume")
+  expect(refused.objects.size).toBe(0)
+  const world = running()
+  world.otherClaims = ["mq-4", "mq-5-1", "db-5"]
+  expect(names(change(world, { nodes: { replicas: 4 } }), "PersistentVolumeClaim")).toEqual(["mq-1", "mq-2", "mq-3", "mq-5"])
+})
+
+it("begins anew where the volumes of a deleted cluster were still being deleted", () => {
+  const world = new World({ ...base, nodes: { replicas: 3 } })
+  for (const claim of running().all("PersistentVolumeClaim")) {
+    const metadata = { ...claim.metadata, deletionTimestamp: "now" }
+    world.objects.set(`PersistentVolumeClaim/${metadata.name}`, { ...claim, metadata })
+  }
+  world.settle()
+  for (const id of [1, 2, 3]) world.loseVolume(id)
+  expect(world.settle().conditionOf("Ready")?.status).toBe("True")
+})
+
 it("owns volumes and secrets only where they are to be deleted", () => {
   const owned = (world: World) =>
     new Set([...world.objects.values()].flatMap(({ kind, metadata }) => (metadata.ownerReferences?.length ? [kind] : [])))

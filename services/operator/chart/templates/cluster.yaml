@@ -11,7 +11,7 @@
 apiVersion: effectmq.io/v1alpha1
 kind: EffectMQCluster
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ .Release.Name | quote }}
   labels: {{- include "effectmq.labels" . | nindent 4 }}
 spec: {{- toYaml $spec | nindent 2 }}
 {{- if .Values.adminUser.enabled }}
@@ -22,7 +22,7 @@ metadata:
   name: {{ .Release.Name }}-admin
   labels: {{- include "effectmq.labels" . | nindent 4 }}
 spec:
-  cluster: {{ .Release.Name }}
+  cluster: {{ .Release.Name | quote }}
   name: {{ .Values.adminUser.name | quote }}
   superuser: true
   role: administrator
@@ -32,10 +32,10 @@ spec:
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ .Release.Name | quote }}
   labels: {{- include "effectmq.labels" . | nindent 4 }}
 spec:
-  scaleTargetRef: { apiVersion: effectmq.io/v1alpha1, kind: EffectMQCluster, name: {{ .Release.Name }} }
+  scaleTargetRef: { apiVersion: effectmq.io/v1alpha1, kind: EffectMQCluster, name: {{ .Release.Name | quote }} }
   minReplicas: {{ .Values.autoscaling.minReplicas }}
   maxReplicas: {{ .Values.autoscaling.maxReplicas }}
   metrics:

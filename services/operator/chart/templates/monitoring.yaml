@@ -4,7 +4,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ .Release.Name | quote }}
   labels: {{ toJson $labels }}
 spec:
   selector:
@@ -16,7 +16,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ .Release.Name | quote }}
   labels: {{ toJson $labels }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | replace "job=~\"effectmq.*\"" (printf "namespace=%q,job=\"%s-nodes\"" .Release.Namespace .Release.Name) | nindent 2 }}

@@ -18,6 +18,8 @@ export interface Observed {
   readonly cluster: ClusterResource
   /** All with the cluster's label, and its Secret. */
   readonly objects: ReadonlyArray<KubeObject>
+  /** The names of the namespace's other volume claims. */
+  readonly otherClaims: ReadonlyArray<string>
   readonly live: Live | undefined
   /** Why there is no `live`. */
   readonly unreachable?: string | undefined
@@ -44,6 +46,15 @@ export const viewOf = (observed: Observed, member: Member): NodeView => ({
   claim: find(observed, "PersistentVolumeClaim", nodeName(observed.cluster, member)),
   listed: observed.live?.nodes.find(({ nodeId }) => nodeId === member.id)
 })
+
+/** A node of one of these numbers would mount, and in the end delete, a volume that is not the cluster's. */
+export const takenIdsOf = ({ cluster, otherClaims }: Observed): ReadonlyArray<number> => {
+  const prefix = `${cluster.metadata.name}-`
+  return otherClaims.flatMap((name) => {
+    const id = Number.parseInt(name.slice(prefix.length), 10)
+    return id > 0 && name === `${prefix}${id}` ? [id] : []
+  })
+}
 
 export const hasLostVolume = ({ claim, listed, phase, pool }: NodeView): boolean =>
   hasVolume(pool) && (phase !== "joining" || listed !== undefined) && (claim === undefined || isDeleted(claim))

@@ -7,7 +7,7 @@ import { type ClusterSpec, type PoolName, poolNames, stores, votes } from "./Res
 import type { Roster } from "./Roster.js"
 
 export interface Refusal {
-  readonly reason: "WouldLoseQuorum" | "WouldLoseData" | "ReservedSetting" | "SecretMissing" | "OtherTopology"
+  readonly reason: "WouldLoseQuorum" | "WouldLoseData" | "ReservedSetting" | "SecretMissing" | "OtherTopology" | "OtherVolume"
   readonly message: string
 }
 

@@ -37,6 +37,8 @@ export interface Situation {
   readonly cluster: ClusterResource
   readonly roster: Roster
   readonly nodes: ReadonlyArray<NodeView>
+  /** Not for new nodes. */
+  readonly takenIds: ReadonlyArray<number>
 }
 
 const acting = (reason: Change["reason"], message: string, what: Pick<Change, "steps" | "roster">): Change => ({
@@ -49,13 +51,13 @@ const acting = (reason: Change["reason"], message: string, what: Pick<Change, "s
 const drain = ({ id, pool }: NodeView): ReadonlyArray<Step> =>
   pool === "meta" ? [] : [call({ method: "POST", path: "/cluster/drain", body: { nodeId: id }, mayBeMissing: true })]
 
-const resize = ({ cluster: { spec }, roster }: Situation, live: Live): Change | undefined => {
+const resize = ({ cluster: { spec }, roster, takenIds }: Situation, live: Live): Change | undefined => {
   const sizes = acceptedSizes(spec, roster, live)
   const changes = poolNames
     .filter((pool) => sizes[pool] !== roster.sizes[pool])
     .map((pool) => `${pool} from ${roster.sizes[pool]} to ${sizes[pool]}`)
   if (changes.length > 0) return acting("Scaling", `scaling ${changes.join(", ")}`, { roster: { ...roster, sizes } })
-  const larger = grown(roster, spec, [...live.nodes.map(({ nodeId }) => nodeId), ...live.groups.flatMap(idsOfGroup)])
+  const larger = grown(roster, spec, [...takenIds, ...live.nodes.map(({ nodeId }) => nodeId), ...live.groups.flatMap(idsOfGroup)])
   const added = larger.members.slice(roster.members.length).map(({ id }) => id)
   return added.length === 0 ? undefined : acting("Scaling", `creating node ${added.join(", ")}`, { roster: larger })
 }

@@ -3,10 +3,10 @@
  */
 import * as Option from "effect/Option"
 import * as Manifests from "./Manifests.js"
-import { clusterSelector, nodesName, secretName } from "./Names.js"
+import { clusterSelector, nodeName, nodesName, secretName } from "./Names.js"
 import { type Change, nextChange } from "./nextChange.js"
 import { type Condition, condition, isDeleted, isReady, type KubeObject } from "./Objects.js"
-import { find, firstProblem, hasLostVolume, type NodeView, type Observed, viewOf } from "./Observed.js"
+import { find, firstProblem, hasLostVolume, type NodeView, type Observed, takenIdsOf, viewOf } from "./Observed.js"
 import { blockingRefusal, type Refusal, refusalsOf } from "./Refusals.js"
 import { hasVolume, serves } from "./Resources.js"
 import { decodeRoster, firstRoster, labelNames, recoveredRoster, type Roster } from "./Roster.js"
@@ -31,8 +31,8 @@ const upkeepOf = (observed: Observed, nodes: ReadonlyArray<NodeView>, mayDisrupt
     Manifests.disruptionBudget(cluster, mayDisrupt),
     ...kept.flatMap((node) => [
       ...(hasVolume(node.pool) && !hasLostVolume(node) ? [Manifests.claim(cluster, node, node.claim)] : []),
-      // An existing one changes when it is its node's turn.
-      ...(node.set === undefined ? [Manifests.statefulSet(cluster, node)] : []),
+      // An existing one changes when it is its node's turn. Without a volume it would only keep a deleted cluster from beginning anew.
+      ...(node.set === undefined && !hasLostVolume(node) ? [Manifests.statefulSet(cluster, node)] : []),
       ...(serves(node.pool) ? Manifests.kafkaServices(cluster, node) : [])
     ])
   ]
@@ -103,8 +103,14 @@ export const reconcileCluster = (observed: Observed): Plan => {
 
   const hasSecret = find(observed, "Secret", secretName(cluster)) !== undefined
   const isRunning = nodes.some(({ pod }) => pod?.status?.podIP !== undefined)
+  const takenIds = takenIdsOf(observed)
+  const intruder = nodes.find(({ id, phase, pool }) => phase === "joining" && hasVolume(pool) && takenIds.includes(id))
   const blocking: Refusal | undefined =
     blockingRefusal(cluster.spec, roster) ??
+    (intruder && {
+      reason: "OtherVolume",
+      message: `the volume claim ${nodeName(cluster, intruder)} is not this cluster's: choose another name for the cluster, or label the claim ${labelNames.cluster}=${cluster.metadata.name}`
+    }) ??
     (!hasSecret && isRunning
       ? {
           reason: "SecretMissing",
@@ -129,7 +135,7 @@ export const reconcileCluster = (observed: Observed): Plan => {
       status
     }
 
-  const change: Change | undefined = nextChange({ cluster, roster, nodes }, live, unreachable)
+  const change: Change | undefined = nextChange({ cluster, roster, nodes, takenIds }, live, unreachable)
   const steps = [
     ...(change?.steps ?? []),
     ...save(change?.roster ?? roster),
