@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- sizing [--write]`: what idle MQTT connections cost a broker of several processes, with as many as the limit of open files
- * allows, and with a tenth of them.
+ * `npm run bench -- sizing [--cases SMALL,LARGE] [--write]`: what idle MQTT connections cost a broker of several processes, at two numbers of
+ * them. `--cases max`: as many as the limits of this machine allow, and a tenth of them.
  */
 import { execSync } from "node:child_process"
 import { readFileSync } from "node:fs"
@@ -17,6 +17,7 @@ const bytesPerPair = 40 * 1024
 /** The broker keeps some for its storage. */
 const filesReserved = 5000
 const idleSeconds = 4
+const defaultCounts = [800, 8000]
 
 const treeBytes = (pid) =>
   readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8")
@@ -80,14 +81,20 @@ const measure = async (each, subscribes, say) => {
   }
 }
 
-export const benchSizing = async ({ write, say, machine }) => {
+export const benchSizing = async ({ chosen, write, say, machine }) => {
   const filesMax = Number(execSync("ulimit -Hn", { encoding: "utf8" })) || Number.POSITIVE_INFINITY
-  const each = Math.floor(Math.min(filesMax - filesReserved, freemem() / bytesPerPair / processes, 250_000) / 10) * 10
-  const [small, large] = [await measure(each / 10, true, say), await measure(each, false, say)]
+  const most = processes * Math.floor(Math.min(filesMax - filesReserved, freemem() / bytesPerPair / processes, 250_000) / 10) * 10
+  const counts = String(chosen) === "max" ? [most / 10, most] : (chosen ?? defaultCounts)
+  const [few, many] = counts.map((count) => Math.floor(Number(count) / processes))
+  if (counts.length !== 2 || !(few >= 1 && many > few && many * processes <= most)) {
+    say(`--cases is max, or two rising numbers of connections. Open files and free memory allow ${Math.max(most, 0)} here.`)
+    return 2
+  }
+  const [small, large] = [await measure(few, true, say), await measure(many, false, say)]
   const added =
     ((large["memory with them, MiB"] - small["memory with them, MiB"]) * 1024) / (large.connections - small.connections)
   const lines = [
-    `| ${processes} processes | a tenth | all |`,
+    `| ${processes} processes | smaller | larger |`,
     "| --- | --- | --- |",
     ...Object.keys(large).map((name) => `| ${name} | ${number(small[name])} | ${number(large[name])} |`),
     `| KiB for each connection between the two sizes (goal: below ${kibGoal}) | | ${number(added)} |`
