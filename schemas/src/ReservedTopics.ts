@@ -23,6 +23,9 @@ const names: ReadonlySet<string> = new Set([
 /** Of Kafka's transaction coordinators. */
 export const transactionsTopic = "__effectmq_transactions"
 
+/** The journal of the tier. */
+export const tierTopic = "__tier"
+
 export const auditTopic = "__effectmq_audit"
 
 const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__node-"]

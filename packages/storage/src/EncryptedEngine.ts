@@ -3,6 +3,7 @@
  * backups hold no key, value or header of a record. See docs/adr/0014-encryption-at-rest.md.
  */
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
+import { tierTopic } from "@effectmq/schemas/ReservedTopics"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -28,7 +29,9 @@ const withCipher = (options: ShardOptions, cipher: ShardCipher): ShardOptions =>
 const sliceMs = 4
 
 const rewriteOf = (keyring: KeyringService, progress: RewriteProgress): Rewrite => {
-  const isStale: Rewrite["isStale"] = (_, batch) =>
+  // The tier reads its journal below the encryption, also after a time in which it was off. It holds only names of objects.
+  const isStale: Rewrite["isStale"] = (id, batch) =>
+    id.topic !== tierTopic &&
     batch.length > batchHeaderSizeBytes &&
     (!isEncryptedBatch(batch) || generationOf(batch, batchHeaderSizeBytes) < progress.generation)
   let workedMs = 0

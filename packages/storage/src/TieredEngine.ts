@@ -5,7 +5,7 @@
  * Which topics it is for is said by `ShardOptions.tier`. Compacted topics stay on the disk.
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
+import { isReservedTopic, tierTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Context from "effect/Context"
@@ -20,7 +20,6 @@ import { TieredShard, type TierHost } from "./internal/tier/TieredShard.js"
 import { TierJournal } from "./internal/tier/TierJournal.js"
 import { type TierLimits, TierUpkeep } from "./internal/tier/TierUpkeep.js"
 import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
-import type { Rewrite } from "./Rewrite.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
@@ -45,7 +44,7 @@ const mebibyte = 1024 * 1024
 /** Larger than most are: what is kept of a shard on the disk is a few of them. */
 const usualSegmentBytes = 128 * mebibyte
 const readAheadBytes = 8 * mebibyte
-const journalTopic = "__tier"
+const journalTopic = tierTopic
 const journalId: ShardId = { tenant: "default", topic: journalTopic, partition: 0 }
 
 const limitsOf = (options: TieredEngineOptions): TierLimits => ({
@@ -57,13 +56,6 @@ const limitsOf = (options: TieredEngineOptions): TierLimits => ({
 
 /** What the broker keeps for itself stays on the disk. */
 const isOwn = ({ topic }: ShardId): boolean => isReservedTopic(topic)
-
-/** The journal is read below whoever rewrites. It holds only names of objects. */
-const withoutJournal = (rewrite: Rewrite): Rewrite => ({
-  ...rewrite,
-  isStale: (id, batch) => id.topic !== journalTopic && rewrite.isStale(id, batch),
-  convert: async (id, batch) => (id.topic === journalTopic ? batch : rewrite.convert(id, batch))
-})
 
 export const make = (inner: ShardEngineService, given: Options<TieredEngineOptions> = {}) =>
   Effect.gen(function* () {
@@ -177,9 +169,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       // The disk first: what is copied from there afterwards is not stale.
       ...(inner.rewrite && {
         rewrite: (rewrite) =>
-          Effect.tap(inner.rewrite?.(withoutJournal(rewrite)) ?? Effect.succeed({}), () =>
-            rewriteTier({ blocks, upkeep, one, holders }, rewrite)
-          )
+          Effect.tap(inner.rewrite?.(rewrite) ?? Effect.succeed({}), () => rewriteTier({ blocks, upkeep, one, holders }, rewrite))
       }),
       tierFault: () => fault,
       open: (id, options) => (isOwn(id) ? inner.open(id, options) : open(id, options)),

@@ -307,6 +307,27 @@ it("decrypts nothing that was just appended, and for a reader by key only what i
   await inner.close()
 })
 
+it("a rewrite while the tier is off leaves its records readable", async () => {
+  const [disk, store, keyring] = [newDisk(), newStore(), await keyringOn(newDisk())]
+  const tiered = TieredEngine.layer(fileLayer(disk), { isUsual: true, objectBytes: 3000, localBytes: 3000 })
+  const withTier = under(keyring, Layer.provide(tiered, Layer.succeed(ObjectStore, store)))
+  const before = await start(withTier)
+  await write(await before.open("kept", kept), 60)
+  await run(before.engine.clean)
+  await before.close()
+  expect(await keysOf(store)).not.toEqual([])
+
+  const without = await start(under(keyring, fileLayer(disk)))
+  await rewriteAll(keyring)
+  await without.close()
+
+  const after = await start(withTier)
+  const shard = await after.open("kept", kept)
+  expect(shard.startOffset()).toBe(0)
+  await expectWhole(shard, 60)
+  await after.close()
+})
+
 describe("master keys", () => {
   it("a wrong, missing or malformed one opens nothing and writes nothing", async () => {
     const disk = newDisk()
