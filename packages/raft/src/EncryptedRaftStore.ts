@@ -74,6 +74,8 @@ export const make = (store: RaftStoreService) =>
       persist: (write) =>
         Effect.suspend(() => {
           lastIndex = write.entries?.at(-1)?.index ?? lastIndex
+          // A new leader may cut the log, and an idle cluster never reaches the old end again.
+          stale.lastIndex = Math.min(stale.lastIndex, lastIndex)
           return store.persist({ ...write, entries: write.entries?.map(encrypted) })
         }),
       stageSnapshotChunk: (wanted, chunk, data) =>
