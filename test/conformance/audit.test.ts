@@ -14,11 +14,15 @@ import { expect, it, onTestFinished } from "vitest"
 import { appendBatch, idOf, plainOptions, run, start } from "../../packages/storage/test/Support.js"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { admin } from "../support/KnownSecrets.js"
+import { openRhea } from "./amqp10/Rhea.js"
 
 const password = "a password that must stay out"
 
 it("has logins, denials and the changes of all protocols, goes on after kill -9, and shows what was altered", async () => {
-  const broker = await BrokerProcess.start({ settings: { "audit.enabled": true }, hasAllProtocols: true })
+  const broker = await BrokerProcess.start({
+    settings: { "audit.enabled": true, "kafka.groups.initialDelayMs": 0 },
+    hasAllProtocols: true
+  })
   onTestFinished(() => broker.remove())
   const recordsOf = async (chain: string): Promise<ReadonlyArray<AuditRecord>> =>
     (await admin(broker, "GET", `audit/${chain}`)).records
@@ -33,22 +37,40 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
   await expect(alice.publishAsync("doors/open", "", { qos: 1 })).rejects.toThrow()
   await alice.endAsync()
   const sasl = { mechanism: "scram-sha-256", username: "root", password } as const
-  const kafka = new Kafka({
+  const client = new Kafka({
     brokers: [`127.0.0.1:${broker.kafkaPort}`],
     clientId: "tool",
     sasl,
     logLevel: logLevel.NOTHING
-  }).admin()
+  })
+  const [kafka, producer] = [client.admin(), client.producer()]
   await kafka.createTopics({ topics: [{ topic: "orders" }] })
   expect(await kafka.listTopics()).not.toContain(auditTopic)
   await expect(kafka.deleteTopics({ topics: [auditTopic] })).rejects.toThrow()
+  await producer.connect()
+  await producer.send({ topic: "orders", messages: [{ partition: 0, value: "one" }] })
+  await producer.disconnect()
+  await kafka.setOffsets({ groupId: "billing", topic: "orders", partitions: [{ partition: 0, offset: "1" }] })
+  await kafka.deleteGroups(["billing"])
+  await kafka.deleteTopicRecords({ topic: "orders", partitions: [{ partition: 0, offset: "1" }] })
   await kafka.disconnect()
+  const rhea = await openRhea({ port: broker.amqpPort, username: "root", password })
+  expect(await rhea.send("/queue/invoices", { body: "one" })).toBe("accepted")
+  await rhea.close()
   const amqp = await connect({ hostname: "127.0.0.1", port: broker.amqpPort, username: "root", password })
   await (await amqp.createChannel()).assertExchange("billing", "fanout")
   await amqp.close()
   await admin(broker, "PUT", "sealed/topic/orders")
   for (const method of ["PATCH", "DELETE"])
     expect((await fetch(`${broker.adminUrl}/api/v1/topics/${auditTopic}`, { method })).status).toBe(404)
+  await broker.stop()
+
+  await broker.start({ "admin.token": "the right token of the administrators" })
+  const guesses = [
+    await fetch(`${broker.adminUrl}/api/v1/users`, { headers: { authorization: "Bearer a guess that must stay out" } }),
+    await fetch(`${broker.adminUrl}/api/v1/sign-in`, { method: "POST", body: JSON.stringify({ token: "it must stay out too" }) })
+  ]
+  expect(guesses.map(({ status }) => status)).toEqual([401, 401])
   await broker.stop()
 
   await broker.start()
@@ -62,13 +84,21 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
       { kind: "metadata-change", action: "PutUser", target: "alice", by: "admin API", address: "127.0.0.1" },
       { action: "CreateTopic", target: "orders", by: "Kafka, user root", clientId: "tool" },
       { action: "PutAmqp", target: "exchange/billing", by: "AMQP, user root" },
+      { action: "PutAmqp", target: "queue/invoices", by: "AMQP, user root" },
+      { action: "group-delete", target: "billing", by: "Kafka, user root" },
+      { action: "records-delete", target: "orders", detail: "partition 0 before offset 1" },
       { action: "PutDefinition", target: "sealed/topic/orders" },
       { kind: "admin-change", action: "topic-delete", target: "orders" }
     )
   )
-  expect(access.filter(({ kind }) => kind === "login-failed").map(({ by, count }) => [by, count])).toEqual([
-    ["alice", undefined],
-    ["alice", 2]
+  // The time for a summary may come between two tries.
+  const failures = access.filter(({ kind }) => kind === "login-failed")
+  expect(failures.flatMap(({ by, count = 1, detail }) => Array.from({ length: count }, () => by ?? detail))).toEqual([
+    "alice",
+    "alice",
+    "alice",
+    "not the admin token",
+    "not the admin token"
   ])
   expect(access).toEqual(
     some(

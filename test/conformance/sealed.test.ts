@@ -2,21 +2,25 @@
  * Payloads that are sealed end to end: they cross protocols intact, and a destination can refuse all others.
  */
 import { generateKey, publicKeyOf, seal, unseal } from "@effectmq/seal/Seal"
+import rhea from "rhea"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { until } from "../support/Until.js"
+import { openRhea } from "./amqp10/Rhea.js"
 import { type Broker, isStandIn, startBroker } from "./broker.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 
 describe.skipIf(isStandIn)("sealed payloads", () => {
   let broker: Broker
   let clients: ReturnType<typeof clientsOf>
+  let amqpPort: number
   beforeAll(async () => {
     broker = await startBroker({ "kafka.tcp.port": 0, "amqp.tcp.port": 0, "kafka.groups.initialDelayMs": 0 })
     const { listeners } = (await (await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1/status`)).json()) as {
       readonly listeners: ReadonlyArray<{ readonly name: string; readonly port: number }>
     }
     const portOf = (wanted: string) => listeners.find(({ name }) => name === wanted)?.port ?? 0
-    clients = clientsOf({ ...broker, kafkaPort: portOf("kafka.tcp"), amqpPort: portOf("amqp.tcp") })
+    amqpPort = portOf("amqp.tcp")
+    clients = clientsOf({ ...broker, kafkaPort: portOf("kafka.tcp"), amqpPort })
   })
   afterAll(async () => {
     await clients?.close()
@@ -73,6 +77,13 @@ describe.skipIf(isStandIn)("sealed payloads", () => {
     expect(await accepted(mqtt.publishAsync("private/a", "", { qos: 1, retain: true }))).toBe(true)
     expect(await accepted(mqtt.publishAsync("public/a", "plain", { qos: 1 }))).toBe(true)
     expect(await confirmed(channel, "outer", "out", "plain")).toBe(true)
+    await channel.bindQueue((await channel.assertQueue("behind-inner")).queue, "inner", "in")
+    const sender = await openRhea({ port: amqpPort })
+    const send = (bytes: Uint8Array) =>
+      sender.send("/exchanges/outer/in", { body: rhea.message.data_section(Buffer.from(bytes)) })
+    expect(await send(await seal("text", await generateKey("a")))).toBe("accepted")
+    expect(await send(Buffer.from("plain"))).not.toBe("accepted")
+    await sender.close()
     expect(await confirmed(channel, "outer", "in", "plain")).toBe(false)
     for (const path of ["filter/a%23", "queue/a"]) {
       expect((await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1/sealed/${path}`, { method: "PUT" })).status).toBe(400)

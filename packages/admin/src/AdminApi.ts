@@ -35,7 +35,7 @@ import * as EncryptionResource from "./EncryptionResource.js"
 import * as EventsResource from "./EventsResource.js"
 import * as FleetResource from "./FleetResource.js"
 import * as HistoryResource from "./HistoryResource.js"
-import { auditedRoute } from "./internal/auditedRoute.js"
+import { auditedRoute, auditWrongTokens } from "./internal/auditedRoute.js"
 import { serveView } from "./internal/serveView.js"
 import { acceptTokens } from "./internal/principalCallers.js"
 import * as LoginsResource from "./LoginsResource.js"
@@ -179,7 +179,7 @@ const look =
 export const layer = Layer.scopedDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
-    if (server.gate !== undefined) yield* acceptTokens(server.gate)
+    if (server.gate !== undefined) yield* Effect.zipRight(acceptTokens(server.gate), auditWrongTokens(server.gate))
     const resources = [...(yield* ServedProtocols).values()].flatMap((one) => one.resources ?? [])
     const served = withResources(resources)
     const whole = yield* WholeChanges.make

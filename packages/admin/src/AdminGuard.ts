@@ -31,6 +31,8 @@ export interface Gate {
   readonly guesses: WrongGuesses
   /** Set while the API is served, where an identity provider checks tokens. */
   tokens?: ProviderTokens | undefined
+  /** Set while the API is served, where there is an audit topic. */
+  onWrongToken?: ((address: string) => void) | undefined
 }
 
 export interface ProviderTokens {
@@ -105,6 +107,7 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
       onFailure: (error) => (error === noRole ? right : Effect.void)
     })
   }
+  gate.onWrongToken?.(address)
   if (gate.tokens !== undefined)
     return Effect.fail(
       unauthorized("that is not the admin token, and other tokens need TLS from other machines (admin.tls.certFile)")

@@ -62,7 +62,7 @@ const beginSignOn = Effect.gen(function* () {
 })
 
 const signIn = Effect.gen(function* () {
-  const { guesses, signIn: options, signIns, token: adminToken } = yield* gate
+  const { guesses, onWrongToken, signIn: options, signIns, token: adminToken } = yield* gate
   const given = yield* body(SignInBody)
   const address = addressOf(yield* HttpServerRequest.HttpServerRequest)
   const waitMs = guesses.waitMs(address, Date.now())
@@ -74,7 +74,10 @@ const signIn = Effect.gen(function* () {
     "token" in given
       ? adminToken !== undefined && sameText(given.token, adminToken)
         ? { caller: () => administrator, endsAtMs: Number.POSITIVE_INFINITY }
-        : yield* Effect.fail(unauthorized("that is not the admin token"))
+        : yield* Effect.zipRight(
+            Effect.sync(() => onWrongToken?.(address)),
+            Effect.fail(unauthorized("that is not the admin token"))
+          )
       : yield* Effect.tapError(
           "code" in given ? byCode(given, address) : byPassword(given.user, given.password, address),
           ({ status }) => (status === 503 ? right : Effect.void)

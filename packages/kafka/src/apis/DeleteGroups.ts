@@ -2,10 +2,11 @@
  * DeleteGroups: groups that nobody is in go, with their offsets.
  */
 import * as Effect from "effect/Effect"
-import { type Call, plainApi } from "../Api.js"
+import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
+import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { forEachInTurns } from "../internal/turns.js"
 
@@ -21,21 +22,26 @@ const table = new ApiTable({
 /** They share a sync of the disk. */
 const groupsAtOnce = 64
 
-const remove = (groupId: string, { client }: Call): Effect.Effect<number> =>
+const remove = (groupId: string, call: Call, audit: AuditChange): Effect.Effect<number> =>
   Effect.async((resume) => {
+    const { client } = call
     const refusal = groupProblem(client, groupId, "delete")
     if (refusal !== undefined) return resume(Effect.succeed(refusal))
     const problem = client.groups.remove(groupId, (error) => {
+      if (error === undefined) audit(call, "group-delete", groupId)
       resume(Effect.succeed(error === undefined ? ErrorCode.none : ErrorCode.coordinatorNotAvailable))
     })
     if (problem !== undefined) resume(Effect.succeed(ErrorCode[problem]))
   })
 
-export const deleteGroups = plainApi(table, ({ groupsNames }, call) =>
-  forEachInTurns(
-    call,
-    new Set(groupsNames),
-    (groupId) => Effect.map(remove(groupId, call), (errorCode) => ({ groupId, errorCode })),
-    groupsAtOnce
-  ).pipe(Effect.map((results) => ({ results })))
-)
+const handler =
+  (audit: AuditChange): Handler<typeof table> =>
+  ({ groupsNames }, call) =>
+    forEachInTurns(
+      call,
+      new Set(groupsNames),
+      (groupId) => Effect.map(remove(groupId, call, audit), (errorCode) => ({ groupId, errorCode })),
+      groupsAtOnce
+    ).pipe(Effect.map((results) => ({ results })))
+
+export const deleteGroups = api(table, Effect.map(auditChanges, handler))

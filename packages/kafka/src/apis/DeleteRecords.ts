@@ -3,10 +3,11 @@
  */
 import { compacts, retains } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
-import { type Call, type Handler, plainApi } from "../Api.js"
+import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
+import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
 import { logged } from "../internal/logged.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
@@ -46,7 +47,12 @@ type PartitionAnswer = ResponseOf<typeof table>["topics"][number]["partitions"][
 /** Up to the last record that can be read. */
 const all = -1
 
-const trim = (name: string, { offset, partitionIndex }: Wanted, call: Call): Effect.Effect<PartitionAnswer> => {
+const trim = (
+  name: string,
+  { offset, partitionIndex }: Wanted,
+  call: Call,
+  audit: AuditChange
+): Effect.Effect<PartitionAnswer> => {
   const { client } = call
   // The answer has no field for a reason.
   const refuse = (errorCode: number, errorMessage?: string): Effect.Effect<PartitionAnswer> =>
@@ -64,6 +70,9 @@ const trim = (name: string, { offset, partitionIndex }: Wanted, call: Call): Eff
       const before = offset === all ? shard.committedOffset() : offset
       if (before < 0 || before > shard.committedOffset())
         return refuse(ErrorCode.offsetOutOfRange, "the partition has no such offset")
+      // Kafka Streams trims its repartition topics all the time.
+      if (before > shard.startOffset() && !name.endsWith("-repartition"))
+        audit(call, "records-delete", name, `partition ${partitionIndex} before offset ${before}`)
       return Effect.map(shard.trim(before), () => ({
         partitionIndex,
         lowWatermark: shard.startOffset(),
@@ -74,15 +83,17 @@ const trim = (name: string, { offset, partitionIndex }: Wanted, call: Call): Eff
   )
 }
 
-const handler: Handler<typeof table> = ({ topics }, call) =>
-  Effect.map(
-    forEachInTurns(call, topics, ({ name, partitions }) =>
-      Effect.map(
-        forEachInTurns(call, partitions, (wanted) => trim(name, wanted, call)),
-        (answers) => ({ name, partitions: answers })
-      )
-    ),
-    (answers) => ({ topics: answers })
-  )
+const handler =
+  (audit: AuditChange): Handler<typeof table> =>
+  ({ topics }, call) =>
+    Effect.map(
+      forEachInTurns(call, topics, ({ name, partitions }) =>
+        Effect.map(
+          forEachInTurns(call, partitions, (wanted) => trim(name, wanted, call, audit)),
+          (answers) => ({ name, partitions: answers })
+        )
+      ),
+      (answers) => ({ topics: answers })
+    )
 
-export const deleteRecords = plainApi(table, handler)
+export const deleteRecords = api(table, Effect.map(auditChanges, handler))

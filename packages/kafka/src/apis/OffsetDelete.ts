@@ -1,10 +1,12 @@
 /**
  * OffsetDelete: a group forgets how far it has read, in topics that none of its members reads.
  */
-import { type Handler, plainApi } from "../Api.js"
+import * as Effect from "effect/Effect"
+import { api, type Handler } from "../Api.js"
 import { ApiTable, neverFlexible, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
+import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
 import type { OffsetPlace } from "../groups/core/GroupOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { distinct } from "../internal/repeats.js"
@@ -26,38 +28,45 @@ const table = new ApiTable({
 
 const refused = (errorCode: number): ResponseOf<typeof table> => ({ errorCode, topics: [] })
 
-const handler: Handler<typeof table> = ({ groupId, topics }, { client }) => {
-  const refusal = groupProblem(client, groupId, "delete")
-  if (refusal !== undefined) return refused(refusal)
-  const group = client.groups.group(groupId)
-  if (group === undefined || group.modern?.type === "share") return refused(ErrorCode.groupIdNotFound)
-  // What members of another kind read cannot be told.
-  const read = group.modern?.topicNames() ?? (group.classic.state === "empty" ? new Set<string>() : group.classic.topics())
-  if (read === undefined) return refused(ErrorCode.nonEmptyGroup)
-  const places: Array<OffsetPlace> = []
-  const told = topics.map(({ name, partitions }) => {
-    const topic = client.topics.get(name)
-    const isDenied = topic !== undefined && !mayRead(client, topic)
-    const problem = isDenied
-      ? ErrorCode.topicAuthorizationFailed
-      : read.has(name)
-        ? ErrorCode.groupSubscribedToTopic
-        : ErrorCode.none
-    const answers = partitions.map(({ partitionIndex }) => {
-      const isThere = topic !== undefined && partitionIndex >= 0 && partitionIndex < topic.partitions
-      const errorCode = isThere ? problem : ErrorCode.unknownTopicOrPartition
-      if (errorCode === ErrorCode.none) places.push({ topic: name, partition: partitionIndex })
-      return { partitionIndex, errorCode }
+const handler =
+  (audit: AuditChange): Handler<typeof table> =>
+  ({ groupId, topics }, call) => {
+    const { client } = call
+    const refusal = groupProblem(client, groupId, "delete")
+    if (refusal !== undefined) return refused(refusal)
+    const group = client.groups.group(groupId)
+    if (group === undefined || group.modern?.type === "share") return refused(ErrorCode.groupIdNotFound)
+    // What members of another kind read cannot be told.
+    const read = group.modern?.topicNames() ?? (group.classic.state === "empty" ? new Set<string>() : group.classic.topics())
+    if (read === undefined) return refused(ErrorCode.nonEmptyGroup)
+    const places: Array<OffsetPlace> = []
+    const told = topics.map(({ name, partitions }) => {
+      const topic = client.topics.get(name)
+      const isDenied = topic !== undefined && !mayRead(client, topic)
+      const problem = isDenied
+        ? ErrorCode.topicAuthorizationFailed
+        : read.has(name)
+          ? ErrorCode.groupSubscribedToTopic
+          : ErrorCode.none
+      const answers = partitions.map(({ partitionIndex }) => {
+        const isThere = topic !== undefined && partitionIndex >= 0 && partitionIndex < topic.partitions
+        const errorCode = isThere ? problem : ErrorCode.unknownTopicOrPartition
+        if (errorCode === ErrorCode.none) places.push({ topic: name, partition: partitionIndex })
+        return { partitionIndex, errorCode }
+      })
+      return { name, partitions: answers }
     })
-    return { name, partitions: answers }
-  })
-  const answer = new PendingAnswer<ResponseOf<typeof table>>()
-  const committedAt = ({ partition, topic }: OffsetPlace) => group.offsets.get(topic, partition)
-  const stored = distinct(places.filter(committedAt), ({ partition, topic }) => `${topic}/${partition}`)
-  client.groups.removeOffsets(group, stored, (error) => {
-    answer.settle(error === undefined ? { errorCode: ErrorCode.none, topics: told } : refused(ErrorCode.coordinatorNotAvailable))
-  })
-  return answer
-}
+    const answer = new PendingAnswer<ResponseOf<typeof table>>()
+    const committedAt = ({ partition, topic }: OffsetPlace) => group.offsets.get(topic, partition)
+    const stored = distinct(places.filter(committedAt), ({ partition, topic }) => `${topic}/${partition}`)
+    client.groups.removeOffsets(group, stored, (error) => {
+      if (error === undefined && stored.length > 0)
+        audit(call, "offsets-delete", groupId, stored.map(({ partition, topic }) => `${topic}/${partition}`).join(", "))
+      answer.settle(
+        error === undefined ? { errorCode: ErrorCode.none, topics: told } : refused(ErrorCode.coordinatorNotAvailable)
+      )
+    })
+    return answer
+  }
 
-export const offsetDelete = plainApi(table, handler)
+export const offsetDelete = api(table, Effect.map(auditChanges, handler))

@@ -8,6 +8,7 @@ import type { HostedQueue } from "../../../exchanges/Topology.js"
 import type { Done } from "../../../exchanges/VirtualHost.js"
 import { bindingToMake, queueToDeclare, refusalToConsume } from "../../hostRights.js"
 import { work, workUnits } from "../../Work.js"
+import { actAs } from "../actAs.js"
 import { type Address, parseAddress, queueAddress } from "../Address.js"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { type Composite, composite, compositeOf, type FieldsOf } from "../codec/Composite.js"
@@ -66,7 +67,7 @@ class Attaching {
   /** Runs a step, whose error refuses the link. */
   step(act: () => void): void {
     try {
-      act()
+      actAs(this.session.peer, act)
     } catch (error) {
       this.cleanUp?.()
       this.done(asAmqp10Error(error))

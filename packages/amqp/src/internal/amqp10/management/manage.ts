@@ -22,6 +22,7 @@ import {
   visibleQueue
 } from "../../hostRights.js"
 import { work } from "../../Work.js"
+import { actAs } from "../actAs.js"
 import { percentDecoded, percentEncoded } from "../Address.js"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { boolean, integer, list, lookUp, map, pairsOf, string, textOf, type Value } from "../codec/Value.js"
@@ -97,7 +98,7 @@ class Managing {
   /** Runs a step, whose error is the response. */
   step(act: () => void): void {
     try {
-      act()
+      actAs(this.session.peer, act)
     } catch (error) {
       if (error instanceof BadRequest) return this.done({ status: 400, body: string(error.message) })
       if (!(error instanceof AmqpError)) throw error

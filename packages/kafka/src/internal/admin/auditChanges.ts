@@ -1,0 +1,20 @@
+/**
+ * Gives the audit topic those administrative changes that do not pass the metadata.
+ */
+import { actorOf } from "@effectmq/security/AuditActor"
+import { AuditTrail } from "@effectmq/security/AuditTrail"
+import * as Effect from "effect/Effect"
+import type { Call } from "../../Api.js"
+
+export type AuditChange = (call: Call, action: string, target: string, detail?: string) => void
+
+export const auditChanges: Effect.Effect<AuditChange> = Effect.map(
+  AuditTrail,
+  (trail): AuditChange =>
+    ({ client, clientId, session }, action, target, detail) => {
+      if (trail === undefined) return
+      const { tenant, user } = client.principal
+      const { address, by } = actorOf("Kafka", user, session.connection.remoteAddress)
+      trail.record("changes", { kind: "admin-change", tenant, by, address, clientId, action, target, detail })
+    }
+)
