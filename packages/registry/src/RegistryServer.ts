@@ -19,7 +19,7 @@ export const layer = Layer.scopedDiscard(
     if (!settings["registry.http.enabled"] || !settings["node.roles"].includes("broker")) return
     const loaded = Effect.flatMap(
       Effect.promise(() => import("./internal/rest/restApp.js")),
-      ({ makeRestApp }) => makeRestApp(gate)
+      ({ makeRestApp }) => makeRestApp(gate, settings["auth.cacheSeconds"])
     )
     const app = Effect.flatten(yield* Effect.cached(Effect.uninterruptible(loaded)))
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(app))

@@ -5,7 +5,7 @@ import { once } from "node:events"
 import { Partitioners } from "kafkajs"
 import { chromium } from "playwright-core"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
-import { BrokerProcess } from "../../support/BrokerProcess.js"
+import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { isFull } from "../../support/Full.js"
 import { OidcProvider } from "../../support/OidcProvider.js"
 import { needs, Tool } from "../../support/Tool.js"
@@ -14,6 +14,7 @@ import { adminToken, byBearer, disconnected, loginClients, oauthBearer, reauthen
 
 let broker: BrokerProcess
 let provider: OidcProvider
+let registryPort: number
 let settings: Record<string, string | number>
 const { accepted, amqp, api, command, kafka, mqtt, role, set } = loginClients(() => broker)
 
@@ -34,7 +35,8 @@ beforeAll(async () => {
     "auth.listeners": JSON.stringify([{ listener: "mqtt.ws", chain: ["users"] }]),
     "admin.token": adminToken
   }
-  await broker.start(settings)
+  registryPort = await freePort()
+  await broker.start({ ...settings, "registry.http.port": registryPort })
   await role("line")
   await set("PUT", "roles/line/grants/group/plant")
   await set("PUT", "topics/line")
@@ -68,6 +70,15 @@ describe("a token", () => {
     await provider.revoke("sensor", opaque)
     expect(await accepted("oauth2", opaque)).toEqual(none)
     for (const secret of [jwt, opaque]) expect(broker.output).not.toContain(secret)
+  })
+
+  it("is refused by the schema registry once it is revoked", async () => {
+    const token = await provider.token("sensor", { isOpaque: true })
+    const headers = { authorization: `Basic ${btoa(`oauth2:${token}`)}` }
+    const status = async () => (await fetch(`http://127.0.0.1:${registryPort}/subjects`, { headers })).status
+    expect(await status()).toBe(200)
+    await provider.revoke("sensor", token)
+    expect(await status()).toBe(401)
   })
 
   it("is refused for another audience, with the name of a user of the broker, and on a listener without tokens", async () => {

@@ -40,8 +40,10 @@ export interface Caller {
 
 const clientId = "schema registry"
 const rememberedMax = 10_000
-/** A directory is asked again after this. */
+/** Of the broker's own users, whose changes `holds` tells at once. */
 const rememberedMs = 5 * 60_000
+/** Providers have their own cache, which this adds to: it only makes a burst of requests one login. */
+const externalSecondsMax = 2
 
 const targetOf = (subject: string | undefined): string => (subject === undefined ? "$schemas" : `$schemas/${subject}`)
 
@@ -59,7 +61,7 @@ const callerOf = (admin: AdminCallerService, permissions?: Permissions, isSuperu
 
 const forbidden = (message: string) => new AdminError({ status: 403, error: "Forbidden", message })
 
-export const makeCallers = (gate: Gate) =>
+export const makeCallers = (gate: Gate, cacheSeconds: number) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const authenticator = yield* Authenticator
@@ -97,9 +99,10 @@ export const makeCallers = (gate: Gate) =>
           return yield* unauthorized("unknown user or wrong password")
         gate.guesses.takeBack(address, guess)
         if (remembered.size >= rememberedMax) remembered.delete(remembered.keys().next().value as string)
+        const forMs = principal.external === undefined ? rememberedMs : Math.min(cacheSeconds, externalSecondsMax) * 1000
         remembered.set(key, {
           principal,
-          untilMs: Math.min(Date.now() + rememberedMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY)
+          untilMs: Math.min(Date.now() + forMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY)
         })
         return principal
       })

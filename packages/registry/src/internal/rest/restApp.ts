@@ -77,10 +77,10 @@ const refused = (error: RegistryError | AdminError) => {
 
 const internal = new AdminError({ status: 500, error: "Internal", message: "The request failed: see the log of the broker." })
 
-export const makeRestApp = (gate: Gate) =>
+export const makeRestApp = (gate: Gate, cacheSeconds: number) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
-    const callerIn = yield* makeCallers(gate)
+    const callerIn = yield* makeCallers(gate, cacheSeconds)
     const lines = new ClientLines(() => performance.now())
 
     const answer = Effect.gen(function* () {
