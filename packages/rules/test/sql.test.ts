@@ -4,6 +4,7 @@ import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { CompiledRule, messageOf } from "../src/core/CompiledRule.js"
 import type { Environment } from "../src/core/Frame.js"
+import { StoredInput } from "../src/core/Inputs.js"
 import { tryRule } from "../src/core/tryRule.js"
 import { RuleError } from "../src/core/Values.js"
 
@@ -175,6 +176,20 @@ describe("bounds", () => {
     'FOREACH payload.many DO contains(-1, payload.many) FROM "t"'
   ])("end a rule that takes too many steps (%#)", (sql) => {
     expect(run(sql, { s: "there", many: Array(5000).fill(0) })).toContain("more than 1000000 steps")
+  })
+
+  it.each<RuleAction>([
+    { to: "topic", topic: "t", payload: "${payload}" },
+    { to: "topic", topic: "t", key: "${payload}" },
+    { to: "topic", topic: "t", headers: { a: "${payload}" } }
+  ])("hold for the bytes of all outputs of a message (%#)", (action) => {
+    const payload = { big: "x".repeat(1024 * 1024), many: Array(70).fill(0) }
+    expect(tried('FOREACH payload.many DO item FROM "t"', payload, {}, [action]).reason).toContain("the outputs have more than")
+  })
+
+  it("do not copy the headers for each element", () => {
+    const input = new StoredInput(undefined, [{ name: "a", value: "b" }], {})
+    for (const name of ["headers", "pub_props", "flags"]) expect(input.all()[name]).toBe(input.field(name))
   })
 
   it("hold for outputs, depth, unpacking and regular expressions", () => {

@@ -21,6 +21,12 @@ export interface Outgoing {
   readonly isFixed: boolean
 }
 
+export const sizeOf = ({ content: { headers, payload }, destination }: Outgoing): number =>
+  headers.reduce(
+    (sum, { name, value }) => sum + name.length + (value?.length ?? 0),
+    (payload?.length ?? 0) + (destination.to === "topic" ? (destination.key?.length ?? 0) : 0)
+  )
+
 const properties: ReadonlySet<string> = new Set([
   headerName.contentType,
   headerName.replyTo,

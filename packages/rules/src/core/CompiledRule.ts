@@ -4,11 +4,11 @@
  * Each output names the rules that led to it. A rule stops at a message that it has led to itself, and a chain has at most eight.
  */
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
-import { Action, type Outgoing } from "./Action.js"
+import { Action, type Outgoing, sizeOf } from "./Action.js"
 import type { Frame } from "./Frame.js"
 import { marksHeader } from "./Inputs.js"
 import { Query } from "./Query.js"
-import { type Fields, fail, RuleError } from "./Values.js"
+import { type Fields, fail, limits, RuleError } from "./Values.js"
 
 const chainMax = 8
 
@@ -35,7 +35,12 @@ export class CompiledRule {
     const outgoing: Array<Outgoing> = []
     for (const output of outputs) {
       frame.output = output
-      for (const action of this.actions) outgoing.push(action.render(frame, header))
+      for (const action of this.actions) {
+        const one = action.render(frame, header)
+        frame.outgoingBytes += sizeOf(one)
+        if (frame.outgoingBytes > limits.outgoingBytesMax) fail(`the outputs have more than ${limits.outgoingBytesMax} bytes`)
+        outgoing.push(one)
+      }
     }
     return outgoing
   }

@@ -36,6 +36,8 @@ export class Frame extends Budget {
   item: unknown = undefined
   /** For templates: what the rule has selected. */
   output: Fields | undefined = undefined
+  /** Of what the actions have made so far. */
+  outgoingBytes = 0
 
   constructor(
     readonly input: Input,

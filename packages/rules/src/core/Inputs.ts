@@ -31,6 +31,7 @@ const propertyByHeader = new Map<string, string>([
 export abstract class PayloadInput implements Input {
   private parsed: unknown = undefined
   private whole: unknown = undefined
+  private kept: Map<string, unknown> | undefined = undefined
 
   abstract get payload(): Buffer | undefined
   abstract get headers(): ReadonlyArray<RecordHeader>
@@ -51,11 +52,16 @@ export abstract class PayloadInput implements Input {
       case "publish_received_at":
         return this.own("timestamp")
       case "headers":
-        return this.named((stored) =>
-          propertyByHeader.has(stored) || stored === headerName.messageId ? stored : userHeaderFromStored(stored)
+        return this.once(name, () =>
+          this.named((stored) =>
+            propertyByHeader.has(stored) || stored === headerName.messageId ? stored : userHeaderFromStored(stored)
+          )
         )
       case "pub_props":
-        return { ...this.named((stored) => propertyByHeader.get(stored)), "User-Property": this.named(userHeaderFromStored) }
+        return this.once(name, () => ({
+          ...this.named((stored) => propertyByHeader.get(stored)),
+          "User-Property": this.named(userHeaderFromStored)
+        }))
       default:
         return this.own(name)
     }
@@ -75,6 +81,13 @@ export abstract class PayloadInput implements Input {
       if (value !== undefined) fields[name] = value
     }
     return fields
+  }
+
+  /** For a field whose cost grows with the message: FOREACH may ask for it with each element. */
+  protected once(name: string, compute: () => unknown): unknown {
+    const kept = (this.kept ??= new Map())
+    if (!kept.has(name)) kept.set(name, compute())
+    return kept.get(name)
   }
 
   protected jsonText(): string | undefined {
@@ -163,10 +176,10 @@ export class StoredInput extends PayloadInput {
 
   protected own(name: string): unknown {
     const value = getField(this.fields, name)
-    if (value !== undefined) return Buffer.isBuffer(value) ? textOrBytes(value) : value
-    if (name === "qos") return this.header(headerName.qos) === "0" ? 0 : 1
-    if (name === "flags") return { retain: this.header(headerName.retain) === "1" }
-    return name === "clientid" ? this.header(headerName.publisher) : undefined
+    if (value !== undefined) return Buffer.isBuffer(value) ? this.once(name, () => textOrBytes(value)) : value
+    if (name === "qos") return this.once(name, () => (this.header(headerName.qos) === "0" ? 0 : 1))
+    if (name === "flags") return this.once(name, () => ({ retain: this.header(headerName.retain) === "1" }))
+    return name === "clientid" ? this.once(name, () => this.header(headerName.publisher)) : undefined
   }
 }
 

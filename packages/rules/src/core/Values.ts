@@ -21,7 +21,9 @@ export const limits = {
   /** Per rule and message: an operation, an element, or 16 bytes of text. */
   stepsMax: 1_000_000,
   /** Of FOREACH, per message. */
-  outputsMax: 10_000
+  outputsMax: 10_000,
+  /** Of all that is published for one message: payloads, keys and headers. */
+  outgoingBytesMax: 64 * 1024 * 1024
 } as const
 
 export class Budget {

@@ -7,7 +7,7 @@
  */
 import type { PublishFailure } from "@effectmq/messaging/BrokerPublisher"
 import * as Effect from "effect/Effect"
-import { destinationInWords, type Outgoing } from "../core/Action.js"
+import { destinationInWords, type Outgoing, sizeOf } from "../core/Action.js"
 import { type CompiledRule, messageOf } from "../core/CompiledRule.js"
 import { Frame, type Input } from "../core/Frame.js"
 import { marksHeader, StoredInput } from "../core/Inputs.js"
@@ -69,7 +69,7 @@ export class RunningRule {
     const rendered = typeof evaluated === "string" ? evaluated : this.render(frame, evaluated, origin.marks)
     const outgoing = typeof rendered === "string" ? [] : rendered
     const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
-    const bytes = outgoing.reduce((sum, { content }) => sum + (content.payload?.length ?? 0) + outputOverheadBytes, first)
+    const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, first)
     if (this.waitingBytes > waitingBytesMax) throw new Outage("too many outputs wait for their destinations")
     this.waitingBytes += bytes
     try {
