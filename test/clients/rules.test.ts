@@ -6,6 +6,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
+import { isFull } from "../support/Full.js"
 import { adminOf, amqpAt, mqttAt, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
 import { needs, Tool } from "../support/Tool.js"
 import { until } from "../support/Until.js"
@@ -180,6 +181,25 @@ it("a Parquet sink writes a file for each hour, and does not repeat them when it
   )
 })
 
+it.runIf(isFull)("a Parquet sink writes a topic in memory again after a restart", async () => {
+  const own = await BrokerProcess.start({ settings: { "auth.allowAnonymous": true } })
+  onTestFinished(() => own.remove())
+  const { put, status } = adminOf(own)
+  const folder = join(own.dataDir, "passing")
+  await put("topics/passing", { engine: "memory", mqttFilter: "passing/#" })
+  await put("connectors/passing", { type: "parquet", topic: "passing", folder, flushSeconds: 1 })
+  const writes = async (count: number) => {
+    const { send } = await mqttAt(own.port)
+    for (let at = 0; at < count; at++) await send("passing/a", "x")
+    await status("connectors/passing", ({ lag, sent }) => lag === 0 && sent === count)
+  }
+  await writes(3)
+  expect(await own.stop()).toBe(0)
+  await own.start()
+  await writes(1)
+  expect(readdirSync(join(folder, "_ranges"))).toHaveLength(2)
+})
+
 it("imports RabbitMQ's shovels, and pauses those that reach another broker", async () => {
   const shovel = (name: string, more: object) => ({
     component: "shovel",
@@ -247,6 +267,11 @@ describe.runIf(needs("the bridge to Mosquitto", "mosquitto"))("a bridge to Mosqu
     await until(() => there.got.includes(`${name}/out last`), "the message goes out")
     const all = [`${name}/out early`, `${name}/in meanwhile`, `${name}/out last`]
     expect([here.got, there.got]).toEqual([all, all])
+    // Mosquitto closes the connection at a control character.
+    await here.send(`${name}/a\tb`, "poison")
+    await here.send(`${name}/out`, "behind")
+    await until(() => there.got.includes(`${name}/out behind`), "the next message goes out")
+    await admin.status(`connectors/${name}`, ({ deadLetters }) => deadLetters === 1)
   })
 })
 

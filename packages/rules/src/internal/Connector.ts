@@ -49,7 +49,8 @@ export const fieldsOf = ({ key, offset, partition, timestampMs, topic }: LogReco
 
 export interface Partition {
   readonly name: string
-  readonly topicId: number
+  /** Digits. Another one wherever offsets begin anew, so that with it an offset names one record. */
+  readonly logId: string
   readonly partition: number
 }
 

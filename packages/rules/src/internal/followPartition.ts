@@ -19,6 +19,10 @@ import type { Job } from "./Job.js"
 
 const saveEveryMs = 1000
 
+/** Another installation gives the same topic ids, and a topic in memory begins anew with each process. */
+const logIdOf = ({ createdAtMs, engine, topicId }: Topic): string =>
+  `${engine === "memory" ? Math.floor(performance.timeOrigin) : createdAtMs}${topicId}`
+
 export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, positions: StreamPositions) =>
   job.retried((working) =>
     Effect.gen(function* () {
@@ -28,7 +32,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       const topic = () => topicOf(metadata.image(), tenant, name) ?? given
       const engine = yield* Effect.mapError((yield* ShardEngines).engine(topic().engine), outageOf)
       const shard = yield* Effect.mapError(engine.open({ tenant, topic: name, partition }, shardOptionsOf(topic())), outageOf)
-      const place = { name, topicId, partition }
+      const place = { name, logId: logIdOf(topic()), partition }
       const isOwn = job.kind === "connector" && name === ownTopicOf(job.name)
       const stored = positions.get(topicId, partition, settings.run)
       let position = stored ?? settings.startOffsets[topicId]?.[partition] ?? shard.startOffset()

@@ -13,7 +13,7 @@ import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import * as Effect from "effect/Effect"
 import { connect, type IClientPublishOptions, type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt"
-import { attempt, type Connector, type LogRecord, Outage, type Rejection } from "../Connector.js"
+import { attempt, type Batch, type Connector, type LogRecord, Outage, type Rejection } from "../Connector.js"
 import type { Job } from "../Job.js"
 import type { Placement } from "../serveGroup.js"
 import { Link } from "./Link.js"
@@ -28,6 +28,8 @@ const rejecting: ReadonlySet<unknown> = new Set([0x83, 0x87, 0x90, 0x99])
 const sessionSeconds = 7 * 24 * 3600
 const topicLimits = { lengthMax: 65_535, levelsMax: 128 }
 const empty = Buffer.alloc(0)
+/** A broker may close the connection at these, and Mosquitto does [MQTT5 1.5.4]. */
+const disallowed = /[\p{Cc}\p{Noncharacter_Code_Point}]/u
 
 const headerOf = ({ headers }: LogRecord, wanted: string) => headers.find(({ name }) => name === wanted)?.value?.toString()
 
@@ -48,6 +50,11 @@ const propertiesOf = ({ headers, value = empty }: LogRecord): IClientPublishOpti
     ...(payloadFormat === 1 && { payloadFormatIndicator: true }),
     ...(userProperties.length > 0 && { userProperties: valuesByName })
   }
+}
+
+const hasDisallowed = (topic: string, properties: IClientPublishOptions["properties"]): boolean => {
+  const { contentType = "", responseTopic = "", userProperties = {} } = properties ?? {}
+  return [topic, contentType, responseTopic, ...Object.entries(userProperties).flat(2)].some((text) => disallowed.test(text))
 }
 
 const headersOf = ({ properties = {} }: IPublishPacket, payload: Buffer) =>
@@ -109,7 +116,11 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       return { ready, close: () => void client.end(true) }
     })
 
-    const sendOne = async ({ client, offers }: Connection, record: LogRecord): Promise<ReadonlyArray<Rejection>> => {
+    const sendOne = async (
+      { client, offers }: Connection,
+      record: LogRecord,
+      isRepeated: boolean
+    ): Promise<ReadonlyArray<Rejection>> => {
       const expiresAtMs = Number(headerOf(record, headerName.expiry) ?? Number.NaN)
       if (headerOf(record, headerName.publisher) === job.sender.clientId || expiresAtMs <= Date.now()) return []
       const { headers, key, value = empty } = record
@@ -123,6 +134,9 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       const retain = headerOf(record, headerName.retain) === "1" && offers.retainAvailable !== false
       const messageExpiryInterval = Math.min(Math.ceil((expiresAtMs - Date.now()) / 1000), 2 ** 32 - 1)
       const properties = { ...propertiesOf(record), ...(messageExpiryInterval > 0 && { messageExpiryInterval }) }
+      if (isRepeated && hasDisallowed(topic, isVersion5 ? properties : undefined)) {
+        return [[record, "the other broker did not take it, and its topic or properties have a control character"]]
+      }
       try {
         await client.publishAsync(topic, value, { qos: 1, retain, ...(isVersion5 && { properties }) })
         tally.sent++
@@ -133,12 +147,16 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       }
     }
 
-    const send = async (connection: Connection, records: ReadonlyArray<LogRecord>) => {
+    const begun = new WeakSet<Batch>()
+    const send = async (connection: Connection, batch: Batch) => {
+      const { records } = batch
+      const isRepeated = begun.has(batch)
+      begun.add(batch)
       const window = connection.offers.receiveMaximum ?? 100
       const rejections: Array<Rejection> = []
       for (let at = 0; at < records.length; at += window) {
         rejections.push(
-          ...(await Promise.all(records.slice(at, at + window).map((record) => sendOne(connection, record)))).flat()
+          ...(await Promise.all(records.slice(at, at + window).map((record) => sendOne(connection, record, isRepeated)))).flat()
         )
       }
       return rejections
@@ -155,7 +173,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       sink: {
         recordsMax: 200,
         bytesMax: 1024 * 1024,
-        send: ({ records }) => sending.withPermits(1)(attempt(() => link.use((connection) => send(connection, records))))
+        send: (batch) => sending.withPermits(1)(attempt(() => link.use((connection) => send(connection, batch))))
       },
       feed: (working) => attempt(() => link.use(() => listen(working), 0))
     }

@@ -82,7 +82,7 @@ const inBucket = ({ accessKeyId, secretAccessKey, ...place }: NonNullable<Option
 
 const padded = (offset: number): string => String(offset).padStart(16, "0")
 /** Readers pass over names that begin with a dot or an underscore. */
-const nameOf = ({ name, partition, topicId }: Partition): string => `${name.replace(/^[._]/, "x$&")}-${topicId}-${partition}`
+const nameOf = ({ logId, name, partition }: Partition): string => `${name.replace(/^[._]/, "x$&")}-${logId}-${partition}`
 
 const offsetIn = (text: string): Effect.Effect<number, Outage> =>
   /^\d{1,16}$/.test(text)

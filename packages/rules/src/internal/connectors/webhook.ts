@@ -33,7 +33,7 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   const headerTemplates = Object.entries(options.headers ?? {}).map(([name, value]) => [name, new Template(value)] as const)
   const attemptsByBatch = new WeakMap<Batch, number>()
 
-  const requestOf = ({ records: [record], topicId }: Batch) => {
+  const requestOf = ({ logId, records: [record] }: Batch) => {
     const input = new StoredInput(record.value, record.headers, fieldsOf(record))
     const frame = new Frame(input, job.environment)
     const url = new URL(urlTemplate.text(frame, inUrl))
@@ -42,7 +42,7 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     const usual = /^\s*[[{]/.test(body.toString("latin1", 0, 16)) ? "application/json" : "application/octet-stream"
     const headers = new Headers({
       "content-type": given === undefined ? usual : inHeader(given),
-      "idempotency-key": `${job.settings.run}-${topicId}-${record.partition}-${record.offset}`
+      "idempotency-key": `${job.settings.run}-${logId}-${record.partition}-${record.offset}`
     })
     if (url.username !== "" || url.password !== "") {
       headers.set(
