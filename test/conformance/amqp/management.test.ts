@@ -143,6 +143,17 @@ describe("the management API", () => {
     expect((await admin("GET", "queues/many")).body.map(({ name }: { name: string }) => name)).toEqual(
       queues.map(({ name }) => name).sort()
     )
+    for (const query of [`columns=${"a,".repeat(100)}`, `sort=${"a.".repeat(3000)}`])
+      expect((await admin("GET", `queues/many?${query}`)).status).toBe(400)
+  })
+
+  // The last one: it shuts this address out.
+  it("counts guesses at the admin token that the sign-in does not look at", async () => {
+    // As JSON, this name is more than a sign-in may have.
+    const guess = async (password: string) =>
+      (await managementClient(port, `${"\x01".repeat(180_000)}:${password}`)("GET", "whoami")).status
+    for (const password of "12345") await guess(password)
+    expect([await guess("6"), await guess(token)]).toEqual([429, 429])
   })
 })
 

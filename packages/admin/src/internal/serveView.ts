@@ -12,7 +12,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { SignedIn } from "@effectmq/schemas/admin/SignIn"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
-import { addressOf, sameText } from "../AdminGuard.js"
+import { addressOf, noRole, sameText, tooManyGuesses } from "../AdminGuard.js"
 import { AdminError } from "../AdminRequest.js"
 import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
 import type { AdminCall, AdminView } from "../AdminView.js"
@@ -66,6 +66,15 @@ export const serveView = (view: AdminView) =>
         return token
       })
 
+    /** The password was compared with the admin token, so it is a guess also where the sign-in did not look at it. */
+    const countedAsGuess = (client: Client, guess: string, refusal: AdminError): AdminError => {
+      if (gate.token === undefined || refusal.status === 401 || refusal.error === noRole.error) return refusal
+      const waitMs = gate.guesses.waitMs(addressOf(client), Date.now())
+      if (waitMs > 0) return tooManyGuesses(waitMs)
+      gate.guesses.add(addressOf(client), guess, Date.now())
+      return refusal
+    }
+
     const authorizationOf = (client: Client) =>
       Effect.gen(function* () {
         const { authorization } = client.headers
@@ -76,7 +85,8 @@ export const serveView = (view: AdminView) =>
         const password = login.slice(user.length + 1)
         if (gate.token !== undefined && sameText(password, gate.token)) return `Bearer ${password}`
         if (login === view.defaultLogin && userOf(metadata.image(), defaultTenant, user) === undefined) return undefined
-        return `Bearer ${yield* tokenOf(client, user, password)}`
+        const counted = (refusal: AdminError) => countedAsGuess(client, `${user}\n${password}`, refusal)
+        return `Bearer ${yield* Effect.mapError(tokenOf(client, user, password), counted)}`
       })
 
     const app = Effect.flatMap(Effect.promise(view.load), ({ answer, refusal }) =>

@@ -114,11 +114,13 @@ interface Gotten {
   readonly left: number
 }
 
-const getOne = (queue: Queue) =>
+/** `hold` is called also where the request has ended meanwhile. */
+const getOne = (queue: Queue, hold: (delivery: Delivery) => void) =>
   asked<Gotten | undefined>((done) =>
-    queue.get(false, (message, redelivered, delivery, left) =>
+    queue.get(false, (message, redelivered, delivery, left) => {
+      if (delivery !== undefined) hold(delivery)
       done(undefined, message && delivery && { message, redelivered, delivery, left })
-    )
+    })
   )
 
 const viewOf = ({ left, message: stored, redelivered }: Gotten, payloadBytesMax: number): AmqpMessageView => {
@@ -150,12 +152,16 @@ const get = Effect.gen(function* () {
   if (queue.whenCurrent !== undefined) yield* asked((done) => queue.whenCurrent?.(() => done(undefined)))
   if (queue.fault !== undefined) return yield* unavailable(`the store of ${where} is down or inaccessible`)
   const held: Array<Delivery> = []
+  let isReleased = false
+  const hold = (delivery: Delivery): void => {
+    if (isReleased) queue.release(delivery, false)
+    else held.push(delivery)
+  }
   const views: Array<AmqpMessageView> = []
   const read = Effect.gen(function* () {
     for (let bytes = 0; views.length < count && bytes < gottenBytesMax; ) {
-      const gotten = yield* getOne(queue)
+      const gotten = yield* getOne(queue, hold)
       if (gotten === undefined) return
-      held.push(gotten.delivery)
       if (Math.min(gotten.message.bodySize, payloadBytesMax) > shownBytesMax) {
         return yield* badRequest(`a payload has more than ${shownBytesMax} bytes: ask for a part of it`)
       }
@@ -165,6 +171,7 @@ const get = Effect.gen(function* () {
     }
   })
   const release = Effect.sync(() => {
+    isReleased = true
     for (const delivery of held) queue.release(delivery, false)
   })
   yield* Effect.onError(read, () => release)

@@ -43,6 +43,10 @@ const routes = [
 const fits = (parts: ReadonlyArray<string>, given: ReadonlyArray<string>): boolean =>
   parts.length === given.length && parts.every((part, at) => part.startsWith(":") || part === given[at])
 
+/** `columns`, `sort` and `name` are gone through for each item of a list. */
+const queryLengthMax = 4096
+const columnsMax = 100
+
 /** RabbitMQ words it otherwise if what a PUT or POST needs is missing. */
 const notFoundForChange = "not_found"
 
@@ -86,6 +90,8 @@ export const managementApp = (settings: Settings): ViewApp => ({
         return yield* new AdminError({ status: 405, error: "NotAllowed", message: `${method} is not allowed here` })
       const params = route.parts.flatMap((part, at) => (part.startsWith(":") ? [[part.slice(1), given[at]]] : []))
       const query = new URLSearchParams(url.slice(path.length))
+      if (url.length - path.length > queryLengthMax || (query.get("columns") ?? "").split(",").length > columnsMax)
+        return yield* badRequest(`a query may have ${queryLengthMax} characters and ${columnsMax} columns`)
       const result = yield* Effect.mapError(
         route.handle(new ViewRequest(call, caller, settings, Object.fromEntries(params), query)),
         (error) =>
