@@ -3,7 +3,7 @@
  */
 import { expect } from "vitest"
 import { fill, type Rule, texts } from "./Rules.js"
-import { composite, inTransaction, outcomes, request, type Wire } from "./Wire.js"
+import { composite, encode, inTransaction, outcomes, request, type Wire } from "./Wire.js"
 
 export const coordinator = async (wire: Wire) => {
   const handle = await wire.sender(undefined, { target: composite(0x30) })
@@ -71,6 +71,31 @@ export const transactionRules: Record<string, Rule> = {
     const large = () => wire.publish(sender, "x".repeat(120_000), { state: inTransaction(id) })
     expect([await large(), await large()]).toEqual(["accepted", "rejected amqp:resource-limit-exceeded"])
     expect([await discharge(id), await ready(wire, address)]).toEqual(["rejected amqp:transaction:rollback", 0])
+  },
+
+  "a transaction cannot be committed without a message that ended with its link": async ({ name, wire }) => {
+    const [{ declare, discharge }, address] = [await coordinator(wire), await wire.queue(name)]
+    const [cut, behind, sender] = [await declare(), await declare(), await wire.sender(address)]
+    await wire.publish(sender, "first", { state: inTransaction(cut) })
+    wire.transfer(sender, Buffer.alloc(0), { more: true, state: inTransaction(cut) })
+    for (let count = 0; count < 5; count++) wire.send("transfer", { handle: sender, more: true }, Buffer.alloc(100_000))
+    wire.transfer(sender, { body: "unheard" }, { state: inTransaction(behind) })
+    expect(await wire.ending(sender)).toBe("detach amqp:link:message-size-exceeded")
+    for (const id of [cut, behind]) expect(await discharge(id)).toBe("rejected amqp:transaction:rollback")
+    expect(await ready(wire, address)).toBe(0)
+  },
+
+  "of a state, only the transaction and the outcome are kept": async ({ name, wire }) => {
+    const [{ declare, discharge }, address] = [await coordinator(wire), await wire.queue(name)]
+    const [first, sender, bytes] = [await declare(), await wire.sender(address), encode({ body: "in parts" })]
+    const sent = wire.transfer(sender, bytes.subarray(0, 4), { more: true, state: inTransaction(first) })
+    wire.send("transfer", { handle: sender }, bytes.subarray(4))
+    expect([await wire.outcome(sent), await ready(wire, address), await discharge(first)]).toEqual(["accepted", 0, "accepted"])
+    const [{ id }, second] = [await wire.take(await wire.receiver(address, 1)), await declare()]
+    wire.settle(id, inTransaction(second, composite(0x27, true, false, { "x-note": "ballast" })), { settled: false })
+    await discharge(second)
+    const { state } = (await wire.next("disposition", (told) => !told.role && told.first === id)).fields
+    expect([state.descriptor.value, JSON.stringify(state).includes("ballast")]).toEqual([0x27, false])
   },
 
   "a commit that a full queue refuses fails, and settles nothing": async ({ name, wire }) => {

@@ -224,6 +224,13 @@ describe("messages", () => {
     expect(messageOf(hex(published))).toMatchObject({ properties: hex(sections), body: hex(body) })
   })
 
+  it("are refused before a huge array in a section or a descriptor is decoded", () => {
+    // It lacks its last element, so decoding it would fail in another way.
+    const array = Buffer.concat([hex("f0 00100005 00100001 50"), Buffer.alloc(0x100000)])
+    expect(() => messageOf(Buffer.concat([hex("005374"), array]))).toThrow("bytes of properties and annotations")
+    expect(() => messageOf(Buffer.concat([hex("00"), array]))).toThrow("a descriptor is neither")
+  })
+
   it("lose their delivery annotations and a forged route on their way", () => {
     const section = (code: number, values: Record<string, Value>) => described(code, map(pairsOf(symbol, values)))
     const published = encoded(

@@ -8,6 +8,7 @@ import type { Delivery } from "../../queue/Queue.js"
 import type { ChannelTraces } from "../ChannelTraces.js"
 import type { HostClient } from "../HostClient.js"
 import { Amqp10Error } from "./codec/Amqp10Error.js"
+import type { Composite } from "./codec/Composite.js"
 import type { Value } from "./codec/Value.js"
 
 /** A link on which a queue's messages leave. */
@@ -63,6 +64,12 @@ export class OpenTransaction {
 }
 
 export const transactionKey = (id: Value): string => (id.type === "binary" ? id.value.toString("latin1") : "")
+
+/** A message with this state was dropped with its link. A client that does not wait for each outcome must not commit the rest. */
+export const failTransactionOf = (byId: ReadonlyMap<string, OpenTransaction>, state: Composite | undefined): void => {
+  const transaction = state?.kind === "transactionalState" ? byId.get(transactionKey(state.txnId)) : undefined
+  if (transaction !== undefined) transaction.failure ??= new Amqp10Error("amqp:link:detach-forced", "the link of a message ended")
+}
 
 /** @throws Amqp10Error */
 export const transactionOf = (byId: ReadonlyMap<string, OpenTransaction>, id: Value): OpenTransaction => {

@@ -28,7 +28,13 @@ export const settlingOf = (state: Composite | undefined): Settling | undefined =
 }
 
 const released = composite("released", {})
-const outcomeValue = (outcome: Composite): Value => composite(outcome.kind, outcome)
+
+/** Without the client's error and annotations: it is kept until a commit, and repeated for each delivery of a range. */
+const outcomeValue = (outcome: Composite): Value => {
+  if (outcome.kind !== "modified")
+    return outcome.kind === "rejected" ? composite("rejected", {}) : composite(outcome.kind, outcome)
+  return composite("modified", { deliveryFailed: outcome.deliveryFailed, undeliverableHere: outcome.undeliverableHere })
+}
 
 export class SentDeliveries {
   private readonly sentById = new Map<number, Sent>()

@@ -15,7 +15,7 @@ import { limits } from "./limits.js"
 import { attachLink, refusalOf } from "./links/attachLink.js"
 import { IncomingLink } from "./links/IncomingLink.js"
 import type { ReplyLink } from "./links/ReplyLink.js"
-import type { Sender, Sent } from "./OpenTransaction.js"
+import { failTransactionOf, type Sender, type Sent } from "./OpenTransaction.js"
 import type { Link, LinkSession, Peer } from "./Peer.js"
 import { SentDeliveries } from "./SentDeliveries.js"
 import { TransferWriter } from "./TransferWriter.js"
@@ -133,6 +133,7 @@ export class Session implements LinkSession {
     } catch (error) {
       this.fail(link as Link, error)
     }
+    if (link === undefined || link.isEnded) failTransactionOf(this.peer.transactionsById, transfer.state)
     if (this.incomingWindow <= limits.sessionWindow / 2) this.sendFlow()
   }
 

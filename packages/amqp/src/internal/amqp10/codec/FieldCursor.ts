@@ -11,8 +11,11 @@ import { readSize, readValue, skipValue } from "./ValueReader.js"
 /** The code of the descriptor at the reader. */
 export const readDescriptor = (reader: ByteReader): number => {
   if (reader.uint8() !== 0) throw new BytesError("a described value was expected")
-  if (reader.buffer[reader.position] !== 0x53) return codeOfDescriptor(readValue(reader))
-  return reader.uint16() & 0xff
+  const format = reader.buffer[reader.position] as number
+  if (format === 0x53) return reader.uint16() & 0xff
+  // Decoded, a compound value as large as a message would take gigabytes.
+  if (format === 0 || format >= 0xc0) throw new BytesError("a descriptor is neither a number nor a symbol")
+  return codeOfDescriptor(readValue(reader))
 }
 
 export class FieldCursor {

@@ -11,6 +11,7 @@
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { checkLimit, limits } from "../limits.js"
 import { FieldCursor, readDescriptor } from "./FieldCursor.js"
 import { descriptorCodes as codes } from "./generated/Composites.js"
 import { described, list, map, nil, type Pairs, type Value } from "./Value.js"
@@ -93,7 +94,7 @@ export class ScannedMessage {
   to: Value = nil
   subject: Value = nil
 
-  /** `isAddressed`: `to` and `subject` are wanted. @throws BytesError */
+  /** `isAddressed`: `to` and `subject` are wanted. @throws BytesError, or Amqp10Error at a section above the limit */
   scan(bytes: Buffer, start: number, end: number, isAddressed: boolean): this {
     const reader = scanner.reset(bytes, start, end)
     this.durable = this.mayHaveCopies = false
@@ -143,6 +144,12 @@ export class ScannedMessage {
 
   private section(reader: ByteReader, code: number, isAddressed: boolean): void {
     const at = reader.position
+    // Its size first: checking decodes arrays, at some 50 bytes for each element.
+    if (reader.remaining > limits.sectionBytesMax) {
+      skipValue(reader)
+      checkLimit(reader.position - at, limits.sectionBytesMax, "bytes of properties and annotations")
+      reader.position = at
+    }
     checkValue(reader)
     if (code === codes.header) {
       reader.position = at

@@ -7,8 +7,9 @@ import { BytesError } from "@effectmq/bytes/BytesError"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { type Composite, composite } from "../codec/Composite.js"
 import type { TransferFields } from "../codec/Transfer.js"
-import type { Value } from "../codec/Value.js"
+import { binary, type Value } from "../codec/Value.js"
 import { limits } from "../limits.js"
+import { failTransactionOf, transactionKey } from "../OpenTransaction.js"
 import type { Link, LinkSession } from "../Peer.js"
 
 /** The tag of a delivery that the client has settled. Else the tag is its id. */
@@ -27,6 +28,16 @@ interface Unfinished {
   sizeBytes: number
   /** Taken from the memory budget. */
   heldBytes: number
+}
+
+/** Longer than any id that the broker gives. */
+const transactionIdBytesMax = 64
+
+/** Only the transaction: the rest may be megabytes of decoded values, which no budget counts. */
+const keptState = (state: Composite | undefined): Composite | undefined => {
+  if (state?.kind !== "transactionalState") return undefined
+  const txnId = binary(Buffer.from(transactionKey(state.txnId).slice(0, transactionIdBytesMax), "latin1"))
+  return { ...state, txnId, outcome: undefined }
 }
 
 export abstract class IncomingLink implements Link {
@@ -74,6 +85,7 @@ export abstract class IncomingLink implements Link {
 
   end(): void {
     this.isEnded = true
+    failTransactionOf(this.session.peer.transactionsById, this.unfinished?.state)
     this.drop()
   }
 
@@ -110,7 +122,7 @@ export abstract class IncomingLink implements Link {
       throw new Amqp10Error("amqp:invalid-field", "a delivery begins before the last one is complete")
     this.unfinished = unfinished
     if (settled) unfinished.tag = settledTag
-    unfinished.state ??= state
+    unfinished.state ??= keptState(state)
     unfinished.sizeBytes += part.length
     if (!more) {
       const whole = Buffer.concat([...unfinished.parts, part])
