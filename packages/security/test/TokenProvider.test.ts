@@ -91,7 +91,6 @@ describe("signing keys", () => {
     await identify(signed())
     state.keys = [fresh.jwk]
     state.nowMs += 6 * 60_000
-    await identify(signed())
     expect(await identify(signed())).toMatch(/no key/)
   })
 
