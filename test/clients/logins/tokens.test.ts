@@ -7,6 +7,7 @@ import { chromium } from "playwright-core"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { isFull } from "../../support/Full.js"
+import { managementClient, managementPort } from "../../support/ManagementClient.js"
 import { OidcProvider } from "../../support/OidcProvider.js"
 import { needs, Tool } from "../../support/Tool.js"
 import { until } from "../../support/Until.js"
@@ -191,6 +192,15 @@ describe("a token", () => {
       expect((await api("GET", "users", undefined, await provider.token("other", { isOpaque }))).body.error).toBe("NoRole")
       expect((await api("GET", "users", undefined, `${token.slice(0, -4)}AAAA`)).status).toBe(401)
     }
+  })
+
+  it("is refused by RabbitMQ's HTTP API once it is revoked", async () => {
+    const token = await provider.token("other", { claims: { groups: ["watchers"] }, isOpaque: true })
+    const rabbit = managementClient(await managementPort(broker, adminToken), `oauth2:${token}`)
+    const status = async () => (await rabbit("GET", "overview")).status
+    expect([await status(), await status()]).toEqual([200, 200])
+    await provider.revoke("other", token)
+    expect(await status()).toBe(401)
   })
 
   it("is explained by auth try", async () => {

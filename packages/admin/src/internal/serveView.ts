@@ -1,5 +1,6 @@
 /**
  * Serves an `AdminView`. HTTP Basic credentials become a sign-in, whose token is remembered, so a password is hashed once per sign-in.
+ * An identity provider is asked for each request: only its own cache may outlast a revocation.
  */
 import { createHmac, randomBytes } from "node:crypto"
 import { TLSSocket } from "node:tls"
@@ -10,12 +11,14 @@ import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { SignedIn } from "@effectmq/schemas/admin/SignIn"
+import { sameData } from "@effectmq/schemas/config/Live"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import { addressOf, noRole, sameText, tooManyGuesses } from "../AdminGuard.js"
 import { AdminError } from "../AdminRequest.js"
 import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
 import type { AdminCall, AdminView } from "../AdminView.js"
+import { adminCredentials, principalCallers, refusalOf } from "./principalCallers.js"
 
 type Client = HttpServerRequest.HttpServerRequest
 
@@ -51,6 +54,19 @@ export const serveView = (view: AdminView) =>
     const metadata = yield* Metadata
     const secret = randomBytes(32)
     const tokensByLogin = new Map<string, string>()
+    const { authenticator } = yield* principalCallers
+
+    const stillHolds = (token: string, client: Client, user: string, password: string): Effect.Effect<boolean, AdminError> =>
+      Effect.gen(function* () {
+        const caller = gate.signIns.find(token, Date.now())
+        if (caller === undefined) return false
+        if (caller.external === undefined || authenticator === undefined) return true
+        const now = yield* Effect.either(authenticator.authenticate(adminCredentials(addressOf(client), user, password)))
+        if (now._tag === "Left" && now.left.reason === "unavailable") return yield* refusalOf(now.left)
+        if (now._tag === "Right" && now.right.user === caller.user && sameData(now.right.external, caller.external)) return true
+        gate.signIns.close(token)
+        return false
+      })
 
     const tokenOf = (client: Client, user: string, password: string) =>
       Effect.gen(function* () {
@@ -58,7 +74,7 @@ export const serveView = (view: AdminView) =>
         const login = JSON.stringify([user, password, addressOf(client), socketOf(client) instanceof TLSSocket])
         const key = createHmac("sha256", secret).update(login).digest("base64")
         const known = tokensByLogin.get(key)
-        if (known !== undefined && gate.signIns.find(known, Date.now()) !== undefined) return known
+        if (known !== undefined && (yield* stillHolds(known, client, user, password))) return known
         tokensByLogin.delete(key)
         const { token } = yield* callAs(api, client, undefined)<SignedIn>("POST", "/sign-in", { user, password })
         tokensByLogin.set(key, token)
