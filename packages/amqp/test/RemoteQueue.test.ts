@@ -18,13 +18,18 @@ import { idOf, messageOf, plainConsume, QueueWorld, TestConsumer } from "./Queue
 
 class LinkedWorld extends QueueWorld {
   isReachable = true
+  canOpen = true
+  foreignTopic: string | undefined = undefined
   readonly removed: Array<string> = []
   readonly pressure = new WritePressure(10_000)
   private frames: Array<() => void> = []
   private ends: Array<NodeLinkHandler> = []
   readonly server = new QueueServer({
     time: this.time,
-    open: (_, declaration, host, done) => done(new MessageQueue(declaration, host, this.turns, new MemoryBudget(), noStorage)),
+    open: (_, declaration, host, done) => {
+      const queue = new MessageQueue(declaration, host, this.turns, new MemoryBudget(), noStorage)
+      done(this.canOpen ? Object.assign(queue, { foreignTopic: this.foreignTopic }) : undefined)
+    },
     prepare: (_, __, done) => done(true),
     remove: (queue, done) => {
       this.removed.push(`${queue.name} with ${queue.remove().ready}`)
@@ -54,6 +59,31 @@ class LinkedWorld extends QueueWorld {
     const declaration = { name: "q", kind: "classic", durable: true, autoDelete: false, ...more } as const
     const manager = { tenant: "t", host: this, queueNamed: () => undefined }
     return new RemoteQueue({ ...declaration, settings: { ...plainSettings, ...settings } }, id, this.link, {}, manager)
+  }
+
+  /** The queue as another node has it, whose link stays. */
+  mirrored(): RemoteQueue {
+    const link = new QueueLink({
+      turns: this.turns,
+      pressure: this.pressure,
+      hello: { name: 3, epoch: 1 },
+      connect: (accept) => {
+        const ends: Array<NodeLinkHandler> = []
+        const to = (index: number) => ({
+          peerNodeId: 3,
+          peerAddress: "",
+          saturated: false,
+          send: (frame: Uint8Array) => void this.frames.push(() => ends[index]?.onFrame(frame)),
+          close: () => {}
+        })
+        ends.push(this.server.accept(to(1)), accept(to(0)))
+      }
+    })
+    return new RemoteQueue(
+      { name: "q", kind: "classic", durable: false, autoDelete: false, settings: plainSettings },
+      "one",
+      link
+    )
   }
 
   /** Frames under way are lost. */
@@ -221,4 +251,87 @@ it("asks again for a queue's preparation if the link ends first", async () => {
   world.cut()
   await world.settle(1000)
   expect(answers).toEqual([true])
+})
+
+it("keeps a transient queue without its virtual host while another node uses it, and refuses publishes afterwards", async () => {
+  const world = new LinkedWorld()
+  world.remote({}, { durable: false })
+  await world.settle()
+  const other = world.mirrored()
+  other.publish(messageOf(1), world, 1)
+  await world.settle()
+  world.isReachable = false
+  world.cut()
+  await world.settle(70_000)
+  other.publish(messageOf(2), world, 2)
+  await world.settle()
+  expect(world.removed).toEqual([])
+  other.close("closed")
+  await world.settle()
+  await world.settle(70_000)
+  world.mirrored().publish(messageOf(3), world, 3)
+  await world.settle()
+  await world.settle(11_000)
+  expect([world.removed, world.accepted, world.refused]).toEqual([["q with 2"], [1, 2], [3]])
+})
+
+it("turns away those who waited for a stream whose topic somebody else has created meanwhile", async () => {
+  const world = new LinkedWorld()
+  world.foreignTopic = "q"
+  const queue = world.remote()
+  const consumer = new TestConsumer()
+  queue.consume(consumer, plainConsume)
+  queue.publish(messageOf(1), world, 1)
+  await world.settle()
+  queue.publish(messageOf(2), world, 2)
+  await world.settle()
+  expect([queue.foreignTopic, consumer.ended, consumer.ids]).toEqual(["q", ["deleted"], []])
+  expect([world.refused, world.accepted]).toEqual([[1], [2]])
+})
+
+it("refuses by the rule of reject-publish-dlx only when the dead letter has arrived", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote({ overflow: "reject-publish-dlx", lengthMax: 0, deadLetterExchange: "dead" })
+  const byRule: Array<boolean | undefined> = []
+  const publish = () => {
+    queue.publish(messageOf(1), { settled: (_, __, isByRule) => void byRule.push(isByRule) }, 0)
+    return world.settle()
+  }
+  await publish()
+  world.onLetter = ({ progress }, publisher, tag) => {
+    if (progress !== undefined) progress.hasFailed = true
+    publisher?.settled(tag, false)
+  }
+  await publish()
+  world.onLetter = () => {}
+  await publish()
+  expect(byRule).toEqual([true, false])
+  world.cut()
+  expect(byRule).toEqual([true, false, false])
+})
+
+it("does not time out a stalled consumer that does not acknowledge", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote({ consumerTimeoutMs: 1000 })
+  const consumer = Object.assign(new TestConsumer(), { room: 0 })
+  const subscription = queue.consume(consumer, { ...plainConsume, noAck: true })
+  queue.publish(messageOf(1), undefined, 0)
+  await world.settle()
+  await world.settle(5000)
+  consumer.room = 1
+  subscription.resume()
+  await world.settle()
+  expect([consumer.ended, consumer.ids]).toEqual([[], [1]])
+})
+
+it("tells a queue that its group cannot open from one that is out of reach", async () => {
+  const world = new LinkedWorld()
+  world.canOpen = false
+  const queue = world.remote()
+  await world.settle()
+  await world.settle(11_000)
+  expect(queue.fault).toBe("its shard group cannot open it")
+  world.canOpen = true
+  await world.settle(1000)
+  expect([queue.isRefused, queue.isAttached]).toEqual([false, true])
 })

@@ -42,6 +42,8 @@ interface Letter {
   message: QueueMessage | undefined
   readonly reason: DeathReason
   progress?: Progress
+  /** Of a message that never entered: its publisher, who keeps it until it hears of the letter. */
+  readonly refusal?: Publisher | undefined
 }
 
 export class DeadLetters implements Publisher {
@@ -53,6 +55,8 @@ export class DeadLetters implements Publisher {
   /** The last turn ended before all letters were sent: its work budget was spent, or storage is behind. */
   isBehind = false
   private waitsForStorage = false
+  /** Letters in `waiting` with a refusal. */
+  private refusalCount = 0
 
   constructor(
     private readonly owner: DeadLetterOwner,
@@ -80,8 +84,23 @@ export class DeadLetters implements Publisher {
     this.owner.wake()
   }
 
-  addMessage(message: QueueMessage, reason: DeathReason): void {
-    this.waiting.push({ entry: undefined, message, reason })
+  /** True: the letter may fail on its way, so `publisher` is refused from here, and by a rule only if it did not. */
+  addMessage(message: QueueMessage, reason: DeathReason, publisher?: Publisher, tag = 0): boolean {
+    if (publisher === undefined || this.host.confirmsDeadLetters !== true) {
+      this.waiting.push({ entry: undefined, message, reason })
+      return false
+    }
+    const progress = noProgress()
+    const refusal: Publisher = { settled: (_, accepted) => publisher.settled(tag, false, accepted || !progress.hasFailed) }
+    this.refusalCount++
+    this.waiting.push({ entry: undefined, message, reason, progress, refusal })
+    return true
+  }
+
+  /** The queue is deleted. */
+  abandon(): void {
+    while (this.waiting.length > 0) this.waiting.shift()?.refusal?.settled(0, true)
+    this.refusalCount = 0
   }
 
   /** Sends what waits, in order. */
@@ -95,6 +114,7 @@ export class DeadLetters implements Publisher {
         return
       }
       this.waiting.shift()
+      if (letter.refusal !== undefined) this.refusalCount--
       const isAwaited = (deadLetterAtLeastOnce || this.host.confirmsDeadLetters === true) && letter.entry !== undefined
       if (isAwaited) {
         letter.progress ??= noProgress()
@@ -110,8 +130,10 @@ export class DeadLetters implements Publisher {
 
   private postpones(): boolean {
     const { pressure } = this
-    this.isBehind = pressure?.isHigh === true || work.isTickSpent
-    if (pressure?.isHigh !== true) {
+    // Publishes that wait for their refusal may be the pressure.
+    const isHigh = pressure?.isHigh === true && this.refusalCount === 0
+    this.isBehind = isHigh || work.isTickSpent
+    if (pressure === undefined || !isHigh) {
       if (this.isBehind) this.owner.wake()
     } else if (!this.waitsForStorage) {
       this.waitsForStorage = true
@@ -123,10 +145,11 @@ export class DeadLetters implements Publisher {
     return this.isBehind
   }
 
-  private hand(message: QueueMessage, { progress, reason }: Letter, timeMs: number, tag: number): void {
+  private hand(message: QueueMessage, { progress, reason, refusal }: Letter, timeMs: number, tag: number): void {
     const { deadLetterExchange, deadLetterRoutingKey: routingKey } = this.owner.settings
+    const publisher = tag === 0 ? refusal : this
     if (deadLetterExchange === undefined) {
-      if (tag !== 0) this.settled(tag, true)
+      publisher?.settled(tag, true)
       return
     }
     const death = { queue: this.owner.name, reason, timeMs, routingKey, deadLetterExchange }
@@ -141,7 +164,7 @@ export class DeadLetters implements Publisher {
       barred,
       mayEnter: (queue: string) => !barred.includes(queue)
     }
-    this.host.deadLetter(letter, tag === 0 ? undefined : this, tag)
+    this.host.deadLetter(letter, publisher, tag)
   }
 
   private fetch(letter: Letter): void {

@@ -273,7 +273,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   private hold(entry: Entry, subscription: QueueSubscription | undefined, nowMs: number): void {
     const timeoutMs = subscription && (subscription.options.timeoutMs ?? this.settings.consumerTimeoutMs)
-    this.claims.give(entry, subscription, timeoutMs === undefined ? undefined : nowMs + timeoutMs)
+    const isTimed = timeoutMs !== undefined && timeoutMs !== Number.POSITIVE_INFINITY
+    this.claims.give(entry, subscription, isTimed ? nowMs + timeoutMs : undefined)
     if (subscription !== undefined) subscription.unsettled++
     // What is stored is read again if it comes back.
     if (entry.offset !== -1) entry.message = undefined
@@ -290,7 +291,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       if (this.late.length > 0 || this.consumers.count > 0) this.serve(nowMs)
       return
     }
-    if (this.settings.overflow === "reject-publish-dlx") this.deadLetters.addMessage(message, "maxlen")
+    if (this.settings.overflow === "reject-publish-dlx" && this.deadLetters.addMessage(message, "maxlen", publisher, tag)) return
     this.receipts.add(publisher, tag, false)
   }
 
@@ -471,6 +472,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     const subscriptions = this.consumers.all()
     this.turns.add({
       takeTurn: () => {
+        this.deadLetters.abandon()
         for (const subscription of subscriptions) if (subscription.isActive) subscription.consumer.cancelled("deleted")
       }
     })

@@ -3,6 +3,7 @@
  *
  * Invariants
  * - Only its manager, the link of its virtual host, opens such a queue. Without one it keeps its dead letters and does not end.
+ * - A queue that nobody has deleted is not removed while anybody can publish to it: that would be confirmed and dropped.
  * - A durable queue is removed only by its id: a late request never hits a newer queue of its name.
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
@@ -28,6 +29,7 @@ class Kept implements QueueHost {
   readonly confirmsDeadLetters = true
   queue: Queue | undefined
   manager: { readonly session: ServedSession; readonly handle: number } | undefined
+  stopWaiting: (() => void) | undefined
   private readonly reachedByProgress = new WeakMap<Progress, ReadonlyArray<string>>()
 
   constructor(
@@ -57,6 +59,8 @@ class Kept implements QueueHost {
 }
 
 export class QueueServer implements SessionServer {
+  /** Those in this group that use its queues without a link. */
+  readonly localUsers = new Set<{ uses(queue: Queue): boolean }>()
   private readonly keptById = new Map<string, Kept>()
   private readonly keptByKey = new Map<string, Kept>()
   /** Queues of this group's own virtual hosts. */
@@ -133,7 +137,22 @@ export class QueueServer implements SessionServer {
 
   private orphan(kept: Kept): void {
     kept.manager = undefined
-    if (!kept.isDurable) this.ports.time.after(orphanMs, () => kept.manager === undefined && this.remove(kept.id))
+    if (kept.isDurable) return
+    const review = (next: () => void): void => {
+      if (kept.manager !== undefined) return next()
+      if (kept.queue === undefined || !this.isUsed(kept.queue)) return this.end(kept, next)
+      this.orphan(kept)
+      next()
+    }
+    kept.stopWaiting?.()
+    kept.stopWaiting = this.ports.time.after(orphanMs, () => this.inOrder(kept.key, review))
+  }
+
+  private isUsed(queue: Queue): boolean {
+    for (const user of this.localUsers) if (user.uses(queue)) return true
+    for (const { queuesByHandle } of this.sessionsByName.values())
+      for (const one of queuesByHandle.values()) if (one === queue) return true
+    return false
   }
 
   private greet(session: ServedSession, { epoch, name }: { readonly epoch: number; readonly name: number }): void {

@@ -52,8 +52,6 @@ const topicsName = ""
 export class RemoteQueue implements Queue, LinkedQueue {
   readonly name: string
   readonly kind: QueueKind
-  readonly foreignTopic: string | undefined
-  readonly ownTopic: string | undefined
   readonly turns: Turns
   settings: QueueSettings
   private readonly handle: number
@@ -62,10 +60,12 @@ export class RemoteQueue implements Queue, LinkedQueue {
   private isAttaching = false
   private wantedSinceMs: number | undefined
   private isOverdue = false
+  private hasFailedToOpen = false
   private end: "deleted" | "closed" | undefined
   private state = nothing
   private waiting: Array<Waiting> = []
-  private readonly subscriptions = new Set<RemoteSubscription>()
+  /** Each with the `foreignTopic` that its rights were checked for. */
+  private readonly subscriptions = new Map<RemoteSubscription, string | undefined>()
 
   constructor(
     private readonly declaration: QueueDeclaration,
@@ -77,8 +77,6 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.name = declaration.name
     this.kind = declaration.kind
     this.settings = declaration.settings
-    this.foreignTopic = stream.foreignTopic
-    this.ownTopic = stream.ownTopic
     this.turns = link.ports.turns
     this.handle = link.nextNumber()
     link.queuesByHandle.set(this.handle, this)
@@ -89,7 +87,21 @@ export class RemoteQueue implements Queue, LinkedQueue {
     return this.session !== undefined
   }
 
+  /** Its group answers, and for a while has not been able to open it. */
+  get isRefused(): boolean {
+    return this.isOverdue && this.hasFailedToOpen
+  }
+
+  get foreignTopic(): string | undefined {
+    return this.state.foreignTopic ?? this.stream.foreignTopic
+  }
+
+  get ownTopic(): string | undefined {
+    return this.foreignTopic === undefined ? this.stream.ownTopic : undefined
+  }
+
   get fault(): string | undefined {
+    if (this.isRefused) return "its shard group cannot open it"
     return this.isOverdue ? "its shard group does not answer" : this.state.fault
   }
 
@@ -116,11 +128,13 @@ export class RemoteQueue implements Queue, LinkedQueue {
   private publishLater(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
     const { pressure } = this.link.ports
     const bytes = message.sizeBytes + 4 * publishBytes
+    const checkedTopic = this.foreignTopic
     pressure.add(bytes)
     this.whenAttached({
       isPatient: publisher === undefined,
       send: (session) => {
-        session.publish(this.handle, message, publisher, tag)
+        if (this.foreignTopic === checkedTopic) session.publish(this.handle, message, publisher, tag)
+        else publisher?.settled(tag, false, true)
         pressure.remove(bytes)
       },
       refuse: (isDeleted) => {
@@ -132,7 +146,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   consume(consumer: Consumer, options: ConsumeOptions): Subscription {
     const subscription = new RemoteSubscription(this.link.nextNumber(), consumer, options, this)
-    this.subscriptions.add(subscription)
+    this.subscriptions.set(subscription, this.foreignTopic)
     if (this.session !== undefined) subscription.subscribe(this.session, this.handle)
     else if (this.end !== undefined) this.turns.add({ takeTurn: () => subscription.cancelled("deleted") })
     else this.whenAttached({ send: () => {}, refuse: () => subscription.accepted(true) })
@@ -211,7 +225,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.link.satisfied(this)
     this.turns.add({
       takeTurn: () => {
-        for (const subscription of this.subscriptions) subscription.cancelled("deleted")
+        for (const subscription of this.subscriptions.keys()) subscription.cancelled("deleted")
         for (const one of this.waiting.splice(0)) one.refuse(end === "deleted")
       }
     })
@@ -226,6 +240,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
     const open = manager && { tenant: manager.tenant, declaration: { ...declaration, settings } }
     session.call({ is: "attach", handle, id, open }, (answer) => {
       this.isAttaching = false
+      this.hasFailedToOpen = manager !== undefined && answer !== undefined && answer.state === undefined
       if (answer?.state === undefined) return
       if (this.end !== undefined) return session.wire.control({ is: "detach", handle })
       this.session = session
@@ -234,7 +249,10 @@ export class RemoteQueue implements Queue, LinkedQueue {
       this.isOverdue = false
       this.link.satisfied(this)
       if (this.settings !== settings) this.configure(this.settings)
-      for (const subscription of this.subscriptions) subscription.subscribe(session, handle)
+      for (const [subscription, checkedTopic] of this.subscriptions) {
+        if (checkedTopic === this.foreignTopic) subscription.subscribe(session, handle)
+        else this.turns.add({ takeTurn: () => subscription.cancelled("deleted") })
+      }
       this.sendWaiting(session)
     })
   }
@@ -251,7 +269,8 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   detached(): void {
     this.session = undefined
-    for (const subscription of this.subscriptions) subscription.lost()
+    this.hasFailedToOpen = false
+    for (const subscription of this.subscriptions.keys()) subscription.lost()
     if (this.manager !== undefined || this.subscriptions.size > 0) this.want()
   }
 

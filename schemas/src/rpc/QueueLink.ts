@@ -37,6 +37,8 @@ export interface LinkedQueueState {
     | { readonly published: number; readonly delivered: number; readonly acknowledged: number; readonly redelivered: number }
     | undefined
   readonly fault?: string | undefined
+  /** Of a stream: its topic, unless that was created for it. */
+  readonly foreignTopic?: string | undefined
 }
 
 export interface LinkedDelivery {

@@ -184,6 +184,15 @@ describe("a virtual host over several shard groups", () => {
     expect(letters[0]?.properties.headers?.["x-first-death-queue"]).toBe("dying")
   })
 
+  it("imports queues on another node than the home", async () => {
+    const names = ["i", "j", "k"]
+    const queues = names.map((name) => ({ name, vhost: "/", durable: true, auto_delete: false, arguments: {} }))
+    expect((await cluster.call(second, "POST", "amqp/definitions", { queues })).status).toBe(200)
+    const channel = await channelAt(third)
+    await until(async () => (await cluster.call(home, "GET", "amqp/queues/k")).status === 200, "the home has them")
+    for (const name of names) await channel.deleteQueue(name)
+  })
+
   it("keeps an MQTT message of another node for a full queue", async () => {
     const channel = await channelAt(second)
     await channel.assertQueue("narrow", here({ "x-overflow": "reject-publish", "x-max-length": 1 }))

@@ -104,7 +104,12 @@ export class NodeHosts extends VirtualHosts {
       const groups = yield* register((group) => activate(group, common, metadata, spread))
       if (nodeId !== undefined) yield* FixedPlacement.start(nodeId)
       const controller = Option.getOrUndefined(yield* Effect.serviceOption(Controller))
-      const placing = metadata && controller && { metadata, controller, run: common.run, locator: spread.locator }
+      const prepare: GroupHosts["prepare"] = (to, tenant, name, waitMs, done) => {
+        const hosts = groups.get(to) ?? groups.all()[0]
+        if (hosts instanceof GroupHosts) hosts.prepare(to, tenant, name, waitMs, done)
+        else done(true)
+      }
+      const placing = metadata && controller && { metadata, controller, prepare, run: common.run, locator: spread.locator }
       const makeHost: VirtualHostsParts["makeHost"] = placing && ((...given) => new PlacingHost(...given, placing))
       return new NodeHosts({ ...(yield* partsOf(common)), makeHost }, groups, metadata, nodeId, spread)
     })

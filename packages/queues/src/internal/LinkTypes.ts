@@ -6,7 +6,7 @@ import type { ConsumeOptions, Queue, QueueDeclaration } from "../Queue.js"
 import type { QueueSettings } from "../QueueSettings.js"
 
 /** As JSON can carry them. */
-export type SentOptions = Omit<ConsumeOptions, "filter" | "noAck"> & {
+export type SentOptions = Omit<ConsumeOptions, "filter"> & {
   readonly filter?: { readonly values: ReadonlyArray<string>; readonly matchesUnfiltered: boolean } | undefined
 }
 
@@ -18,5 +18,6 @@ export type Call = WithoutCall<Request>
 export const stateOf = (queue: Queue): LinkedQueueState => ({
   counts: queue.counts(),
   totals: queue.totals?.(),
-  fault: queue.fault
+  fault: queue.fault,
+  foreignTopic: queue.foreignTopic
 })

@@ -77,9 +77,16 @@ export class OpeningQueue implements Queue {
     this.queue = queue
     this.fault = undefined
     queue.configure(this.settings)
-    for (const one of this.waiting) one.subscription = queue.consume(one.consumer, one.options)
+    // Somebody else has created a stream's topic meanwhile: those who wait were not checked for the rights to it.
+    const isUnchecked = queue.foreignTopic !== undefined && this.ports.foreignTopic === undefined
+    for (const one of this.waiting) {
+      if (isUnchecked) one.consumer.cancelled("deleted")
+      else one.subscription = queue.consume(one.consumer, one.options)
+    }
     this.waiting.clear()
-    this.letGo(this.held.splice(0), ({ message, publisher, tag }) => queue.publish(message, publisher, tag))
+    this.letGo(this.held.splice(0), ({ message, publisher, tag }) =>
+      isUnchecked ? publisher?.settled(tag, false, true) : queue.publish(message, publisher, tag)
+    )
     this.observers.notify()
   }
 

@@ -39,7 +39,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   ) {}
 
   subscribe(session: LinkSession, handle: number): void {
-    const { filter, noAck: _, start, ...rest } = this.options
+    const { filter, start, ...rest } = this.options
     const options = {
       ...rest,
       start: this.position === undefined ? start : ({ at: "offset", offset: this.position } as const),

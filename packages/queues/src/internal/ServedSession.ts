@@ -232,7 +232,9 @@ export class ServedSession implements WireHandler<Request>, Publisher {
   private consume({ call, consumer: number, handle, options }: Extract<Request, { readonly is: "consume" }>): void {
     const consumer = new ServedConsumer(this, number, this.queueOf(handle))
     const filter = options.filter && { ...options.filter, values: new Set(options.filter.values) }
-    const subscription = consumer.queue.consume(consumer, { ...options, noAck: false, filter })
+    // What is sent ahead to a consumer that does not acknowledge is not held by its client.
+    const timeoutMs = options.noAck ? Number.POSITIVE_INFINITY : options.timeoutMs
+    const subscription = consumer.queue.consume(consumer, { ...options, noAck: false, filter, timeoutMs })
     consumer.subscription = subscription
     if (subscription !== undefined) this.consumers.set(number, consumer)
     this.answer(call, { isDone: subscription !== undefined, count: subscription?.position })

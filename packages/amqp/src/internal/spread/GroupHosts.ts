@@ -59,10 +59,13 @@ export class GroupHosts extends VirtualHosts {
         controller,
         run,
         locator: spread.locator,
-        prepare: (to, tenant, name, waitMs, done) =>
-          group.link(to).call({ is: "prepare", tenant, name }, waitMs, (answer) => done(answer?.isDone === true))
+        prepare: (...given) => hosts.prepare(...given)
       }
-      const hosts = new GroupHosts({ ...parts, makeHost: (...given) => new HomeHost(...given, placing, group) }, group, spread)
+      const hosts: GroupHosts = new GroupHosts(
+        { ...parts, makeHost: (...given) => new HomeHost(...given, placing, group) },
+        group,
+        spread
+      )
       const open = (tenant: string, done: (host: HomeHost | undefined) => void): void => {
         if (hostGroupOf(metadata.image(), tenant) !== active.groupId) return done(undefined)
         run(Effect.map(hosts.open(tenant), (host) => done(host as HomeHost)))
@@ -73,6 +76,14 @@ export class GroupHosts extends VirtualHosts {
       )
       return hosts
     })
+  }
+
+  /** As `PlacingPorts.prepare`. */
+  prepare(to: number, tenant: string, name: string, waitMs: number, done: (isDone: boolean) => void): void {
+    const { group, parts } = this
+    if (to !== group.groupId)
+      group.link(to).call({ is: "prepare", tenant, name }, waitMs, (answer) => done(answer?.isDone === true))
+    else parts.run(Effect.map(Effect.isSuccess(parts.queues.prepare?.(tenant, name) ?? Effect.void), done))
   }
 
   mirrorOf(tenant: string): VirtualHost | undefined {

@@ -16,6 +16,7 @@ import type { StreamFacts } from "@effectmq/queues/RemoteQueue"
 import { Turns } from "@effectmq/queues/Turns"
 import type { WritePressure } from "@effectmq/queues/WritePressure"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import { queueLinkChannel } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -118,11 +119,19 @@ export class GroupQueues {
     this.run(Effect.match(connected, { onFailure: failed, onSuccess: () => {} }))
   }
 
-  /** What the rights to a stream depend on. */
-  streamFacts(tenant: string, { foreignTopic, ownTopic }: StreamFacts): StreamFacts {
+  /** What the rights to a stream depend on. Somebody else may create its topic before the stream is open. */
+  streamFacts(tenant: string, queue: string, { foreignTopic, ownTopic }: StreamFacts): StreamFacts {
     const topic = foreignTopic ?? ownTopic
     if (topic === undefined) return {}
-    return { foreignTopic, ownTopic, mqttFilter: () => topicOf(this.metadata.image(), tenant, topic)?.mqttFilter }
+    const current = () => topicOf(this.metadata.image(), tenant, topic)
+    return {
+      get foreignTopic() {
+        const found = current()
+        return foreignTopic ?? (found === undefined || streamOfTopic(found) === queue ? undefined : topic)
+      },
+      ownTopic,
+      mqttFilter: () => current()?.mqttFilter
+    }
   }
 
   stop(): void {

@@ -9,6 +9,7 @@ import type { Queue } from "@effectmq/queues/Queue"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
 import type { AmqpMessage } from "../../AmqpMessage.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { DefinitionChange, Policy, QueueDefinition } from "../../exchanges/Definitions.js"
 import type { ExchangeDeclaration } from "../../exchanges/Exchange.js"
@@ -43,7 +44,7 @@ const openingElsewhere =
     const foreignTopic = isStream ? ports.foreignTopic?.(name)?.name : undefined
     const ownTopic = isStream && foreignTopic === undefined ? streamTopicOf(name) : undefined
     const manager = { tenant, host, queueNamed: (other: string) => (host as HomeHost).topology.queue(other) }
-    const facts = group.streamFacts(tenant, { foreignTopic, ownTopic })
+    const facts = group.streamFacts(tenant, name, { foreignTopic, ownTopic })
     const queue = new RemoteQueue(declaration, placement.id, group.link(placement.group), facts, manager)
     used.add(placement.group)
     if (host.isRestoring === true) done(queue)
@@ -131,7 +132,11 @@ export class HomeHost extends PlacingHost {
     connection: object,
     done: Done<HostedQueue>
   ): void {
-    const declare = () => super.declareQueue(definition, owner, connection, this.mirrored(done))
+    const declared: Done<HostedQueue> = (error, hosted) =>
+      hosted?.queue instanceof RemoteQueue && hosted.queue.isRefused
+        ? done(new AmqpError("internalError", `queue '${definition.name}' cannot be opened`))
+        : done(error, hosted)
+    const declare = () => super.declareQueue(definition, owner, connection, this.mirrored(declared))
     const known = this.topology.queuesByName.get(definition.name)
     const mayEnd = known?.definition.autoDelete === true || known?.queue.settings.expiresMs !== undefined
     if (!mayEnd || !(known?.queue instanceof RemoteQueue)) return declare()

@@ -59,7 +59,12 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   connected(stream: NodeLink): Wire<FromMirror, FromHome> {
     this.wire = new Wire(stream, this.mirror.group.time, this)
     this.wire.control({ is: "hello", tenant: this.tenant })
+    this.mirror.group.server.localUsers.add(this)
     return this.wire
+  }
+
+  uses(queue: Queue): boolean {
+    return this.topology.queue(queue.name) === queue
   }
 
   close(reason: string): void {
@@ -130,6 +135,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   }
 
   closed(): void {
+    this.mirror.group.server.localUsers.delete(this)
     this.mirror.ended()
     for (const done of this.calls.values()) done(this.moved())
     this.calls.clear()
@@ -167,7 +173,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
         { ...declarationOf(definition), settings },
         sent.id,
         group.link(sent.group),
-        group.streamFacts(this.tenant, sent)
+        group.streamFacts(this.tenant, definition.name, sent)
       )
     }
     const queue = group.server.queue(sent.id) ?? remote()
