@@ -4,7 +4,7 @@
 import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
-import { adminOf, amqpAt, mqttAt, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
+import { adminOf, amqpAt, kafkaAt, mqttAt, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
 import { until } from "../support/Until.js"
 
 const sql = 'SELECT * FROM "in/#"'
@@ -112,4 +112,35 @@ it("in a cluster a rule sees a message once, and a connector fails over with its
   expect(taken).toHaveLength(120)
   const queued = await (await amqpAt(cluster.node(1).amqpPort)).consume("out")
   await hasAll(wanted, () => queued.map(({ content }) => String(content)), "the queue")
+})
+
+it("a position goes with a reassigned partition", async () => {
+  const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+  onTestFinished(() => cluster.remove())
+  const admin = adminOf(cluster.node(1))
+  const isReplicated = async () => {
+    const { body } = await admin.ask("GET", "cluster/groups")
+    return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
+  }
+  await until(isReplicated, "all groups have three replicas", 90_000)
+  const { host, taken } = await webhookServer()
+  await admin.put("topics/moved", { engine: "file", partitions: 1 })
+  await admin.put("connectors/hook", { type: "webhook", url: `http://${host}`, topic: "moved" })
+  const producer = await producerAt(cluster.node(1).kafkaPort)
+  const sends = async (value: string) => {
+    await producer.send({ topic: "moved", messages: [{ value }] })
+    await until(() => taken.at(-1)?.body === value, `the webhook has ${value}`, 30_000)
+    await admin.status("connectors/hook", ({ lag }) => lag === 0)
+  }
+  await sends("before")
+  const kafka = kafkaAt(cluster.node(1).kafkaPort).admin()
+  onTestFinished(() => kafka.disconnect())
+  await kafka.alterPartitionReassignments({
+    topics: [{ topic: "moved", partitionAssignment: [{ partition: 0, replicas: [3, 2] }] }]
+  })
+  const hasMoved = async () =>
+    String((await kafka.fetchTopicMetadata({ topics: ["moved"] })).topics[0]?.partitions[0]?.replicas) === "3,2"
+  await until(hasMoved, "the partition has moved", 60_000)
+  await sends("after")
+  expect(taken.map(({ body }) => body)).toEqual(["before", "after"])
 })

@@ -200,6 +200,30 @@ it.runIf(isFull)("a Parquet sink writes a topic in memory again after a restart"
   expect(readdirSync(join(folder, "_ranges"))).toHaveLength(2)
 })
 
+it.runIf(isFull)("a webhook misses nothing of a topic in memory that passes its position after a restart", async () => {
+  const own = await BrokerProcess.start({ settings: { "auth.allowAnonymous": true } })
+  onTestFinished(() => own.remove())
+  const { call, put, status } = adminOf(own)
+  const { host, taken } = await webhookServer()
+  await put("topics/passing", { engine: "memory", mqttFilter: "passing/#" })
+  await put("connectors/passing", { type: "webhook", topic: "passing", url: `http://${host}` })
+  const sends = async (...texts: Array<string>) => {
+    const { send } = await mqttAt(own.port)
+    for (const text of texts) await send("passing/a", text)
+    await call("POST", "connectors/passing/resume")
+    await until(() => taken.at(-1)?.body === texts.at(-1), "the last message is sent")
+    await status("connectors/passing", ({ lag }) => lag === 0)
+    await call("POST", "connectors/passing/pause")
+  }
+  await call("POST", "connectors/passing/pause")
+  await sends("a")
+  await sends("b")
+  expect(await own.stop()).toBe(0)
+  await own.start()
+  await sends("c", "d", "e")
+  expect(taken.map(({ body }) => body)).toEqual(["a", "b", "c", "d", "e"])
+})
+
 it("imports RabbitMQ's shovels, and pauses those that reach another broker", async () => {
   const shovel = (name: string, more: object) => ({
     component: "shovel",

@@ -82,6 +82,14 @@ export class StreamPositions {
     return this.positionsByKey.get(keyOf(topicId, partition, reader))
   }
 
+  /** The positions of all named readers in a partition. */
+  byReader(topicId: number, partition: number): Map<string, number> {
+    const prefix = keyOf(topicId, partition, "")
+    const found = new Map<string, number>()
+    for (const [key, position] of this.positionsByKey) if (key.startsWith(prefix)) found.set(key.slice(prefix.length), position)
+    return found
+  }
+
   /** undefined forgets it. */
   set(topicId: number, partition: number, position: number | undefined, reader?: string): void {
     this.write(keyOf(topicId, partition, reader), position)
@@ -101,11 +109,11 @@ export class StreamPositions {
   }
 
   /** Like `set`, and waits until it is stored. */
-  store(topicId: number, partition: number, position: number | undefined): Effect.Effect<void, StorageError> {
+  store(topicId: number, partition: number, position: number | undefined, reader?: string): Effect.Effect<void, StorageError> {
     return Effect.async((resume) => {
-      this.set(topicId, partition, position)
+      this.set(topicId, partition, position, reader)
       const done = (error: StorageError | undefined) => resume(error === undefined ? Effect.void : Effect.fail(error))
-      this.writer.append({ key: `${topicId}/${partition}`, position, done })
+      this.writer.append({ key: keyOf(topicId, partition, reader), position, done })
     })
   }
 

@@ -4,6 +4,7 @@ import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { connectorProblem } from "../src/core/connectorProblem.js"
 import { withoutSecrets } from "../src/core/secrets.js"
+import { byPeriod } from "../src/internal/connectors/parquet.js"
 
 const run = { run: "0123456789ab", startOffsets: { 3: [0, 17] } }
 const common = { user: "u", deadLetterTopic: "dead", isPaused: true }
@@ -71,4 +72,10 @@ it.each<readonly [ConnectorOptions, string]>([
   [{ type: "parquet", folder: "relative" }, "absolute"]
 ])("refuses %j", (options, problem) => {
   expect(connectorProblem(options)).toContain(problem)
+})
+
+it("a Parquet batch has a bounded number of files, and all its records", () => {
+  const records = Array.from({ length: 30_000 }, (_, at) => ({ timestampMs: 1 + (at % 15_000) }))
+  const files = byPeriod(records, 1)
+  expect([files.size, files.get(10_000)?.length, files.get(0)?.length]).toEqual([10_001, 2, 10_000])
 })

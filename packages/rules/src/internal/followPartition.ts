@@ -16,6 +16,13 @@ import * as Schedule from "effect/Schedule"
 import { BatchReader } from "./BatchReader.js"
 import { attempt, Outage, outageOf, type Sink } from "./Connector.js"
 import type { Job } from "./Job.js"
+import { marksOf } from "./LogMarks.js"
+
+export interface GroupPositions {
+  readonly positions: StreamPositions
+  /** Each writes where a running reader is now. */
+  readonly savers: Set<() => void>
+}
 
 const saveEveryMs = 1000
 
@@ -23,7 +30,7 @@ const saveEveryMs = 1000
 const logIdOf = ({ createdAtMs, engine, topicId }: Topic): string =>
   `${engine === "memory" ? Math.floor(performance.timeOrigin) : createdAtMs}${topicId}`
 
-export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, positions: StreamPositions) =>
+export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, { positions, savers }: GroupPositions) =>
   job.retried((working) =>
     Effect.gen(function* () {
       const { name, tenant, topicId } = given
@@ -36,6 +43,15 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       const isOwn = job.kind === "connector" && name === ownTopicOf(job.name)
       const stored = positions.get(topicId, partition, settings.run)
       let position = stored ?? settings.startOffsets[topicId]?.[partition] ?? shard.startOffset()
+      const markOf: (position: number) => Effect.Effect<number | undefined, Outage> =
+        engine.name === "memory" ? marksOf(shard) : () => Effect.succeed(undefined)
+      const markReader = `${settings.run}/mark`
+      if (engine.name === "memory") {
+        const [before, now] = [positions.get(topicId, partition, markReader), yield* markOf(position)]
+        // A start offset gets its mark at once, also while paused.
+        if (before === undefined) positions.set(topicId, partition, now, markReader)
+        else if (before !== now) position = Math.min(position, shard.startOffset())
+      }
       // The log has lost its end, which only a weaker durability than fsync allows.
       if (position > shard.committedOffset()) position = engine.name === "memory" ? shard.startOffset() : shard.committedOffset()
       if (sink.ranges !== undefined && settings.isPaused !== true) {
@@ -43,13 +59,27 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       }
 
       const lag = () => Math.max(0, shard.committedOffset() - Math.max(position, shard.startOffset()))
-      const save = Effect.sync(() => settings.isPaused === true || positions.set(topicId, partition, position, settings.run))
+      let mark: number | undefined = yield* markOf(position)
+      const saveNow = () => {
+        if (settings.isPaused === true) return
+        positions.set(topicId, partition, position, settings.run)
+        positions.set(topicId, partition, mark, markReader)
+      }
+      const save = Effect.sync(saveNow)
       const trim = Effect.suspend(() =>
         isOwn && position > shard.startOffset() ? Effect.ignore(shard.trim(position)) : Effect.void
       )
       yield* Effect.acquireRelease(
-        Effect.sync(() => tally.lags.add(lag)),
-        () => Effect.andThen(save, () => tally.lags.delete(lag))
+        Effect.sync(() => {
+          tally.lags.add(lag)
+          savers.add(saveNow)
+        }),
+        () =>
+          Effect.sync(() => {
+            saveNow()
+            savers.delete(saveNow)
+            tally.lags.delete(lag)
+          })
       )
       if (settings.isPaused === true) return yield* Effect.never
       yield* Effect.forkScoped(Effect.repeat(Effect.zipRight(save, trim), Schedule.spaced(saveEveryMs)))
@@ -80,6 +110,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       })
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
+        const nextMark: number | undefined = yield* markOf(until)
         const send = sink.send({ ...place, from, records })
         const rejections = records.length === 0 ? [] : yield* sink.turns === undefined ? job.retried(() => send) : send
         const rejected = rejections.map(([record, reason]) =>
@@ -88,6 +119,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         yield* Effect.all(rejected, { concurrency: "unbounded", discard: true })
         if (job.kind === "connector") tally.received += records.length
         position = until
+        mark = nextMark
         return isFull
       })
       working()

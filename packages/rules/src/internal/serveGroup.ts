@@ -119,6 +119,29 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
     )
     yield* Effect.addFinalizer(() => Effect.sync(() => positions?.flush()))
 
+    const savers = new Set<() => void>()
+    const opened = Effect.provideService(stored, ShardEngines, yield* ShardEngines)
+    const isRead = ({ name, tenant }: Topic) =>
+      [...works.byKey.values()].some(({ job, topics }) => job.tenant === tenant && topics.includes(name))
+    group.carry?.("readers", {
+      save: (topic, partition) =>
+        isRead(topic)
+          ? Effect.map(opened, (kept) => {
+              for (const save of savers) save()
+              return Buffer.from(JSON.stringify([...kept.byReader(topic.topicId, partition)]))
+            })
+          : Effect.succeed(undefined),
+      load: (topic, partition, state) =>
+        Effect.gen(function* () {
+          if (state === undefined && !isRead(topic)) return
+          const kept = yield* opened
+          const carried = new Map<string, number>(state === undefined ? [] : JSON.parse(Buffer.from(state).toString()))
+          const readers = new Set([...kept.byReader(topic.topicId, partition).keys(), ...carried.keys()])
+          const writes = [...readers].map((reader) => kept.store(topic.topicId, partition, carried.get(reader), reader))
+          yield* Effect.all(writes, { concurrency: "unbounded", discard: true })
+        })
+    })
+
     const run = (work: Work, { isHome, partitions }: Share) => {
       const { job } = work
       const started = Effect.repeat(Effect.void, { until: () => job.host.publisher.isStarted, schedule: Schedule.spaced(50) })
@@ -128,7 +151,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
           yield* Effect.addFinalizer(() => Effect.sync(() => (isLeft = true)))
           yield* started
           const { feed, sink } = yield* work.open({ groupId: group.groupId, isHome, isLeft: () => isLeft })
-          const kept = partitions.length === 0 ? undefined : yield* stored
+          const kept = partitions.length === 0 ? undefined : { positions: yield* stored, savers }
           working()
           const readers = sink && kept ? partitions.map(([topic, at]) => followPartition(job, sink, topic, at, kept)) : []
           const feeds = feed !== undefined && isHome && job.settings.isPaused !== true ? [job.retried(feed)] : []

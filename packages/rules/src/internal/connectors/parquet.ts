@@ -32,6 +32,8 @@ const rowGroupBytes = 8 * 1024 * 1024
 const onePutBytesMax = 4 * 1024 * 1024
 const hourMs = 3_600_000
 const yearTenThousandMs = Date.UTC(10_000, 0)
+/** More than the hours of a year. */
+const periodsMax = 10_000
 const turns = Effect.unsafeMakeSemaphore(2)
 
 const inFolder = (folder: string): Target => {
@@ -89,6 +91,17 @@ const offsetIn = (text: string): Effect.Effect<number, Outage> =>
     ? Effect.succeed(Number(text))
     : Effect.fail(new Outage("_ranges holds a file that the connector did not write"))
 
+/** Publishers choose the times, so the records of periods beyond the limit go to period 0. */
+export const byPeriod = <A extends Pick<LogRecord, "timestampMs">>(records: ReadonlyArray<A>, periodMs: number) => {
+  const recordsByPeriod = new Map<number, Array<A>>()
+  for (const record of records) {
+    const own = Math.floor(Math.min(Math.max(record.timestampMs, 0), yearTenThousandMs - 1) / periodMs)
+    const period = recordsByPeriod.size < periodsMax || recordsByPeriod.has(own) ? own : 0
+    if (recordsByPeriod.get(period)?.push(record) === undefined) recordsByPeriod.set(period, [record])
+  }
+  return recordsByPeriod
+}
+
 export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
   Effect.gen(function* () {
     const { flushSeconds = 60, folder = "", partitionBy = "hour", s3, schema } = options
@@ -118,10 +131,9 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
 
     const send = (batch: Batch) =>
       Effect.gen(function* () {
-        const recordsByPeriod = new Map<number, Array<LogRecord>>()
-        for (const record of batch.records) {
-          const period = Math.floor(Math.min(Math.max(record.timestampMs, 0), yearTenThousandMs - 1) / periodMs)
-          if (recordsByPeriod.get(period)?.push(record) === undefined) recordsByPeriod.set(period, [record])
+        const recordsByPeriod = byPeriod(batch.records, periodMs)
+        if (recordsByPeriod.size > periodsMax) {
+          job.note(`a batch of ${batch.name} needs more than ${periodsMax} files: the rest is under date=1970-01-01`)
         }
         for (const [period, records] of recordsByPeriod) {
           const time = new Date(period * periodMs).toISOString()
