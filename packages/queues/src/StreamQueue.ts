@@ -29,11 +29,14 @@ import type {
 import type { QueueSettings } from "./QueueSettings.js"
 import { Receipts } from "./Receipts.js"
 import type { Turns, TurnTaker } from "./Turns.js"
+import { work } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
 
 const readBytesMax = 256 * 1024
 const readRetryMs = 1000
 const batchBytesMax = 512 * 1024
+/** What a stream may do in a tick that others have spent. */
+const turnWorkUnitsMin = 1024
 
 class StreamDelivery implements Delivery {
   readonly deliveryCount = 0
@@ -84,8 +87,8 @@ class StreamReader implements Subscription {
     return this.isActive && (prefetch === 0 || this.unsettled < prefetch) && this.consumer.hasRoom()
   }
 
-  /** Gives out what was read. */
-  serve(): void {
+  /** Gives out what was read. False: the work of consumers, such as filtering, has ended the turn that began at `unitsBefore`. */
+  serve(unitsBefore: number): boolean {
     while (this.ready.length > 0 && this.canTake()) {
       const { message, offset } = this.ready.shift() as { message: QueueMessage; offset: number }
       if (this.options.noAck) this.consumer.deliver(message, false, undefined)
@@ -93,7 +96,9 @@ class StreamReader implements Subscription {
         this.unsettled++
         this.consumer.deliver(message, false, new StreamDelivery(this, offset))
       }
+      if (work.isTickSpent && work.units - unitsBefore >= turnWorkUnitsMin) return false
     }
+    return true
   }
 }
 
@@ -202,8 +207,14 @@ export class StreamQueue implements Queue, TurnTaker {
     this.isMarked = false
     this.refused.send()
     this.flush()
+    const unitsBefore = work.units
     for (const reader of this.readers) {
-      reader.serve()
+      if (!reader.serve(unitsBefore)) {
+        // The others come first in the next turn.
+        if (this.readers.delete(reader)) this.readers.add(reader)
+        this.wake()
+        return
+      }
       const before = reader.nextOffset
       if (reader.ready.length === 0 && !reader.isReading && reader.canTake()) this.read(reader)
       // A read may be complete at once. What it found is given out in the next turn.

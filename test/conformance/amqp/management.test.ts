@@ -92,6 +92,38 @@ describe("the management API", () => {
     expect((await user("POST", "queues/%2F/shut/get", peek)).body.reason).toMatch(/read access .* refused/)
   })
 
+  it("lets an operator route only what it may read, to where it may write", async () => {
+    const user = await userWith("r", "effectmq-operator", { configure: "", write: "^mine", read: "^mine" })
+    for (const name of ["mine", "theirs"])
+      for (const kind of ["queues", "exchanges"]) await admin("PUT", `${kind}/%2F/${name}`, {})
+    const toMine = { "dead-letter-exchange": "mine" }
+    for (const [status, method, path, body] of [
+      [401, "POST", "bindings/%2F/e/theirs/q/mine", {}],
+      [401, "POST", "bindings/%2F/e/theirs/e/mine", {}],
+      [401, "POST", "bindings/%2F/e/mine/q/theirs", {}],
+      [201, "POST", "bindings/%2F/e/mine/q/mine", {}],
+      [401, "PUT", "queues/%2F/theirs2", { arguments: { "x-dead-letter-exchange": "mine" } }],
+      [201, "PUT", "queues/%2F/mine2", { arguments: { "x-dead-letter-exchange": "mine" } }],
+      [401, "PUT", "exchanges/%2F/theirs2", { arguments: { "alternate-exchange": "mine" } }],
+      [401, "PUT", "policies/%2F/r", { pattern: "^theirs", definition: toMine }],
+      [201, "PUT", "policies/%2F/r", { pattern: "^theirs", definition: { "max-length": 9 } }]
+    ] as const) {
+      expect((await user(method, path, body)).status, path).toBe(status)
+    }
+  })
+
+  it("deletes a virtual host's own users with it", async () => {
+    await admin("PUT", "vhosts/plant")
+    await fetch(`${broker.adminUrl}/api/v1/users/device?tenant=plant`, {
+      method: "PUT",
+      headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+      body: JSON.stringify({ password: "a secret of the device" })
+    })
+    expect((await admin("GET", "users/device")).status).toBe(200)
+    expect((await admin("DELETE", "vhosts/plant")).status).toBe(204)
+    expect((await admin("GET", "users/device")).status).toBe(404)
+  })
+
   it("keeps the order when it gets, and shows rates, channels and consumers", async () => {
     await userWith("c", "", all)
     const connection = await connect(`amqp://c:secret@127.0.0.1:${broker.amqpPort}`)

@@ -85,6 +85,16 @@ export const transactionRules: Record<string, Rule> = {
     expect(await ready(wire, address)).toBe(0)
   },
 
+  "a transaction cannot be committed without a message on a session that the broker ended": async ({ wire }) => {
+    const { declare, discharge } = await coordinator(wire)
+    const ids = [await declare(), await declare()]
+    wire.send("begin", { next_outgoing_id: 0, incoming_window: 1, outgoing_window: 2 }, undefined, 1)
+    // The first ends the session, since it has no link.
+    for (const id of ids) wire.send("transfer", { handle: 0, state: inTransaction(id) }, encode({ body: "unheard" }), 1)
+    await wire.next("end")
+    for (const id of ids) expect(await discharge(id)).toBe("rejected amqp:transaction:rollback")
+  },
+
   "of a state, only the transaction and the outcome are kept": async ({ name, wire }) => {
     const [{ declare, discharge }, address] = [await coordinator(wire), await wire.queue(name)]
     const [first, sender, bytes] = [await declare(), await wire.sender(address), encode({ body: "in parts" })]

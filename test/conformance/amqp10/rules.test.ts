@@ -24,6 +24,17 @@ const ownRules: Record<string, Rule> = {
     expect(texts(await wire.drain(await wire.receiver(address, 0)))).toEqual(["after"])
   },
 
+  "a costly filter is served over many turns, and a drain waits for it": async ({ name, wire }) => {
+    const address = await wire.queue(name, { "x-queue-type": "stream" })
+    const sender = await wire.sender(address)
+    for (const end of "aaaaab") await wire.publish(sender, { body: end, subject: "a".repeat(100_000) + end })
+    const filter = {
+      from: types.wrap_described(types.wrap_ulong(0), "rabbitmq:stream-offset-spec"),
+      sql: types.wrap_described("p.subject LIKE '%b'", "amqp:sql-filter")
+    }
+    expect(texts(await wire.drain(await wire.receiver({ address, filter }, 0)))).toEqual(["b"])
+  },
+
   "a message may have no body": async ({ channel, name, wire }) => {
     const [sender, bare] = [await wire.sender(name), hex("005373c00401a10169")]
     expect([await wire.publish(sender, bare), await wire.publish(sender, bare)]).toEqual(["accepted", "accepted"])

@@ -32,10 +32,10 @@ const gottenBytesMax = 4 * 1024 * 1024
 const shownBytesMax = 6 * 1024 * 1024
 
 const unavailable = (message: string) => new AdminError({ status: 503, error: "Unavailable", message })
-const refused = (message: string) => new AdminError({ status: 403, error: "ACCESS_REFUSED", message })
+export const refused = (message: string) => new AdminError({ status: 403, error: "ACCESS_REFUSED", message })
 
 /** The live virtual host, and the caller's rights there. The admin token and this machine have all. */
-const access = Effect.gen(function* () {
+export const access = Effect.gen(function* () {
   const tenantId = yield* tenant
   const { operatorAccess } = yield* AmqpServer
   const host = yield* hostOf(tenantId)

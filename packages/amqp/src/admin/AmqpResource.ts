@@ -22,6 +22,7 @@ import * as Effect from "effect/Effect"
 import * as AmqpImport from "./AmqpImport.js"
 import { bind, checkedTable, declareExchange, declareQueue, policyProblem, unbind } from "./AmqpDeclarations.js"
 import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
+import { checkMayBind, checkMayPassOn, checkMaySetPolicy } from "./AmqpRouteRights.js"
 import { audited, body, created, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
 import { firstOf, namesOf } from "@effectmq/admin/NamePages"
 import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
@@ -77,6 +78,7 @@ const showQueue = Effect.gen(function* () {
 const putQueue = Effect.gen(function* () {
   const given = yield* body(PutAmqpQueueBody)
   const name = yield* pathPart("name")
+  yield* checkMayPassOn(name, given.arguments["x-dead-letter-exchange"])
   const hosted = yield* declareQueue(yield* host, { name, ...given })
   yield* audited(yield* tenant, "amqp-queue-put", name)
   return created(queueSummary(hosted))
@@ -125,6 +127,7 @@ const listExchanges = Effect.gen(function* () {
 const putExchange = Effect.gen(function* () {
   const given = yield* body(PutAmqpExchangeBody)
   const name = yield* pathPart("name")
+  yield* checkMayPassOn(name, given.arguments["alternate-exchange"])
   yield* declareExchange(yield* host, { name, ...given })
   yield* audited(yield* tenant, "amqp-exchange-put", name)
   return created({ name, ...given })
@@ -156,6 +159,7 @@ const listBindings = Effect.gen(function* () {
 
 const addBinding = Effect.gen(function* () {
   const binding = yield* body(AmqpBindingBody)
+  yield* checkMayBind(binding)
   yield* bind(yield* host, binding)
   yield* audited(yield* tenant, "amqp-binding-put", `${binding.source} to ${binding.destination}`)
   return created(binding)
@@ -183,6 +187,7 @@ const putPolicy = (isOperator: boolean) =>
   Effect.gen(function* () {
     const given = yield* body(PutAmqpPolicyBody)
     const name = yield* pathPart("name")
+    yield* checkMaySetPolicy(given.definition)
     const vhost = yield* host
     const policy = { name, ...given, definition: yield* checkedTable(given.definition), isOperator }
     for (const [key, field] of policy.definition) {

@@ -293,6 +293,12 @@ describe("SQL filters", () => {
     ["n", false]
   ])("%s is %s", (expression, passes) => expect(sqlFilter(expression)(sections, 1000)).toBe(passes))
 
+  it("share one limit of steps among their LIKEs, anew for each message", () => {
+    const long = { ...noSections, application: pairsOf(string, { s: string("a".repeat(150_000)) }) }
+    const [two, three] = [2, 3].map((count) => sqlFilter(Array(count).fill("s NOT LIKE 'b%'").join(" AND ")))
+    expect([two?.(long, 0), three?.(long, 0), two?.(long, 0)]).toEqual([true, false, true])
+  })
+
   it.each(["", "n =", "(n = 1", "n = 1 2", "m.x = 1", "n NOT 1", "s LIKE 'a!' ESCAPE '!'", "n # 1", `${"(".repeat(300)}n`])(
     "%s is refused",
     (expression) => expect(() => sqlFilter(expression)).toThrow("the SQL filter is not valid")

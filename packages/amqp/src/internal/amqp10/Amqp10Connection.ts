@@ -27,7 +27,7 @@ import { readValue } from "./codec/ValueReader.js"
 import { connectionDetails } from "./connectionDetails.js"
 import { limits } from "./limits.js"
 import { Opening, type OpeningPeer, type RelayedPeer } from "./Opening.js"
-import type { OpenTransaction } from "./OpenTransaction.js"
+import { failTransactionOf, type OpenTransaction } from "./OpenTransaction.js"
 import { packetFormat } from "./packetFormat.js"
 import type { Amqp10Context, Link } from "./Peer.js"
 import { Session, type SessionPeer } from "./Session.js"
@@ -133,7 +133,8 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     if (session !== undefined && type === Frames.FrameType.amqp) {
       const code = readDescriptor(reader.reset(bytes, bodyStart, end))
       if (code === descriptorCodes.transfer) {
-        if (!session.isEnded) session.onTransfer(transfer.read(reader), bytes, reader.position, end)
+        if (session.isEnded) failTransactionOf(this.transactionsById, transfer.read(reader).state)
+        else session.onTransfer(transfer.read(reader), bytes, reader.position, end)
         return
       }
       if (code === descriptorCodes.disposition) return session.onDisposition(disposition.read(reader))

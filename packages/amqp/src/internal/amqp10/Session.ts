@@ -21,7 +21,7 @@ import { SentDeliveries } from "./SentDeliveries.js"
 import { TransferWriter } from "./TransferWriter.js"
 
 const outgoingWindow = 0x7fffffff
-/** A link may keep its attach, decoded. One that is larger draws on the memory budget. */
+/** A link keeps parts of its attach, such as its name and filters. One that is larger draws on the memory budget. */
 const usualAttachBytesMax = 1024
 const decodedFactor = 32
 
@@ -126,8 +126,9 @@ export class Session implements LinkSession {
   onTransfer(transfer: TransferFields, bytes: Buffer, start: number, end: number): void {
     this.nextIncomingId = (this.nextIncomingId + 1) >>> 0
     this.incomingWindow--
-    const link = this.linkAt(transfer.handle)
+    let link: Link | undefined
     try {
+      link = this.linkAt(transfer.handle)
       if (link instanceof IncomingLink) link.onTransfer(transfer, bytes, start, end)
       else if (link !== undefined) throw new Amqp10Error("amqp:illegal-state", "a transfer from the receiver of a link")
     } catch (error) {

@@ -86,10 +86,8 @@ const deleteHost = (request: ViewRequest) =>
     const topic = (yield* host.get<ReadonlyArray<{ readonly name: string }>>("/topics")).find(({ name }) => !streams.has(name))
     if (topic !== undefined) return yield* badRequest(`vhost '${host.vhost}' has the topic ${topic.name}: delete that first`)
     for (const { name, tenants } of yield* request.call<ReadonlyArray<AmqpUser>>("GET", "/amqp-users")) {
-      if (!tenants.some(({ tenant }) => tenant === host.tenant)) continue
-      // The user outlives the virtual host: this gives it a place in the default tenant.
-      if (tenants.length === 1) yield* request.call("PUT", `/amqp-users/${escaped(name)}`, { role: null })
-      yield* host.call("DELETE", `/users/${escaped(name)}`)
+      // A user of this tenant alone goes with it: moved to the default tenant, it could connect there.
+      if (tenants.some(({ tenant }) => tenant === host.tenant)) yield* host.call("DELETE", `/users/${escaped(name)}`)
     }
     yield* Effect.forEach(queues, ({ name }) => unlessMissing(host.call("DELETE", `/amqp/queues/${escaped(name)}`)), {
       concurrency: 16

@@ -4,6 +4,7 @@
  * Logic has three values: `undefined` is both NULL and unknown, and a message passes only where the result is true. Operands of types that
  * do not fit give unknown.
  */
+import { work } from "../../Work.js"
 import { Amqp10Error } from "../codec/Amqp10Error.js"
 import { Property, type Sections } from "../codec/Sections.js"
 import { integerOf, lookUp, type Value } from "../codec/Value.js"
@@ -63,14 +64,17 @@ const products = operators({ "*": numeric((a, b) => a * b), "/": numeric((a, b) 
 
 const anyOne = -1
 const anyMany = -2
-/** Matching takes up to length times pattern steps. */
-const likeStepsMax = 100_000
+/** For all LIKEs of an expression on one message. Each takes from length to length times pattern steps. */
+const likeStepsMax = 400_000
+let likeStepsLeft = 0
 
 const isLike = (text: string, pattern: ReadonlyArray<number>): boolean | undefined => {
+  if (text.length > likeStepsLeft) return undefined
+  likeStepsLeft -= text.length
   const points = Array.from(text, (letter) => letter.codePointAt(0))
   let [at, next, manyAt, retryAt] = [0, 0, -1, 0]
   for (let steps = -points.length; at < points.length; steps++) {
-    if (steps > likeStepsMax) return undefined
+    if (steps >= 0 && --likeStepsLeft < 0) return undefined
     if (pattern[next] === anyMany) [manyAt, retryAt] = [next++, at]
     else if (pattern[next] === anyOne || pattern[next] === points[at]) [at, next] = [at + 1, next + 1]
     else if (manyAt < 0) return false
@@ -234,5 +238,10 @@ class Parser {
 /** @throws Amqp10Error */
 export const sqlFilter = (text: string): ((sections: Sections, nowMs: number) => boolean) => {
   const expression = new Parser(text).all()
-  return (sections, nowMs) => expression(sections, nowMs) === true
+  return (sections, nowMs) => {
+    likeStepsLeft = likeStepsMax
+    const passes = expression(sections, nowMs) === true
+    work.units += (likeStepsMax - likeStepsLeft) >> 2
+    return passes
+  }
 }

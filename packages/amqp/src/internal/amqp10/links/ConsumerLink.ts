@@ -6,6 +6,7 @@ import type { Settling } from "../../../connection/Transaction.js"
 import type { ConsumeOptions, Consumer, Delivery, Queue, Subscription } from "../../../queue/Queue.js"
 import { ChannelTraces } from "../../ChannelTraces.js"
 import { refusalToConsume } from "../../hostRights.js"
+import { work, workUnits } from "../../Work.js"
 import { Amqp10Error } from "../codec/Amqp10Error.js"
 import type { Composite } from "../codec/Composite.js"
 import { readSections } from "../codec/Sections.js"
@@ -118,7 +119,9 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
   }
 
   private wants(message: AmqpMessage): boolean {
-    const sections = readSections(sectionBytesOf(message))
+    const bytes = sectionBytesOf(message)
+    work.units += workUnits.rewrite + (bytes.length >> 2)
+    const sections = readSections(bytes)
     const nowMs = this.session.peer.context.nowMs()
     return this.source.tests.every((test) => test(sections, nowMs))
   }

@@ -54,6 +54,28 @@ const addressOf = (terminus: Terminus): Address | undefined => {
   return { kind: "exchange", exchange: "amq.topic", routingKey: address.queue, isOld: true }
 }
 
+// Callbacks that live as long as a link are made out here. One made in a method of `Attaching` would keep the whole decoded attach.
+const queueDeleter = (session: LinkSession, hosted: HostedQueue) => () => session.client.host.deleteQueue(hosted, () => {})
+
+const managementReplies = (session: AttachingSession, name: string) => () => session.managementByName.get(name)
+
+const managementReplyLink = (session: AttachingSession, attach: Composite<"attach">): ReplyLink => {
+  const { name } = attach
+  const { managementByName } = session
+  const link: ReplyLink = new ReplyLink(session, attach, () => {
+    if (managementByName.get(name) === link) managementByName.delete(name)
+  })
+  managementByName.set(name, link)
+  return link
+}
+
+const directReplyLink = (session: LinkSession, attach: Composite<"attach">, name: string): ReplyLink => {
+  const { repliesByName } = session.peer.context
+  const link = new ReplyLink(session, attach, () => repliesByName.delete(name))
+  repliesByName.set(name, { host: session.client.host, reply: (message) => void link.reply(message) })
+  return link
+}
+
 class Attaching {
   /** Deletes the queue that was made for this link. */
   private cleanUp: (() => void) | undefined = undefined
@@ -122,7 +144,7 @@ class Attaching {
     }
     const address = addressOf(target)
     if (address?.kind === "management") {
-      const link = new ManagementLink(session, attach, () => session.managementByName.get(attach.name))
+      const link = new ManagementLink(session, attach, managementReplies(session, attach.name))
       return this.incoming(link, composite("target", target), attach.properties)
     }
     if (address?.kind === "exchange") client.host.exchangeNamed(address.exchange)
@@ -143,11 +165,7 @@ class Attaching {
     const address = addressOf(source)
     if (address?.kind === "queue") return this.withQueue(address, (hosted) => this.consume(hosted, source))
     if (address?.kind === "management") {
-      const { managementByName } = session
-      const link: ReplyLink = new ReplyLink(session, attach, () => {
-        if (managementByName.get(attach.name) === link) managementByName.delete(attach.name)
-      })
-      managementByName.set(attach.name, link)
+      const link = managementReplyLink(session, attach)
       return this.finish(link, { sndSettleMode: SettleMode.settled, initialDeliveryCount: 0, properties: attach.properties })
     }
     if (address?.kind !== "exchange" || !address.isOld)
@@ -188,7 +206,7 @@ class Attaching {
     const { client, peer } = this.session
     const declared = { name: `amq.gen-${peer.context.randomName()}`, durable: false, autoDelete: false, arguments: emptyTable }
     const created = (hosted: HostedQueue): void => {
-      this.cleanUp = () => client.host.deleteQueue(hosted, () => {})
+      this.cleanUp = queueDeleter(this.session, hosted)
       act(hosted)
     }
     client.host.declareQueue(
@@ -206,8 +224,7 @@ class Attaching {
     const { host } = session.client
     if (attach.sndSettleMode === 0) throw new Amqp10Error("amqp:invalid-field", "replies are sent settled")
     const name = newReplyName(context, host)
-    const link = new ReplyLink(session, attach, () => context.repliesByName.delete(name))
-    context.repliesByName.set(name, { host, reply: (message) => void link.reply(message) })
+    const link = directReplyLink(session, attach, name)
     const answer = composite("source", { ...source, address: string(queueAddress(name)), filter: undefined })
     this.finish(link, { source: answer, sndSettleMode: SettleMode.settled, initialDeliveryCount: 0 })
   }
