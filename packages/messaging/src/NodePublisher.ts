@@ -149,7 +149,7 @@ const make = Effect.gen(function* () {
           )
         : Effect.sync(() => partitions.appender(topic, partition))
   })
-  const toExchange = yield* makeExchangeRoute(() => service.exchanges, yield* Authorizer, systemTime)
+  const toExchange = yield* makeExchangeRoute(() => service.exchanges, yield* Authorizer)
 
   const route = (one: Queued): void => {
     const [sender, destination, content, done] = one
