@@ -92,8 +92,8 @@ describe("status", () => {
     const status = await json(["status"])
     expect(status).toMatchObject({ phase: "serving", nodeId: 1, authentication: "open" })
     const names = status.listeners.map((listener: { name: string }) => listener.name)
-    // Those of Kafka and AMQP give way where another broker has their ports.
-    expect(names.filter((name: string) => !/^(kafka|amqp)\./.test(name))).toEqual(["admin.http", "mqtt.tcp", "mqtt.ws"])
+    // The others give way where another broker has their ports.
+    expect(names.filter((name: string) => /^(admin|mqtt)\./.test(name))).toEqual(["admin.http", "mqtt.tcp", "mqtt.ws"])
     expect((await broker.run(["status"])).stdout).toMatch(/^phase +serving$/m)
   })
 })

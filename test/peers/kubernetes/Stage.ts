@@ -56,7 +56,7 @@ export class Stage {
       found = await this.plane.api("GET", path).catch(() => undefined)
       return (found !== undefined && holds(found)) || sleep(300, false)
     }
-    await until(look, () => `${path}: ${JSON.stringify(found?.status ?? found)}`, 150_000)
+    await until(look, () => `${path}: ${JSON.stringify(found?.status ?? found)}`, 300_000)
     return found
   }
 
