@@ -1,6 +1,7 @@
 /**
  * Settings of identity providers that do not fit together.
  */
+import { keys } from "./Keys.js"
 import type { KeyName, Resolved, Settings } from "./Settings.js"
 
 /** Keys and secrets travel by TLS, except within one machine. */
@@ -28,10 +29,11 @@ const needs: ReadonlyArray<readonly [KeyName, KeyName]> = [
   ["auth.ldap.bindPassword", "auth.ldap.bindDn"]
 ]
 
-export const authContradictions = ({ settings, sources }: Resolved, refuse: (key: KeyName, expected: string) => void): void => {
+export const authContradictions = ({ settings }: Resolved, refuse: (key: KeyName, expected: string) => void): void => {
   const isSet = (key: KeyName) => settings[key] !== undefined && String(settings[key]) !== ""
   for (const [key, other] of needs) if (isSet(key) && !isSet(other)) refuse(key, `${other} to be set as well`)
-  const given = (Object.keys(settings) as Array<KeyName>).filter((key) => sources[key].kind !== "default" && isSet(key))
+  const isChanged = (key: KeyName) => isSet(key) && String(settings[key]) !== String(keys[key].fallback)
+  const given = (Object.keys(settings) as Array<KeyName>).filter((key) => key.startsWith("auth.") && isChanged(key))
   for (const [prefix, main] of [
     ["auth.token.", "auth.token.issuer"],
     ["auth.ldap.", "auth.ldap.urls"]
