@@ -64,6 +64,24 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
         for (const closed of [client, channel]) closed.on("error", (error: Error) => resolve(error.message))
       })
 
+    shows("amqp.queues.nackCountsAsFailure", "the next basic.nack counts towards the delivery limit", async () => {
+      const channel = await (await connect()).createConfirmChannel()
+      const { queue } = await channel.assertQueue(unique(), { arguments: { "x-queue-type": "quorum", "x-delivery-limit": 1 } })
+      channel.sendToQueue(queue, Buffer.from("poison"))
+      await channel.waitForConfirms()
+      const nackAll = async (countMax: number) => {
+        for (let count = 0; count < countMax; count++) {
+          const got = await channel.get(queue)
+          if (got === false) return count
+          channel.nack(got)
+        }
+        return countMax
+      }
+      expect(await nackAll(5)).toBe(5)
+      await set("amqp.queues.nackCountsAsFailure", true)
+      expect(await nackAll(5)).toBe(2)
+    })
+
     shows(["amqp.product", "amqp.version"], "the next client is told", async () => {
       const told = async () => {
         const { product, version } = (await connect()).connection.serverProperties

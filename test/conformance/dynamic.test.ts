@@ -32,6 +32,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
 
   it("every dynamic key is shown here", () => {
     const dynamic = keyNames.filter((name) => atStartReason(name) === undefined)
-    expect([...world.shown].sort()).toEqual([...dynamic].sort())
+    // It acts only in a cluster: see amqp/spread.test.ts.
+    expect([...world.shown, "amqp.queues.locator"].sort()).toEqual([...dynamic].sort())
   })
 })

@@ -14,6 +14,7 @@ const sections: ReadonlyArray<readonly [prefix: string, title: string]> = [
   ["storage.", "Storage"],
   ["encryption.", "Encryption at rest"],
   ...Object.entries(protocolTitles).map(([name, title]) => [`${name}.`, title] as const),
+  ["registry.", "Schema registry"],
   ["limits.", "Limits"],
   ["alarms.", "Alarms"],
   ["auth.", "Authentication and authorization"],

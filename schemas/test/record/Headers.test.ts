@@ -34,6 +34,7 @@ it("keeps the names it froze", () => {
     "emq-topic",
     "emq-user",
     "emq-received",
+    "emq-external",
     "emq-shared"
   ])
   for (const name of Object.values(headerName)) expect(userHeaderFromStored(name)).toBeUndefined()

@@ -25,7 +25,10 @@ import { amqpWithAdminApi } from "./composing.protocols.js"
 
 const statuses = (...paths: ReadonlyArray<string>) =>
   Effect.forEach(paths, (path) => Effect.map(api(path), ({ status }) => status))
-const listenerNames = Effect.map(NodeState, ({ listeners }) => listeners.map(({ name }) => name))
+/** But for the registry's, which gives way where its port is taken. */
+const listenerNames = Effect.map(NodeState, ({ listeners }) =>
+  listeners.map(({ name }) => name).filter((name) => !name.startsWith("registry."))
+)
 
 it.scopedLive("without any protocol the admin API has all that is not a protocol's", () =>
   Effect.gen(function* () {

@@ -37,24 +37,6 @@ describe.skipIf(isStandIn || isGuest)("arguments and policies", () => {
       await until(async () => (await isGone("unused")) && isGone("passing"), "both are gone")
     })
 
-    it("count basic.nack towards its delivery limit once a setting says so", async () => {
-      const channel = await declare("nacked", { ...quorum, "x-delivery-limit": 1 })
-      await send(channel, "nacked", "poison")
-      const nackAll = async (countMax: number) => {
-        for (let count = 0; count < countMax; count++) {
-          const got = await channel.get("nacked")
-          if (got === false) return count
-          channel.nack(got)
-        }
-        return countMax
-      }
-      expect(await nackAll(5)).toBe(5)
-      const key = "config/amqp.queues.nackCountsAsFailure"
-      expect((await api("PUT", key, { value: true })).status).toBe(200)
-      expect(await nackAll(5)).toBe(2)
-      await api("DELETE", key)
-    })
-
     it("keep what a transaction acknowledged if they refuse its publish", async () => {
       const channel = await declare("input")
       await channel.assertQueue("output", { maxLength: 0, arguments: { "x-overflow": "reject-publish" } })

@@ -94,6 +94,18 @@ describe("a virtual host over several shard groups", () => {
     expect(await gauges("queues")).toEqual([1, 0, 0])
   })
 
+  it("puts new queues with their virtual host as soon as the setting says so", async () => {
+    const key = "config/amqp.queues.locator"
+    expect((await cluster.call(home, "PUT", key, { value: "home" })).status).toBe(200)
+    const [atHome = 0, ...others] = await gauges("queues")
+    const channel = await channelAt(home)
+    const names = ["near-1", "near-2", "near-3"]
+    for (const name of names) await channel.assertQueue(name)
+    expect(await gauges("queues")).toEqual([atHome + 3, ...others])
+    for (const name of names) await channel.deleteQueue(name)
+    for (const nodeId of cluster.nodeIds) await cluster.call(nodeId, "DELETE", key)
+  })
+
   const everywhere = Object.entries({ ...rules, ...exchangeRules, ...queueRules })
   const located =
     (locator: string, rule: Rule): Rule =>

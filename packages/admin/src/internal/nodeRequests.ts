@@ -25,7 +25,7 @@ export const nodeRequests = (nodes: BrokerNodes, answer: (asked: Asked) => Effec
       AdminRequest: (asked) => Effect.async<Answered>((resume) => run(answer(asked as Asked)).addObserver(resume))
     })
     yield* Effect.provide(NodeRpc.serve(AdminRpcs, adminChannel), handlers)
-    const peers = yield* NodeRpcPeers.peers(AdminRpcs, adminChannel, { callTimeoutMs: importMsMax, backOffMsMax: 50 })
+    const peers = yield* NodeRpcPeers.peers(AdminRpcs, adminChannel, { callTimeoutMs: importMsMax, backOffMsMax: 0 })
     const legacy = yield* NodeQuestions.make(nodes.transport, legacyAdminChannel, (asked, _, done) => {
       run(Effect.map(answer(asked as Asked), done))
     })
