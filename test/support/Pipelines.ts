@@ -60,10 +60,15 @@ export const adminOf = (broker: BrokerProcess) => {
 
 /** `got`: topic and payload of each message to `filters`. */
 export const mqttAt = async (port: number, options: IClientOptions = {}, ...filters: Array<string>) => {
-  const client = await mqtt.connectAsync({ host: "127.0.0.1", port, protocolVersion: 5, reconnectPeriod: 0, ...options })
+  const client = mqtt.connect({ host: "127.0.0.1", port, protocolVersion: 5, reconnectPeriod: 0, ...options })
   onTestFinished(() => void client.end(true))
   const got: Array<string> = []
   client.on("error", () => undefined).on("message", (topic, payload) => got.push(`${topic} ${payload}`))
+  // The listener comes first: a session's backlog may arrive in the chunk of the CONNACK.
+  await new Promise((resolve, reject) => {
+    client.once("connect", resolve).once("error", reject)
+    client.once("close", () => reject(new Error("the connection ended before its CONNACK")))
+  })
   if (filters.length > 0) await client.subscribeAsync(filters, { qos: 1 })
   const send = (topic: string, payload: unknown) =>
     client.publishAsync(topic, typeof payload === "string" ? payload : JSON.stringify(payload), { qos: 1 })
