@@ -90,6 +90,12 @@ describe.runIf(canRun)("the dashboard", () => {
     expect(lengths.reduce((sum, length) => sum + length, 0)).toBeLessThan(100_000)
   })
 
+  it("counts none of the broker's own messages as traffic", async () => {
+    const samples = async () => ((await (await fetch(`${broker.adminUrl}/api/v1/history`)).json()) as History).samples
+    await expect.poll(samples, { timeout: 20_000 }).not.toEqual([])
+    expect((await samples()).at(-1)?.messagesIn).toBe(0)
+  })
+
   it("registers a schema, binds it, and shows why a message was refused", async () => {
     await open("schemas")
     await page.getByText("Add a subject").click()
@@ -106,12 +112,6 @@ describe.runIf(canRun)("the dashboard", () => {
     await client.publishAsync("checked/1", "{}", { qos: 1 })
     await client.endAsync()
     await page.getByText("/celsius: is required").waitFor()
-  })
-
-  it("counts none of the broker's own messages as traffic", async () => {
-    const samples = async () => ((await (await fetch(`${broker.adminUrl}/api/v1/history`)).json()) as History).samples
-    await expect.poll(samples, { timeout: 20_000 }).not.toEqual([])
-    expect((await samples()).at(-1)?.messagesIn).toBe(0)
   })
 
   it("shows a client by any part of its name, and ends its connection after a question", async () => {
