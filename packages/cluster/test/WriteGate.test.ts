@@ -1,0 +1,26 @@
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { shardIdToString } from "@effectmq/schemas/ShardId"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { WriteGate } from "../src/internal/WriteGate.js"
+
+it("a partition that was handed to another group takes no append until it is given back", () =>
+  Effect.gen(function* () {
+    const gate = new WriteGate()
+    const engine = gate.guard(yield* ShardEngine)
+    const open = (partition: number) =>
+      engine.open({ tenant: "default", topic: "t", partition }, { durability: "os", cleanup: "delete" })
+    const [moved, other] = [yield* open(0), yield* open(1)]
+    const append = (shard: typeof moved) =>
+      Effect.async<string | number>((resume) => {
+        const builder = new RecordBatchBuilder()
+        builder.append(1, "key", Buffer.from("value"))
+        shard.append(builder.finish(), (error, offset) => resume(Effect.succeed(error?.reason ?? offset)))
+      })
+    gate.departed.add(shardIdToString(moved.id))
+    expect([yield* append(moved), yield* append(other)]).toEqual(["not-owner", 0])
+    gate.departed.clear()
+    expect(yield* append(moved)).toBe(0)
+  }).pipe(Effect.provide(MemoryEngine.layer()), Effect.runPromise))

@@ -1,0 +1,35 @@
+import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
+import { streamMark, streamWindowBytes } from "@effectmq/schemas/rpc/StreamFrames"
+import { expect, it, vi } from "vitest"
+import { acceptOwner } from "../src/acceptOwner.js"
+import type { Replica, ReplicaWriter } from "../src/Replica.js"
+
+it("a replica gives credit for an entry only once it has synced it", async () => {
+  const sent: Array<Uint8Array> = []
+  let writer: ReplicaWriter | undefined
+  let appended = 0
+  // Its disk syncs when the test says so.
+  const replica = {
+    synced: 0,
+    isWhole: true,
+    position: {},
+    admit: async (one: ReplicaWriter) => void (writer = one),
+    cutAfter: () => {},
+    append: () => void appended++
+  }
+  const handler = acceptOwner(
+    { replicaFor: async () => replica as unknown as Replica, canOwn: () => true, isPast: () => false },
+    { peerNodeId: 1, peerAddress: "test", saturated: false, send: (frame) => void sent.push(frame), close: expect.fail }
+  )
+  const say = (message: object) => handler.onFrame(Buffer.from(JSON.stringify(message)))
+  const credits = () => sent.filter((frame) => frame[0] === streamMark).length
+  say({ is: "hello", groupId: 1, epoch: 1 })
+  await vi.waitUntil(() => sent.length > 0, { timeout: 10_000 })
+  say({ is: "follow", after: { epoch: 0, index: 0 } })
+  handler.onFrame(encodeEntry(1, 1, [{ kind: "append", key: "k", payload: Buffer.alloc(streamWindowBytes / 4) }]))
+  await vi.waitUntil(() => appended === 1, { timeout: 10_000 })
+  expect(credits()).toBe(0)
+  replica.synced = 1
+  writer?.progressed()
+  expect(credits()).toBe(1)
+})
