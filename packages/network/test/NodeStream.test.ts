@@ -74,7 +74,7 @@ describe("a stream between nodes", () => {
     const [one, other] = [new End(), new End()]
     other.holds = true
     const message = Buffer.alloc(mebibyte - streamOverheadBytes)
-    while (!one.stream.saturated) {
+    for (let sent = 0; !one.stream.saturated && sent < (2 * streamWindowBytes) / mebibyte; sent++) {
       one.stream.send(message)
       carry(one, other)
     }
