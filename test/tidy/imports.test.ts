@@ -28,11 +28,12 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   mqtt: [...waist, "admin"],
   kafka: [...waist, "queues", "metadata", "admin"],
   amqp: [...waist, "queues", "metadata", "admin"],
+  rocketmq: [...waist, "queues", "metadata", "admin"],
   registry: [...waist, "metadata", "admin"],
   export: ["schemas", "storage", "metadata", "messaging", "admin", "registry"],
   rules: [...waist, "metadata", "admin", "registry", "export"],
   testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster"],
-  server: [...waist, "rules", "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp"],
+  server: [...waist, "rules", "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp", "rocketmq"],
   cli: ["bytes", "schemas", "server"],
   operator: ["schemas"],
   dashboard: []
