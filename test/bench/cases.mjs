@@ -29,8 +29,9 @@ const latency = (qos) => ({
   qos,
   payloadBytes: 64,
   rate: 5000,
-  // A second is 500 messages of each pair here: what is compiled as it runs, generator and brokers, still is then.
-  warmUpMs: 5000,
+  // The first seconds of a new broker are reported apart. V8 takes several more to compile all of the path at this rate.
+  firstMs: 3000,
+  warmUpMs: 8000,
   must: { factor: 1 }
 })
 

@@ -1,6 +1,6 @@
 /**
  * Time from write to arrival at a fixed rate, in ms: `publishers` pairs share `rate` messages a second, paced in steps of a
- * millisecond. The payload begins with the time it was written.
+ * millisecond. The payload begins with the time it was written. `at first` is the p99 of the messages sent in the first `firstMs`.
  */
 import * as packets from "./packets.mjs"
 
@@ -15,6 +15,8 @@ export const latency = async (options, { openAll, open, openPublisher }) => {
   const idAt = packets.packetIdOffset(size, topicOf(0))
   const timeAt = size - payloadBytes
   const times = new Float64Array(Math.ceil((rate * (options.durationMs + 1000)) / 1000) + rate)
+  const first = []
+  let firstEndsAt = 0
   let count = 0
   let measuring = false
 
@@ -27,7 +29,9 @@ export const latency = async (options, { openAll, open, openPublisher }) => {
       const all = rest.length === 0 ? bytes.subarray(0, length) : Buffer.concat([rest, bytes.subarray(0, length)])
       let at = 0
       for (; at + size <= all.length; at += size) {
-        if (measuring && count < times.length) times[count++] = now - all.readDoubleLE(at + timeAt)
+        const sentAt = all.readDoubleLE(at + timeAt)
+        if (sentAt < firstEndsAt) first.push(now - sentAt)
+        if (measuring && count < times.length) times[count++] = now - sentAt
         if (qos === 1) client.write(Buffer.from([0x40, 2, all[at + idAt], all[at + idAt + 1]]))
       }
       rest = at === all.length ? nothing : Buffer.from(all.subarray(at))
@@ -40,6 +44,7 @@ export const latency = async (options, { openAll, open, openPublisher }) => {
 
   let sent = 0
   const startedAt = performance.now()
+  firstEndsAt = startedAt + (options.firstMs ?? 0)
   const send = () => {
     const due = Math.min(Math.floor(((performance.now() - startedAt) * rate) / 1000), sent + rate / 20)
     for (; sent < due; sent++) {
@@ -68,6 +73,7 @@ export const latency = async (options, { openAll, open, openPublisher }) => {
   return {
     value: quantile(0.99),
     p50: quantile(0.5),
+    "at first": Float64Array.from(first).sort()[Math.floor(first.length * 0.99)],
     rate: (count * 1000) / options.durationMs,
     generatorCpu: (cpu.user + cpu.system) / 1000 / options.durationMs
   }

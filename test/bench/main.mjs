@@ -1,12 +1,13 @@
 /**
+ * `npm run bench -- protocols`: MQTT, Kafka and AMQP, each beside its strongest peer. With `--write` that is docs/benchmarks.md, see protocols.mjs.
  * `npm run bench -- mqtt [options]`: measures EffectMQ beside Mosquitto, aedes and FlashMQ on this machine, in one run.
  *
  *   --cases a,b      only these cases; --list names them
  *   --peers a,b      of effectmq, effectmq-2 (in two processes), mosquitto, mosquitto-nodelay, aedes, flashmq
  *   --runs 5         runs per case and peer; the median counts
- *   --seconds 3      measured seconds of a run, after a warm-up of one (latency: five)
+ *   --seconds 3      measured seconds of a run, after a warm-up of one (latency: eight)
  *   --before DIR     measure the build in another clone too, and say what has changed
- *   --write          put the rows into docs/benchmarks.md
+ *   --write          put the rows into docs/benchmarks-features.md
  *   --profiles DIR   write a profile of each run of EffectMQ there, which Chromium's developer tools open; the figures are lower then
  *
  * `npm run bench -- amqp` with the same options, the peers being effectmq, rabbitmq and bare: queues, see amqp/main.mjs.
@@ -27,15 +28,9 @@
  *
  * Peers take turns within each run, so that a noisy moment hits all of them.
  */
-import { cpus, loadavg } from "node:os"
+import { cpus } from "node:os"
 import { resolve } from "node:path"
-import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
-import { cases } from "./cases.mjs"
-import { measure } from "./measure.mjs"
-import { peers } from "./peers.mjs"
-import { pinning } from "./processes.mjs"
-import { number, rowOf, table, writePage } from "./report.mjs"
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
@@ -54,6 +49,8 @@ if (options.profiles !== undefined) process.env.BENCH_PROFILES = resolve(options
 const say = (text) => process.stdout.write(`${text}\n`)
 
 const others = {
+  protocols: async () => (await import("./protocols.mjs")).benchProtocols,
+  mqtt: async () => (await import("./mqtt.mjs")).benchMqtt,
   replication: async () => (await import("./cluster/replication.mjs")).benchReplication,
   cluster: async () => (await import("./cluster/main.mjs")).benchCluster,
   amqp: async () => (await import("./amqp/main.mjs")).benchAmqp,
@@ -70,93 +67,14 @@ const others = {
   schemas: async () => (await import("./schemas.mjs")).benchSchemas,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
 }
-if (Object.hasOwn(others, positionals.join())) {
-  const machine = `${cpus().length} cores (${cpus()[0]?.model.trim() ?? "unknown"}), Node ${process.versions.node}`
-  const bench = await others[positionals.join()]()
-  const [runs, seconds] = [Number(options.runs), Number(options.seconds)]
-  const [chosen, asked] = [options.cases?.split(","), options.peers?.split(",")]
-  process.exit(
-    await bench({
-      chosen,
-      asked,
-      runs,
-      seconds,
-      write: options.write,
-      before: options.before && resolve(options.before),
-      say,
-      machine
-    })
-  )
-}
-
-if (options.list) {
-  for (const [name, one] of Object.entries(cases)) say(`${name}: ${one.title}`)
-  process.exit(0)
-}
-const chosen = (options.cases ?? Object.keys(cases).join(",")).split(",")
-const asked = (options.peers ?? "effectmq,mosquitto,mosquitto-nodelay,aedes,flashmq").split(",")
-if (options.before !== undefined) {
-  process.env.BENCH_BEFORE = resolve(options.before)
-  asked.push("before")
-}
-const runs = Number(options.runs)
-const seconds = Number(options.seconds)
-const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in peers))]
-if (positionals.join() !== "mqtt" || unknown.length > 0 || !(runs >= 1) || !(seconds > 0)) {
-  say(
-    `usage: npm run bench -- mqtt|amqp|cluster|guards|kafka|kafka-limit|logins|metadata|quic|replication|schemas|sizing|storage [--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--profiles DIR] [--list]`
-  )
-  if (unknown.length > 0) say(`unknown: ${unknown.join(", ")}`)
+const [runs, seconds] = [Number(options.runs), Number(options.seconds)]
+if (!Object.hasOwn(others, positionals.join()) || !(runs >= 1) || !(seconds > 0)) {
+  const flags = "[--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--before DIR] [--profiles DIR] [--list]"
+  say(`usage: npm run bench -- ${Object.keys(others).sort().join("|")} ${flags}`)
   process.exit(2)
 }
-
-const versions = {}
-for (const name of asked) {
-  const version = peers[name].version()
-  if (version === undefined) say(`${name} is not installed here: it is left out`)
-  else versions[name] = version
-}
-const present = Object.keys(versions)
-const versionText = present.map((name) => `${name} ${versions[name]}`).join(", ")
-const load = loadavg()[0]
-const cores = `${cpus().length} cores (${cpus()[0]?.model.trim() ?? "unknown"}), load ${load.toFixed(1)} before`
-const machine = `${cores}, Node ${process.versions.node}, ${pinning}`
-say(`${versionText}; ${machine}; medians of ${runs} runs of ${seconds} s\n`)
-if (load > cpus().length / 4) say("The machine is busy with something else: these figures will be no good.\n")
-
-let failures = 0
-const rows = []
-for (const name of chosen) {
-  const one = cases[name]
-  // The other clone takes part wherever other brokers do.
-  const among = present.filter((peer) => one.among === undefined || one.among.includes(peer === "before" ? "mosquitto" : peer))
-  const results = Object.fromEntries(among.map((peer) => [peer, []]))
-  const broken = new Set()
-  for (let run = 0; run < Math.min(runs, one.runsMax ?? runs); run++) {
-    for (const peer of among) {
-      if (broken.has(peer)) continue
-      const timing = { warmUpMs: one.warmUpMs ?? 1000, durationMs: seconds * 1000 }
-      try {
-        const result = await measure(peer, { ...one, ...timing, run: `${name}-${run}` })
-        if (!(result.value > 0)) throw new Error("nothing was delivered")
-        results[peer].push(result)
-        const { value, ...more } = result
-        const details = Object.entries(more).map(([key, detail]) => `${key} ${number(detail)}`)
-        say(`${name} run ${run + 1} ${peer}: ${number(value)} ${one.unit} (${details.join(", ")})`)
-      } catch (error) {
-        broken.add(peer)
-        if (peer === "effectmq") failures++
-        say(`${name} ${peer}: ${error.message}`)
-      }
-    }
-  }
-  if (among.length > 0) rows.push(rowOf(name, one, results))
-}
-
-say(`\n${table(rows)}`)
-if (options.write) {
-  const date = new Date().toISOString().slice(0, 10)
-  const about = `${date}, ${runs} runs of ${seconds} s`
-  writePage(fileURLToPath(new URL("../../docs/benchmarks.md", import.meta.url)), rows, about)
-}
-process.exit(failures === 0 ? 0 : 1)
+const machine = `${cpus().length} cores (${cpus()[0]?.model.trim() ?? "unknown"}), Node ${process.versions.node}`
+const bench = await others[positionals.join()]()
+const [chosen, asked] = [options.cases?.split(","), options.peers?.split(",")]
+const before = options.before && resolve(options.before)
+process.exit(await bench({ chosen, asked, runs, seconds, write: options.write, list: options.list, before, say, machine }))

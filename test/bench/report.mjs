@@ -1,8 +1,11 @@
 /**
- * Figures as text: the table on the terminal, and the rows of docs/benchmarks.md, where a row is replaced by a newer one of the
+ * Figures as text: the table on the terminal, and the rows of docs/benchmarks-features.md, where a row is replaced by a newer one of the
  * same case.
  */
-import { existsSync, readFileSync, writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
+
+export const featuresPage = new URL("../../docs/benchmarks-features.md", import.meta.url)
+export const today = () => new Date().toISOString().slice(0, 10)
 
 const beginOf = (section) => `<!-- ${section}: begin -->`
 const endOf = (section) => `<!-- ${section}: end -->`
@@ -58,7 +61,9 @@ export const rowOf = (name, one, results) => {
   const cell = (peer) => {
     if (results[peer] === undefined) return ""
     if (of(peer) === undefined) return "did not work"
-    const more = ["p50", "uncached", "median round trip in ms", "longest"].filter((key) => medianOf(peer, key) !== undefined)
+    const more = ["p50", "at first", "uncached", "median round trip in ms", "longest"].filter(
+      (key) => medianOf(peer, key) !== undefined
+    )
     const moreText = more.map((key) => `, ${key} ${number(medianOf(peer, key))}`).join("")
     return `${number(of(peer))}${moreText}${peer === "effectmq" ? spread(results[peer].map((run) => run.value)) : ""}`
   }
@@ -86,32 +91,58 @@ export const table = (rows) => {
   )
 }
 
-/** Puts the rows into the page; `about` is their date, runs and versions. */
-export const writePage = (path, rows, about, section = "results") => {
-  const [begin, end] = [beginOf(section), endOf(section)]
-  if (!existsSync(path)) throw new Error(`${path} is missing`)
+const sectionOf = (path, section) => {
   const page = readFileSync(path, "utf8")
-  const [head, rest] = page.split(begin)
-  const [kept, tail] = rest.split(end)
-  const stamped = rows.map((row) => ({ ...row, measured: about }))
-  const old = kept
-    .split("\n")
-    .filter((text) => text.startsWith("| ") && !text.startsWith("| case ") && !text.startsWith("| ---"))
-    .map((text) => [text.split(" | ")[0].slice(2), text])
-  const texts = new Map(old)
-  for (const row of stamped) texts.set(row.case, line(Object.values(row)))
-  const columns = Object.keys(stamped[0])
-  const all = [line(columns), line(columns.map(() => "---")), ...texts.values()].join("\n")
-  writeFileSync(path, `${head}${begin}\n\n${all}\n\n${end}${tail}`)
+  const [from, to] = [page.indexOf(beginOf(section)), page.indexOf(endOf(section))]
+  if (from < 0 || to < from) throw new Error(`${path} has no section ${beginOf(section)}`)
+  const start = from + beginOf(section).length
+  return { head: page.slice(0, start), body: page.slice(start, to), tail: page.slice(to) }
 }
 
-/** Replaces a whole section of docs/benchmarks.md. */
-export const writeSection = (section, lines, machine) => {
-  const page = new URL("../../docs/benchmarks.md", import.meta.url)
-  const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}; ${machine}.\n\n`
-  const between = new RegExp(`(?<=${beginOf(section)})[\\s\\S]*(?=${endOf(section)})`)
-  writeFileSync(
-    page,
-    readFileSync(page, "utf8").replace(between, () => results)
-  )
+/** Replaces what is between the two marks of a section. */
+export const replaceSection = (path, section, text) => {
+  const { head, tail } = sectionOf(path, section)
+  writeFileSync(path, `${head}\n\n${text}\n\n${tail}`)
 }
+
+const cellsOf = (text) =>
+  text
+    .slice(1, -1)
+    .split(/(?<!\\)\|/)
+    .map((cell) => cell.trim())
+
+/** The rows that `writePage` wrote, each with its `measured`. */
+const rowsIn = (body) => {
+  const [columns, , ...rows] = body
+    .split("\n")
+    .filter((text) => text.startsWith("| "))
+    .map(cellsOf)
+  const notes = new Map([...body.matchAll(/^(?:(\d+)\.|Measured) (.*)\.$/gm)].map(([, mark, about]) => [mark, about]))
+  return rows.map((cells) => {
+    const { run, ...row } = Object.fromEntries(columns.map((column, index) => [column, cells[index]]))
+    return { measured: notes.get(run), ...row }
+  })
+}
+
+/**
+ * Puts the rows into a section, in place of older ones of the same case. `about` is their date, runs and versions: it stands once below the
+ * table, numbered where the rows are from several runs. Empty columns are left out.
+ */
+export const writePage = (path, rows, about, section = "results") => {
+  const old = rowsIn(sectionOf(path, section).body)
+  const all = [...new Map([...old, ...rows.map((row) => ({ measured: about, ...row }))].map((row) => [row.case, row])).values()]
+  const notes = [...new Set(all.map(({ measured }) => measured))]
+  const columns = [...new Set([...rows, ...old].flatMap(Object.keys))].filter(
+    (column) => column !== "measured" && all.some((row) => (row[column] ?? "") !== "")
+  )
+  const shown = all.map((row) => ({
+    ...Object.fromEntries(columns.map((column) => [column, row[column] ?? ""])),
+    ...(notes.length > 1 ? { run: notes.indexOf(row.measured) + 1 } : {})
+  }))
+  const below = notes.length > 1 ? notes.map((note, index) => `${index + 1}. ${note}.`).join("\n") : `Measured ${notes[0]}.`
+  replaceSection(path, section, `${table(shown)}\n\n${below}`)
+}
+
+/** Replaces a whole section of docs/benchmarks-features.md. */
+export const writeSection = (section, lines, machine) =>
+  replaceSection(featuresPage, section, `${lines.join("\n")}\n\nMeasured ${today()}; ${machine}.`)

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- amqp [options]`: EffectMQ beside Debian's RabbitMQ on this machine, in one run; options as for `mqtt`.
+ * `npm run bench -- amqp [options]`: EffectMQ beside RabbitMQ on this machine, in one run; options as for `mqtt`.
  */
 import { fileURLToPath } from "node:url"
 import { median, number, table, writePage } from "../report.mjs"
@@ -9,7 +9,7 @@ import { peers } from "./peers.mjs"
 import { benchVersion10 } from "./version10.mjs"
 
 const allCases = [...Object.keys(cases), "amqp-1.0"]
-const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
 
 /** The part of its rate that a publisher keeps while its queue is drained; NaN in other cases. */
 const keptOf = (runs) => median(runs.map(({ fillRate, publishRate }) => publishRate / fillRate))
@@ -56,6 +56,7 @@ export const benchAmqp = async ({
   before,
   chosen = allCases.filter((name) => before !== undefined || cases[name]?.comparison !== "before"),
   asked = Object.keys(peers),
+  onCase,
   runs,
   seconds,
   write,
@@ -94,6 +95,7 @@ export const benchAmqp = async ({
         }
       }
     }
+    onCase?.(name, results)
     rows.push(rowOf(name, one, results))
     const about = `${new Date().toISOString().slice(0, 10)}, ${count} ${count === 1 ? "run" : "runs"}${one.count === undefined ? ` of ${seconds} s` : ""}`
     const versions = among.map((peer) => `${peers[peer].name} ${peers[peer].version()}`).join(", ")

@@ -2,50 +2,16 @@
  * `npm run bench -- amqp-http [--runs N] [--write]`: lists 10,000 queues by the management HTTP API, beside the RabbitMQ of `test:peers`.
  * Meanwhile an AMQP client asks for one queue again and again.
  */
-import { writeFileSync } from "node:fs"
-import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { connect } from "amqplib"
-import { installed } from "../../peers/installs.mjs"
-import { peers, remove, startEffectmq, temporaryFolder } from "../peers.mjs"
-import { cpuSeconds, freePort, sleep, start, stop, untilAccepts } from "../processes.mjs"
+import { peers, startEffectmq } from "../peers.mjs"
+import { cpuSeconds, freePort, sleep } from "../processes.mjs"
 import { median, number, table, writePage } from "../report.mjs"
+import { startRabbit } from "./peers.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
 const queueCount = 10_000
 const channelCount = 16
-
-export const startRabbit = async (port, httpPort) => {
-  const [root, folder, mapperPort] = [installed("rabbitmq"), temporaryFolder(), await freePort()]
-  writeFileSync(join(folder, "plugins"), "[rabbitmq_management].")
-  const settings = [`listeners.tcp.1 = 127.0.0.1:${port}`, "management.tcp.ip = 127.0.0.1", `management.tcp.port = ${httpPort}`]
-  writeFileSync(join(folder, "rabbitmq.conf"), `${[...settings, "log.file.level = error"].join("\n")}\n`)
-  const env = {
-    PATH: `${join(root, "bin")}:${process.env.PATH}`,
-    HOME: folder,
-    ERL_EPMD_PORT: String(mapperPort),
-    ERL_EPMD_ADDRESS: "127.0.0.1",
-    RABBITMQ_NODENAME: `bench${port}@localhost`,
-    RABBITMQ_DIST_PORT: String(await freePort()),
-    RABBITMQ_MNESIA_BASE: join(folder, "data"),
-    RABBITMQ_LOG_BASE: join(folder, "log"),
-    RABBITMQ_CONFIG_FILE: join(folder, "rabbitmq.conf"),
-    RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, "plugins"),
-    RABBITMQ_PID_FILE: join(folder, "pid"),
-    // Its script then is the broker's own process.
-    RUNNING_UNDER_SYSTEMD: "true",
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+S 1:1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}"
-  }
-  const mapper = start(undefined, join(root, "bin", "epmd"), [], { env })
-  const child = start(0, join(root, "lib", "rabbitmq", "sbin", "rabbitmq-server"), [], { env })
-  for (const one of [port, httpPort]) await untilAccepts(child, one)
-  const end = async () => {
-    await stop(child, "SIGKILL")
-    await stop(mapper)
-    remove(folder)
-  }
-  return { pid: child.pid, stop: end }
-}
 
 const starts = {
   effectmq: (port, httpPort) =>

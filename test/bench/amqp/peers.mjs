@@ -1,13 +1,13 @@
 /**
- * The brokers: each a process on loopback with its data in a temporary folder. RabbitMQ is Debian's, with its defaults, one scheduler for
+ * The brokers: each a process on loopback with its data in a temporary folder. RabbitMQ is that of `test:peers`, with its defaults, one scheduler for
  * its one core, no plugins, and a name server of its own that ends with it. The bare program shows what Node can do at all.
  */
-import { spawnSync } from "node:child_process"
-import { chmodSync, mkdirSync, writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
+import { install, installed } from "../../peers/installs.mjs"
 import { peers as mqttPeers, remove, startEffectmq, temporaryFolder } from "../peers.mjs"
-import { freePort, start, stop, untilReady } from "../processes.mjs"
+import { freePort, start, stop, untilAccepts, untilReady } from "../processes.mjs"
 import { Connection } from "./Connection.mjs"
 
 const brokerCore = 0
@@ -22,51 +22,48 @@ const isOpen = async (port) => {
   }
 }
 
+/** With `httpPort` it has the management plugin. */
+export const startRabbit = async (port, httpPort) => {
+  const [root, folder, mapperPort] = [installed("rabbitmq"), temporaryFolder(), await freePort()]
+  writeFileSync(join(folder, "plugins"), httpPort === undefined ? "[]." : "[rabbitmq_management].")
+  const http = httpPort === undefined ? [] : ["management.tcp.ip = 127.0.0.1", `management.tcp.port = ${httpPort}`]
+  const settings = [`listeners.tcp.1 = 127.0.0.1:${port}`, ...http]
+  writeFileSync(join(folder, "rabbitmq.conf"), `${[...settings, "log.file.level = error"].join("\n")}\n`)
+  const env = {
+    PATH: `${join(root, "bin")}:${process.env.PATH}`,
+    HOME: folder,
+    ERL_EPMD_PORT: String(mapperPort),
+    ERL_EPMD_ADDRESS: "127.0.0.1",
+    RABBITMQ_NODENAME: `bench${port}@localhost`,
+    RABBITMQ_DIST_PORT: String(await freePort()),
+    RABBITMQ_MNESIA_BASE: join(folder, "data"),
+    RABBITMQ_LOG_BASE: join(folder, "log"),
+    RABBITMQ_CONFIG_FILE: join(folder, "rabbitmq.conf"),
+    RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, "plugins"),
+    RABBITMQ_PID_FILE: join(folder, "pid"),
+    // Its script then is the broker's own process.
+    RUNNING_UNDER_SYSTEMD: "true",
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+S 1:1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}"
+  }
+  const mapper = start(undefined, join(root, "bin", "epmd"), [], { env })
+  const child = start(brokerCore, join(root, "lib", "rabbitmq", "sbin", "rabbitmq-server"), [], { env })
+  await untilReady(child, () => isOpen(port))
+  if (httpPort !== undefined) await untilAccepts(child, httpPort)
+  const end = async () => {
+    await stop(child, "SIGKILL")
+    await stop(mapper)
+    remove(folder)
+  }
+  return { port, pid: child.pid, stop: end }
+}
+
 const rabbitmq = {
   name: "RabbitMQ",
-  version: () => {
-    const said = spawnSync("dpkg-query", ["-W", "-f", "${Version}", "rabbitmq-server"])
-    return said.status === 0 ? String(said.stdout) : undefined
-  },
+  version: () =>
+    /rabbitmq-server=([\d.]+)/.exec(readFileSync(new URL("../../peers/amqp/peers.json", import.meta.url), "utf8"))[1],
   start: async () => {
-    const folder = temporaryFolder()
-    const [port, distributionPort, epmdPort] = [await freePort(), await freePort(), await freePort()]
-    for (const name of ["mnesia", "log", "home"]) mkdirSync(join(folder, name))
-    writeFileSync(join(folder, "plugins"), "[].")
-    writeFileSync(join(folder, "rabbitmq.conf"), `listeners.tcp.1 = 127.0.0.1:${port}\nlog.file.level = error\n`)
-    // Its script becomes the user rabbitmq where it is started by root.
-    chmodSync(folder, 0o755)
-    const isRoot = process.getuid?.() === 0
-    if (isRoot) spawnSync("chown", ["-R", "rabbitmq", folder])
-    const env = {
-      HOME: join(folder, "home"),
-      RABBITMQ_NODENAME: `bench${port}@localhost`,
-      RABBITMQ_MNESIA_BASE: join(folder, "mnesia"),
-      RABBITMQ_LOG_BASE: join(folder, "log"),
-      RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, "plugins"),
-      RABBITMQ_CONFIG_FILE: join(folder, "rabbitmq.conf"),
-      // Its script then is the broker's own process, not the parent of it.
-      RUNNING_UNDER_SYSTEMD: "true",
-      RABBITMQ_PID_FILE: join(folder, "pid"),
-      RABBITMQ_DIST_PORT: String(distributionPort),
-      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+S 1:1 -kernel inet_dist_use_interface {127,0,0,1}",
-      ERL_EPMD_PORT: String(epmdPort),
-      ERL_EPMD_ADDRESS: "127.0.0.1"
-    }
-    const command = "/usr/lib/rabbitmq/bin/rabbitmq-server"
-    const [program, args] = isRoot
-      ? ["setpriv", ["--reuid=rabbitmq", "--regid=rabbitmq", "--init-groups", command]]
-      : [command, []]
-    const names = start(undefined, "epmd", ["-port", String(epmdPort), "-address", "127.0.0.1"])
-    const child = start(brokerCore, program, args, { env })
-    await untilReady(child, () => isOpen(port))
-    const end = async () => {
-      // Its data is thrown away: no need to wait for it.
-      await stop(child, "SIGKILL")
-      await stop(names)
-      remove(folder)
-    }
-    return { port, pid: child.pid, stop: end }
+    install("amqp")
+    return startRabbit(await freePort())
   }
 }
 

@@ -3,25 +3,18 @@
  * EffectMQ's own 0.9.1.
  */
 import { fileURLToPath } from "node:url"
-import { freePort } from "../processes.mjs"
 import { median, number, table, writePage } from "../report.mjs"
 import { cases } from "./cases.mjs"
-import { startRabbit } from "./management.mjs"
 import { generate } from "./measure.mjs"
 import { peers } from "./peers.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
 const load10 = fileURLToPath(new URL("load10.mjs", import.meta.url))
-
-const rabbit = async () => {
-  const port = await freePort()
-  return { ...(await startRabbit(port, await freePort())), port }
-}
 
 const contenders = [
   { name: "EffectMQ, 1.0", start: peers.effectmq.start, load: load10 },
   { name: "EffectMQ, 0.9.1", start: peers.effectmq.start, factor: 0.7 },
-  { name: "RabbitMQ 4.2, 1.0", start: rabbit, load: load10, factor: 10, peer: "rabbitmq" }
+  { name: "RabbitMQ 4.2, 1.0", start: peers.rabbitmq.start, load: load10, factor: 10, peer: "rabbitmq" }
 ]
 
 export const benchVersion10 = async ({ asked, machine, runs, say, seconds, write }) => {

@@ -11,7 +11,7 @@ import { brokers, folderUntilExit } from "./brokers.mjs"
 import { cases } from "./cases.mjs"
 import { startDriver } from "./driver.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/benchmarks.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
 const warmUpRuns = 2
 const memory = { title: "peak resident memory over all cases", unit: "MiB", must: 0.5, isLower: true }
 
@@ -65,7 +65,15 @@ const rowOf = (name, { isLower, must, orWork, title, unit }, running, results) =
   }
 }
 
-export const benchKafka = async ({ chosen = Object.keys(cases), asked = Object.keys(brokers), runs, write, say, machine }) => {
+export const benchKafka = async ({
+  chosen = Object.keys(cases),
+  asked = Object.keys(brokers),
+  onCase,
+  runs,
+  write,
+  say,
+  machine
+}) => {
   const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in brokers))]
   if (unknown.length > 0 || !(runs >= 1)) {
     say(`--cases are ${Object.keys(cases).join(", ")}; --peers are ${Object.keys(brokers).join(", ")}; --runs is 1 or more`)
@@ -78,12 +86,16 @@ export const benchKafka = async ({ chosen = Object.keys(cases), asked = Object.k
     rows.push(row)
     if (write) writePage(page, [row], about, "kafka")
   }
+  const byBroker = (results) => Object.fromEntries(asked.map((name, index) => [name, [results[index]]]))
   try {
     for (const name of asked) running.push({ ...brokers[name], ...(await brokers[name].start()) })
     for (const name of chosen) {
-      report(rowOf(name, cases[name], running, await measureCase(name, running, { folder, run: driver.run, runs, say })))
+      const results = await measureCase(name, running, { folder, run: driver.run, runs, say })
+      onCase?.(name, byBroker(results))
+      report(rowOf(name, cases[name], running, results))
     }
     const peaks = running.map(({ pid }) => ({ value: peakResidentBytes(pid) / 1024 / 1024 }))
+    onCase?.("memory", byBroker(peaks))
     const peak = rowOf("memory", memory, running, peaks)
     if (Object.keys(cases).every((name) => chosen.includes(name))) report(peak)
     else rows.push({ ...peak, what: "peak resident memory over these cases" })
