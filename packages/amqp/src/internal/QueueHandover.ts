@@ -1,6 +1,6 @@
 /**
  * Gives queues the messages whose publisher cannot be refused any more: records of bound topics, and what other nodes pass on.
- * A queue that fails to store one is tried again, alone. The source bounds what waits here: it sends no more until it is answered.
+ * A queue that fails to store one is tried again, alone, and its later messages wait behind that one. The source bounds what waits here: it sends no more until it is answered.
  */
 import type { Time } from "@effectmq/messaging/Time"
 import type { AmqpMessage } from "../AmqpMessage.js"
@@ -24,6 +24,7 @@ class Handover implements Publisher {
 
   constructor(
     private readonly owner: QueueHandover,
+    readonly number: number,
     readonly message: AmqpMessage,
     readonly queues: ReadonlyArray<Queue>,
     private readonly source: Publisher,
@@ -46,7 +47,9 @@ class Handover implements Publisher {
 
 export class QueueHandover {
   private readonly failed: Array<readonly [Handover, number]> = []
+  private readonly failedNames = new Set<string>()
   private readonly tasks: PacedTasks
+  private count = 0
 
   constructor(
     private readonly time: Time,
@@ -60,23 +63,30 @@ export class QueueHandover {
   /** `source` is told once, when each queue has the message or has refused it by a rule of its own. With `keepFor`, being full is no such rule. */
   deliver(message: AmqpMessage, queues: ReadonlyArray<Queue>, source: Publisher, keepFor?: KeepFor): void {
     if (queues.length === 0) source.settled(0, true)
-    const handover = new Handover(this, message, queues, source, keepFor)
+    const handover = new Handover(this, this.count++, message, queues, source, keepFor)
     this.tasks.run(() => {
       work.units += (workUnits.enqueue + (message.bodySize >> 10)) * queues.length
-      for (let index = 0; index < queues.length; index++) (queues[index] as Queue).publish(message, handover, index)
+      for (let index = 0; index < queues.length; index++) this.give(queues[index] as Queue, handover, index)
     })
   }
 
+  private give(queue: Queue, handover: Handover, index: number): void {
+    if (this.failedNames.has(queue.name)) this.retryLater(handover, index)
+    else queue.publish(handover.message, handover, index)
+  }
+
   retryLater(handover: Handover, index: number): void {
+    this.failedNames.add((handover.queues[index] as Queue).name)
     if (this.failed.push([handover, index]) === 1) this.time.after(retryMs, () => this.retry())
   }
 
   private retry(): void {
     if (this.isStopped()) return
-    for (const [handover, index] of this.failed.splice(0)) {
+    this.failedNames.clear()
+    for (const [handover, index] of this.failed.splice(0).sort(([a], [b]) => a.number - b.number)) {
       const queue = this.queueNamed((handover.queues[index] as Queue).name)
       if (queue === undefined) handover.settled(index, true)
-      else queue.publish(handover.message, handover, index)
+      else this.give(queue, handover, index)
     }
   }
 }

@@ -1,0 +1,38 @@
+import { expect, it } from "vitest"
+import type { AmqpMessage } from "../src/AmqpMessage.js"
+import { QueueHandover } from "../src/internal/QueueHandover.js"
+import type { Publisher, Queue } from "../src/queue/Queue.js"
+
+const queueOf = (name: string) => {
+  const given: Array<{ readonly number: number; settle(isAccepted: boolean): void }> = []
+  const publish = (message: AmqpMessage, publisher: Publisher, tag: number) =>
+    given.push({ number: message.bodySize, settle: (isAccepted) => publisher.settled(tag, isAccepted) })
+  return { given, numbers: () => given.map(({ number }) => number), queue: { name, publish } as unknown as Queue }
+}
+
+it("keeps a queue's later messages behind those that it failed to store, and lets other queues go on", () => {
+  const timers: Array<() => void> = []
+  const after = (_: number, task: () => void) => {
+    timers.push(task)
+    return () => {}
+  }
+  const [failing, healthy] = [queueOf("failing"), queueOf("healthy")]
+  const handover = new QueueHandover(
+    { nowMs: () => 0, uptimeMs: () => 0, afterTick: () => {}, after },
+    () => failing.queue,
+    () => false
+  )
+  const deliver = (number: number) =>
+    handover.deliver({ bodySize: number } as AmqpMessage, [failing.queue, healthy.queue], { settled: () => {} })
+
+  deliver(1)
+  deliver(2)
+  failing.given.shift()?.settle(false)
+  deliver(3)
+  failing.given.shift()?.settle(false)
+  expect([failing.numbers(), healthy.numbers()]).toEqual([[], [1, 2, 3]])
+
+  timers.shift()?.()
+  deliver(4)
+  expect(failing.numbers()).toEqual([1, 2, 3, 4])
+})
