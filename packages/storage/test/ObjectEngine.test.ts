@@ -6,6 +6,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
+import { reopenWaitMs } from "../src/internal/objects/reopenWait.js"
 import { suite } from "./EngineSuite.js"
 import { engineOver, faultyStore, keysOf, type StoreFault, storeFaults } from "./ObjectSupport.js"
 import { append, idOf, readAll, type Running, run, seeded, start, until } from "./Support.js"
@@ -260,6 +261,11 @@ describe("two owners of a shard in an object store", () => {
     expect(await valuesOf(await one.open("a"))).toEqual(["1", "2"])
     await one.close()
     await other.close()
+  })
+
+  it("in a cluster the wait for a new log grows only while one takeover follows another at once", () => {
+    const after = (ageMs: number, isArbitrated: boolean) => reopenWaitMs({ reopenMs: 1000, lastWaitMs: 500, ageMs, isArbitrated })
+    expect([after(600, true), after(5000, true), after(5000, false)]).toEqual([1000, 250, 1000])
   })
 
   it("a sweep by the former owner leaves the log of the new one alone", async () => {

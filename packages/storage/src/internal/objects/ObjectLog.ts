@@ -40,6 +40,7 @@ import {
   shardOfManifest
 } from "./ObjectNames.js"
 import { ObjectShard, type ShardHost } from "./ObjectShard.js"
+import { reopenWaitMs } from "./reopenWait.js"
 import type { Run } from "./Run.js"
 import { ShardReader } from "./ShardReader.js"
 import { closedError, hasReason, type StoreCalls } from "./StoreCalls.js"
@@ -60,7 +61,6 @@ export interface ObjectLogHooks {
   readonly stored: (bytes: number) => void
 }
 
-const reopenMsMax = 60_000
 /** A log that was not written for so long is not written again: its seal, if it has one, is swept after a month. */
 const idleMsMax = 7 * 24 * 60 * 60 * 1000
 /** Manifests that are written at once where a log has to be opened anew. */
@@ -433,7 +433,12 @@ export class ObjectLog implements ShardHost, GroupHost {
       for (const { done } of entries) guard(() => done(closedError(), -1))
       return
     }
-    if (this.hooks.now() - this.openedAtMs > 2 * reopenMsMax) this.reopenMs = 0
+    this.reopenMs = reopenWaitMs({
+      reopenMs: this.options().reopenMs,
+      isArbitrated: this.hooks.sharing !== undefined,
+      lastWaitMs: this.reopenMs,
+      ageMs: this.hooks.now() - this.openedAtMs
+    })
     const writer = this.newWriter()
     this.writer = writer
     for (const entry of entries) writer.push(entry)
@@ -444,7 +449,6 @@ export class ObjectLog implements ShardHost, GroupHost {
     this.calls.tell(
       Effect.logWarning("the log in the object store was ended: shards that no other node has taken go on in a new one")
     )
-    this.reopenMs = Math.min(reopenMsMax, this.reopenMs === 0 ? this.options().reopenMs : this.reopenMs * 2)
     for (;;) {
       try {
         await this.calls.sleep(this.reopenMs)
@@ -457,6 +461,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       } catch (error) {
         if (this.calls.isStopped) return
         this.troubled(error)
+        this.reopenMs = Math.max(this.reopenMs, this.options().reopenMs)
       }
     }
     writer.begin()

@@ -22,7 +22,7 @@ export interface ObjectLogOptions extends GroupOptions {
   readonly readAheadBytes: number
   /** Objects of the log after which a checkpoint is written; 64. */
   readonly checkpointObjects: number
-  /** How long the owner waits before he opens another log where his own was ended; twice as long each time, up to a minute; 1 s. */
+  /** How long the owner waits before he opens another log where his own was ended; twice as long each time, up to a minute; 1 s. In a cluster, a quarter of it. */
   readonly reopenMs: number
 }
 
