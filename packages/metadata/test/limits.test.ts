@@ -50,7 +50,6 @@ describe("the image holds so many and no more:", () => {
       (size) => ({ ...begun, tenantsById: filled(size) }),
       command("CreateTenant", { tenant: "new", quota: {} })
     ],
-    ["topics", limits.topicsMax, (size) => ({ ...begun, topicsByName: filled(size) }), topic(1)],
     [
       "rules in a tenant",
       limits.aclRulesPerTenantMax,
@@ -60,7 +59,6 @@ describe("the image holds so many and no more:", () => {
       }),
       rule("new")
     ],
-    ["bans", limits.bansMax, (size) => ({ ...begun, bansByKey: filled(size) }), ban("x")],
     [
       "configuration keys",
       limits.configKeysMax,
@@ -75,16 +73,21 @@ describe("the image holds so many and no more:", () => {
 })
 
 describe("no tenant holds more than is still free:", () => {
-  const withCounts = <V>(sizes: Readonly<Record<string, number>>): Table<V> =>
-    Object.create(Table.perTenant<V>(), {
+  const withCounts = <V>(sizes: Readonly<Record<string, number>>, table = Table.perTenant<V>()): Table<V> =>
+    Object.create(table, {
       size: { value: Object.values(sizes).reduce((sum, size) => sum + size) },
       sizeOf: { value: (name: string) => sizes[name] ?? 0 }
     })
+  const exchange = (name: string) =>
+    ({ kind: "exchange", name, type: "direct", autoDelete: false, internal: false, arguments: "" }) as const
   const configs = command("ChangeConfigs", { tenant, kind: "group", name: "g", values: [{ key: "k", value: "v" }], removed: [] })
 
   it.each([
     ["usersByName", limits.usersMax, command("PutUser", { tenant, name: "ann", superuser: false })],
-    ["configsByKey", limits.configsMax, configs]
+    ["configsByKey", limits.configsMax, configs],
+    ["topicsByName", limits.topicsMax, topic(1)],
+    ["bansByKey", limits.bansMax, ban("x")],
+    ["amqpByKey", limits.amqpDefinitionsMax, command("ChangeAmqp", { tenant, put: [exchange("a")], deleted: [] })]
   ] as const)("%s", (table, max, wish) => {
     const beside = (own: number, others: number) => outcome({ ...begun, [table]: withCounts({ [tenant]: own, others }) }, wish)
     expect([beside(max - 1, 0), beside(0, max), beside(max / 2 - 1, max)]).toEqual(["taken", "taken", "taken"])
@@ -94,8 +97,39 @@ describe("no tenant holds more than is still free:", () => {
     ])
   })
 
+  it("a tenant over its share may replace what it has, and its expired bans make room", () => {
+    const amqp = Table.perTenant<never>().set(`${tenant}/exchange/a`, exchange("a") as never)
+    const image = { ...begun, amqpByKey: withCounts({ [tenant]: limits.amqpDefinitionsMax, others: 1000 }, amqp) }
+    const change = (put: ReadonlyArray<string>, deleted: ReadonlyArray<string>) =>
+      outcome(image, command("ChangeAmqp", { tenant, put: put.map(exchange), deleted }))
+    expect([change(["a"], []), change(["b"], ["exchange/a"]), change(["b"], [])]).toMatchObject([
+      "taken",
+      "taken",
+      { _tag: "LimitReached" }
+    ])
+    const bans = Table.perTenant<never>().set(`${tenant}/user/u`, { tenant, kind: "user", value: "u", untilMs: 5 } as never)
+    const banned = { ...begun, bansByKey: withCounts({ [tenant]: limits.bansMax, others: 1 }, bans) }
+    expect([4, 5].map((passedMs) => decide(banned, ban("x"), passedMs)._tag)).toEqual(["Left", "Right"])
+  })
+
+  it("definitions of all kinds", () => {
+    const write = (by: string, name: string) =>
+      outcome(
+        { ...begun, tenantsById: begun.tenantsById.set("other", {} as never), definitions },
+        command("ChangeDefinitions", { tenant: by, writes: [{ kind: "c", name, value: "1" }], conditions: [], quotas: [] })
+      )
+    const large = { tenant, name: "n", revision: 1, value: text(limits.definitionsLengthMax / 4 - 2) }
+    const definitions = emptyImage.definitions.put({ ...large, kind: "a" }).put({ ...large, kind: "b" })
+    expect([write(tenant, "x"), write(tenant, "xy"), write("other", "xy")]).toMatchObject([
+      "taken",
+      { _tag: "LimitReached", max: limits.definitionsLengthMax / 2 },
+      "taken"
+    ])
+  })
+
   it("these tables count each tenant's entries", () => {
-    for (const empty of [emptyImage.usersByName, emptyImage.configsByKey] as ReadonlyArray<Table<unknown>>) {
+    const { amqpByKey, bansByKey, configsByKey, topicsByName, usersByName } = emptyImage
+    for (const empty of [usersByName, configsByKey, topicsByName, bansByKey, amqpByKey] as ReadonlyArray<Table<unknown>>) {
       const table = empty.set("a/1", 1).set("a/1", 2).set("a/2/x", 1).set("b/1", 1).delete("b/1").delete("a/3")
       expect([table.sizeOf("a"), table.sizeOf("b")]).toEqual([2, 0])
     }

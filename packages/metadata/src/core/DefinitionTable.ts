@@ -60,6 +60,17 @@ export class DefinitionTable {
     return this.withSet(kind, tenant, { byName: byName.delete(name), length: length - lengthOf(before) })
   }
 
+  /** Of all kinds. */
+  heldBy(tenant: string): { readonly size: number; readonly length: number } {
+    const held = { size: 0, length: 0 }
+    for (const byTenant of this.byKind.values()) {
+      const { byName, length } = byTenant.get(tenant) ?? emptySet
+      held.size += byName.size
+      held.length += length
+    }
+    return held
+  }
+
   withoutTenant(tenant: string): DefinitionTable {
     let table: DefinitionTable = this
     for (const [kind, byTenant] of this.byKind) if (byTenant.has(tenant)) table = table.withSet(kind, tenant, emptySet)

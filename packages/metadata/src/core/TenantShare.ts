@@ -5,13 +5,25 @@
 import { LimitReached } from "@effectmq/schemas/errors/MetadataError"
 import type { Table } from "./Table.js"
 
-/** undefined: the tenant may add one. */
+/** The most that a tenant may hold while all others hold so much. */
+export const shareOf = (tenantMax: number, ofOthers: number): number => Math.max(0, tenantMax - Math.floor(ofOthers / 2))
+
+/** What a command does to a table. */
+export interface TableGrowth {
+  /** Of the tenant's entries. */
+  readonly own: number
+  readonly others?: number
+}
+
+/** undefined: the table may grow so; by default, by one entry of the tenant. */
 export const shareReached = (
   what: string,
   tenantMax: number,
   table: Table<unknown>,
-  tenant: string
+  tenant: string,
+  { others = 0, own }: TableGrowth = { own: 1 }
 ): LimitReached | undefined => {
   const held = table.sizeOf(tenant)
-  return held < 2 * tenantMax - table.size ? undefined : new LimitReached({ what: `${what} in a tenant`, max: held })
+  const max = shareOf(tenantMax, table.size - held + others)
+  return held + own <= max ? undefined : new LimitReached({ what: `${what} in a tenant`, max })
 }

@@ -19,7 +19,7 @@ import { validityProblem } from "@effectmq/schemas/WeeklyHours"
 import { aclRulesOf, banKey, type Image, userOf } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, fieldsOf, put, refuse } from "./Outcome.js"
-import { shareReached } from "./TenantShare.js"
+import { shareReached, type TableGrowth } from "./TenantShare.js"
 import { checkAddress, checkFilter, checkInt, checkPrincipalName, checkText, checkUserName, invalid } from "./validate.js"
 
 const checkPasswordHash = (hash: string | undefined) =>
@@ -160,12 +160,12 @@ export const setAclDefault: DecideOne<"SetAclDefault"> = (image, { tenant, effec
 }
 
 /** Looking through all bans with each new one would take the longer the more there are: few at once, or there is no room, or now and then. */
-const looksForExpiredBans = ({ bansByKey: { size } }: Image, created: boolean): boolean =>
-  size < limits.bansPerLook || (created && (size % limits.bansPerLook === 0 || size >= limits.bansMax))
+const looksForExpiredBans = ({ bansByKey: { size } }: Image, created: boolean, isFull: boolean): boolean =>
+  size < limits.bansPerLook || (created && (size % limits.bansPerLook === 0 || isFull))
 
 /** Where nobody knows for sure how late it is, none is: a ban that is over does no harm, and one that is dropped early does. */
-const expiredBans = (image: Image, passedMs: number | undefined, keptKey: string): ReadonlyArray<MetadataEvent> => {
-  const expired: Array<MetadataEvent> = []
+const expiredBans = (image: Image, passedMs: number | undefined, keptKey: string) => {
+  const expired: Array<Extract<MetadataEvent, { _tag: "BanDeleted" }>> = []
   if (passedMs === undefined) return expired
   for (const [key, { tenant, kind, value, untilMs }] of image.bansByKey) {
     if (expired.length >= limits.expiredBansPerCommandMax) break
@@ -187,10 +187,12 @@ export const putBan: DecideOne<"PutBan"> = (image, command, passedMs) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   const key = banKey(command)
   const created = !image.bansByKey.has(key)
-  const expired = looksForExpiredBans(image, created) ? expiredBans(image, passedMs, key) : []
-  if (created && image.bansByKey.size - expired.length >= limits.bansMax) {
-    return refuse(new LimitReached({ what: "bans", max: limits.bansMax }))
-  }
+  const reached = (growth?: TableGrowth) =>
+    created ? shareReached("bans", limits.bansMax, image.bansByKey, tenant, growth) : undefined
+  const expired = looksForExpiredBans(image, created, reached() !== undefined) ? expiredBans(image, passedMs, key) : []
+  const ownExpired = expired.filter((ban) => ban.tenant === tenant).length
+  const full = reached({ own: 1 - ownExpired, others: ownExpired - expired.length })
+  if (full !== undefined) return refuse(full)
   return put(created, ...expired, { _tag: "BanPut", ...fieldsOf(command), createdAtMs: command.atMs })
 }
 

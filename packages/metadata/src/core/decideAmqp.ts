@@ -1,12 +1,13 @@
 /**
  * The command that changes a virtual host: what is put and what is deleted happens together, so that a queue goes with its bindings.
  */
-import { LimitReached, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
+import { UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
 import { type AmqpDefinition, amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { nameKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
+import { shareReached } from "./TenantShare.js"
 import { invalid } from "./validate.js"
 
 /** Names are short strings on the wire; arguments fit into a frame. */
@@ -28,22 +29,24 @@ const placedAs = (known: AmqpDefinition | undefined, definition: AmqpDefinition)
 export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, put, tenant }) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   const events: Array<MetadataEvent> = []
-  let size = image.amqpByKey.size
+  let own = 0
   for (const key of new Set(deleted)) {
     if (!image.amqpByKey.has(nameKey(tenant, key))) continue
     events.push({ _tag: "AmqpDeleted", tenant, key })
-    size--
+    own--
   }
   for (const definition of put) {
     const wrong = wrongText(definition)
     if (wrong !== undefined) return refuse(wrong)
     const key = amqpDefinitionKey(definition)
     const known = image.amqpByKey.get(nameKey(tenant, key))
-    if (known === undefined) size++
+    if (known === undefined) own++
     events.push({ _tag: "AmqpPut", tenant, definition: deleted.includes(key) ? definition : placedAs(known, definition) })
   }
-  if (put.length > 0 && size > limits.amqpDefinitionsMax) {
-    return refuse(new LimitReached({ what: "exchanges, queues, bindings and policies", max: limits.amqpDefinitionsMax }))
-  }
-  return done(...events)
+  // A tenant that is over its share, because others have grown, may still change and delete what it has.
+  if (own <= 0) return done(...events)
+  const full = shareReached("exchanges, queues, bindings and policies", limits.amqpDefinitionsMax, image.amqpByKey, tenant, {
+    own
+  })
+  return full === undefined ? done(...events) : refuse(full)
 }

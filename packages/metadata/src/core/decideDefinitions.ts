@@ -7,6 +7,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { DefinitionTable } from "./DefinitionTable.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
+import { shareOf } from "./TenantShare.js"
 import { checkText, invalid } from "./validate.js"
 
 const checkWrite = ({ kind, name }: DefinitionWrite) =>
@@ -48,9 +49,12 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (image, { condi
     }
   }
 
+  const [held, holds] = [before.heldBy(tenant), after.heldBy(tenant)]
+  const sizeMax = shareOf(limits.definitionsMax / 2, before.size - held.size)
+  const charactersMax = shareOf(limits.definitionsLengthMax / 2, before.length - held.length)
   let over =
-    overLimit("definitions in the cluster", limits.definitionsMax, before.size, after.size) ??
-    overLimit("characters in the definitions of the cluster", limits.definitionsLengthMax, before.length, after.length)
+    overLimit("definitions in a tenant", sizeMax, held.size, holds.size) ??
+    overLimit("characters in the definitions of a tenant", charactersMax, held.length, holds.length)
   for (const { countMax, kind, lengthMax } of quotas) {
     const [was, is] = [before.setOf(kind, tenant), after.setOf(kind, tenant)]
     over ??=

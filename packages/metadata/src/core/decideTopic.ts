@@ -5,7 +5,6 @@ import { groupOf } from "./Groups.js"
 import { firstEpochOf } from "./Placement.js"
 import {
   InvalidTopic,
-  LimitReached,
   type MetadataRefusal,
   TopicExists,
   UnknownTenant,
@@ -18,6 +17,7 @@ import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
 import { type Image, isEveryNodeAtLeast, topicOf } from "./Image.js"
 import { limits } from "./limits.js"
+import { shareReached } from "./TenantShare.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { isOnLostNode, leaderEpochOf, ownerOf, sharesPartitions, spread } from "./Placement.js"
 import {
@@ -98,7 +98,8 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command) => {
   const owners = sharesPartitions(image) ? placed.owners : undefined
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (topicOf(image, tenant, name) !== undefined) return refuse(new TopicExists({ tenant, name }))
-  if (image.topicsByName.size >= limits.topicsMax) return refuse(new LimitReached({ what: "topics", max: limits.topicsMax }))
+  const full = shareReached("topics", limits.topicsMax, image.topicsByName, tenant)
+  if (full !== undefined) return refuse(full)
   const topicId = image.version + placed.groups.length + 1
   const engine = command.engine ?? "file"
   const made = defined({ tenant, name, topicId, engine, ...config, owners, createdAtMs: command.atMs })

@@ -8,6 +8,7 @@ export const limits = {
   dedicatedGroupsPerNodeMax: 16,
   replicasMax: 7,
   tenantsMax: 10_000,
+  /** Of one tenant, at most: see `TenantShare`. */
   topicsMax: 100_000,
   partitionsPerTopicMax: 1_024,
   settingsPerTopicMax: 64,
@@ -16,14 +17,15 @@ export const limits = {
   /** Of one tenant, at most: see `TenantShare`. */
   usersMax: 100_000,
   aclRulesPerTenantMax: 10_000,
+  /** Of one tenant, at most: see `TenantShare`. */
   bansMax: 100_000,
-  /** Durable exchanges, queues, bindings and policies, of all tenants together. */
+  /** Durable exchanges, queues, bindings and policies of one tenant, at most: see `TenantShare`. */
   amqpDefinitionsMax: 200_000,
   /** Of the arguments of one of them, as text. */
   amqpArgumentsLengthMax: 65_536,
   /** Kafka's groups that have configs, and quotas, of one tenant, at most: see `TenantShare`. */
   configsMax: 200_000,
-  /** Of all kinds and tenants together, and the characters of their names and values. Each kind also has limits per tenant. */
+  /** Of all kinds and tenants together, and the characters of their names and values. A tenant has its `TenantShare`, and limits for each kind. */
   definitionsMax: 1_000_000,
   definitionsLengthMax: 256 * 1024 * 1024,
   configKeysMax: 10_000,
