@@ -2,6 +2,7 @@
  * The audit topic of one node: what all protocols leave in it, and what `effectmq audit verify` says of records that were changed on the disk.
  */
 import { join } from "node:path"
+import process from "node:process"
 import type { AuditRecord } from "@effectmq/schemas/admin/Audit"
 import { chained } from "@effectmq/schemas/AuditChain"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -12,15 +13,17 @@ import { Kafka, logLevel } from "kafkajs"
 import { connectAsync } from "mqtt"
 import { expect, it, onTestFinished } from "vitest"
 import { appendBatch, idOf, plainOptions, run, start } from "../../packages/storage/test/Support.js"
-import { BrokerProcess } from "../support/BrokerProcess.js"
+import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { admin } from "../support/KnownSecrets.js"
+import { until } from "../support/Until.js"
 import { openRhea } from "./amqp10/Rhea.js"
 
 const password = "a password that must stay out"
 
 it("has logins, denials and the changes of all protocols, goes on after kill -9, and shows what was altered", async () => {
+  const registryPort = await freePort()
   const broker = await BrokerProcess.start({
-    settings: { "audit.enabled": true, "kafka.groups.initialDelayMs": 0 },
+    settings: { "audit.enabled": true, "kafka.groups.initialDelayMs": 0, "registry.http.port": registryPort },
     hasAllProtocols: true
   })
   onTestFinished(() => broker.remove())
@@ -51,6 +54,7 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
   await producer.send({ topic: "orders", messages: [{ partition: 0, value: "one" }] })
   await producer.disconnect()
   await kafka.setOffsets({ groupId: "billing", topic: "orders", partitions: [{ partition: 0, offset: "1" }] })
+  await kafka.setOffsets({ groupId: "billing", topic: "orders", partitions: [{ partition: 0, offset: "0" }] })
   await kafka.deleteGroups(["billing"])
   await kafka.deleteTopicRecords({ topic: "orders", partitions: [{ partition: 0, offset: "1" }] })
   await kafka.disconnect()
@@ -61,6 +65,14 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
   await (await amqp.createChannel()).assertExchange("billing", "fanout")
   await amqp.close()
   await admin(broker, "PUT", "sealed/topic/orders")
+  const setMode = async (user: string) => {
+    const headers = { authorization: `Basic ${btoa(`${user}:${password}`)}` }
+    const body = JSON.stringify({ mode: "READONLY" })
+    return (await fetch(`http://127.0.0.1:${registryPort}/mode/orders-value`, { method: "PUT", headers, body })).status
+  }
+  expect([await setMode("alice"), await setMode("root")]).toEqual([403, 200])
+  process.kill(broker.pid, "SIGHUP")
+  await until(async () => (await recordsOf("changes")).some(({ action }) => action === "config-reload"), "the reload is audited")
   for (const method of ["PATCH", "DELETE"])
     expect((await fetch(`${broker.adminUrl}/api/v1/topics/${auditTopic}`, { method })).status).toBe(404)
   await broker.stop()
@@ -88,6 +100,8 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
       { action: "group-delete", target: "billing", by: "Kafka, user root" },
       { action: "records-delete", target: "orders", detail: "partition 0 before offset 1" },
       { action: "PutDefinition", target: "sealed/topic/orders" },
+      { action: "offsets-reset", target: "billing", by: "Kafka, user root", detail: "orders/0 from 1 to 0" },
+      { kind: "metadata-change", action: "PutDefinition", by: "schema registry, user root" },
       { kind: "admin-change", action: "topic-delete", target: "orders" }
     )
   )
@@ -104,6 +118,7 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
     some(
       { kind: "login", by: "alice", clientId: "lamp" },
       { kind: "login", by: "root", clientId: "tool" },
+      { kind: "denied", by: "schema registry, user alice", target: "/mode/orders-value" },
       { kind: "denied", target: "doors/open" }
     )
   )

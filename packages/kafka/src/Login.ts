@@ -6,6 +6,7 @@ import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import { budgetOf } from "@effectmq/network/ConnectionBudget"
+import { AuditTrail } from "@effectmq/security/AuditTrail"
 import { Authenticator, type Credentials, type Principal } from "@effectmq/security/Authenticator"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
@@ -20,7 +21,7 @@ import * as Option from "effect/Option"
 import { Broker } from "./Broker.js"
 import { Groups } from "./groups/Groups.js"
 import { ByteRates } from "./internal/admin/ByteRates.js"
-import type { Session } from "./Session.js"
+import type { Client, Session } from "./Session.js"
 import { Topics } from "./topics/Topics.js"
 import { makePipeline } from "@effectmq/messaging/Pipeline"
 import { makeConsumerTraces } from "./internal/ConsumerTraces.js"
@@ -60,6 +61,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
     const errors = Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors))
     const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
     const login = new SharedLogin({ authenticator, authorizer, bans, tenancy, quotas, nowMs: () => Date.now() })
+    const trail = yield* AuditTrail
     const pipeline = yield* makePipeline
     const traces = yield* makeConsumerTraces
     const admitted = new Map<Session, ClientLogin>()
@@ -136,6 +138,11 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
       return login.connect({ principal, clientId, address: connection.remoteAddress }, { onExpired })
     }
 
+    const denialsOf = ({ clientId, connection }: Session, { tenant, user: by }: Principal): Client["auditDenial"] =>
+      trail &&
+      ((action, target) =>
+        trail.record("access", { kind: "denied", tenant, by, clientId, address: connection.remoteAddress, action, target }))
+
     const admit: LoginService["admit"] = (session, principal) =>
       Effect.flatMap(openTenant(principal.tenant), ([tenantTopics, tenantGroups]) => {
         const connected = connect(session, principal)
@@ -153,7 +160,8 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
           topics: tenantTopics,
           groups: tenantGroups,
           coordinates: (groupId) => tenantGroups.has(groupId),
-          isManager: () => isSuperuser(principal) || authenticator.open()
+          isManager: () => isSuperuser(principal) || authenticator.open(),
+          auditDenial: denialsOf(session, principal)
         }
         budgetOf(session.connection).tenant = principal.tenant
         session.connection.established()

@@ -13,7 +13,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { bannerLines } from "./Banner.js"
 import { roomWarning } from "./ConnectionRoom.js"
-import { NodeState, type NodeStateService } from "@effectmq/admin/NodeState"
+import { AuditTrail } from "@effectmq/security/AuditTrail"
+import { NodeState } from "@effectmq/admin/NodeState"
 import { StartError, startErrorOf } from "./StartError.js"
 import { onHangup, type ReadAgain, reload } from "./Reload.js"
 import { refuseHalfRestored } from "./RestoreBackup.js"
@@ -53,8 +54,14 @@ export const run = (
     yield* Effect.provide(refuseHalfRestored(settings["data.dir"]), NodeFileSystem.layer)
     const problems = yield* providerProblems(settings)
     if (problems.length > 0) return yield* new StartError({ message: problems.join("\n") })
-    const started = yield* Deferred.make<NodeStateService>()
-    yield* onHangup(Effect.flatMap(Deferred.await(started), (state) => reload(state, serverSettings, readAgain)))
+    const reloadIn = (built: Context.Context<NodeState>) =>
+      Effect.provideService(
+        reload(Context.get(built, NodeState), serverSettings, readAgain),
+        AuditTrail,
+        Context.get(built, AuditTrail)
+      )
+    const started = yield* Deferred.make<Context.Context<NodeState>>()
+    yield* onHangup(Effect.flatMap(Deferred.await(started), reloadIn))
     const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)
     const state = Context.get(context, NodeState)
     // Released first: who asks whether the node is ready hears of the drain before it begins.
@@ -63,7 +70,7 @@ export const run = (
         state.phase = "draining"
       })
     )
-    yield* Deferred.succeed(started, state)
+    yield* Deferred.succeed(started, context)
     const sqlite = yield* SqliteDriver.available
     state.startMs = Math.round(performance.now())
     state.phase = "serving"

@@ -8,6 +8,7 @@ import { problemToString } from "@effectmq/schemas/config/ConfigError"
 import { atStartReason } from "@effectmq/schemas/config/AtStart"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { type KeyName, keyNames, type Resolved } from "@effectmq/schemas/config/Settings"
+import { AuditTrail } from "@effectmq/security/AuditTrail"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
@@ -57,6 +58,9 @@ const reloadConfiguration = (serverSettings: ServerSettingsService, readAgain: R
     const problems = clashes(resolved)
     if (problems.length > 0) return yield* stays(`it needs a restart: ${problems.map(problemToString).join("; ")}`)
     serverSettings.configured?.set(resolved)
+    // Only names: values may be secret.
+    const entry = { kind: "admin-change", tenant: "", by: "SIGHUP", action: "config-reload" } as const
+    ;(yield* AuditTrail)?.record("changes", { ...entry, detail: changed.join(", ") || undefined })
     yield* Effect.logInfo("configuration read again").pipe(Effect.annotateLogs({ changed: changed.join(", ") || "nothing" }))
     if (needRestart.length === 0) return
     yield* Effect.logWarning("some settings hold from the next start on").pipe(

@@ -60,8 +60,10 @@ export const alterPartitionReassignments = api(
         errorMessage,
         responses: []
       })
-      if (!client.isManager() || client.principal.tenant !== defaultTenant)
+      if (!client.isManager() || client.principal.tenant !== defaultTenant) {
+        client.auditDenial?.(table.name)
         return refused(ErrorCode.clusterAuthorizationFailed, "partitions are moved by administrators of the default tenant")
+      }
       if (topics.reduce((sum, { partitions }) => sum + partitions.length, topics.length) > entriesMax)
         return refused(ErrorCode.invalidRequest, `a request names at most ${entriesMax} topics and partitions`)
       const responses = Effect.forEach(topics, ({ name, partitions }) => {

@@ -52,7 +52,10 @@ const handlerOf =
   (broker: BrokerService): Handler<typeof table> =>
   ({ electionType, topicPartitions }, call) => {
     const { client, session } = call
-    if (!client.isManager()) return { errorCode: ErrorCode.clusterAuthorizationFailed, replicaElectionResults: [] }
+    if (!client.isManager()) {
+      client.auditDenial?.(table.name)
+      return { errorCode: ErrorCode.clusterAuthorizationFailed, replicaElectionResults: [] }
+    }
     const elect = ({ partitions, topic: name }: { readonly topic: string; readonly partitions?: ReadonlyArray<number> }) => {
       const topic = client.topics.get(name)
       const leaders = topic === undefined ? [] : broker.leaders(topic, session.connection)

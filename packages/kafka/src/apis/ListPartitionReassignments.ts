@@ -49,7 +49,10 @@ export const listPartitionReassignments = api(
     Metadata,
     (metadata): Handler<typeof table> =>
       ({ topics: asked }, { client }) => {
-        if (!client.isManager()) return { errorCode: ErrorCode.clusterAuthorizationFailed, topics: [] }
+        if (!client.isManager()) {
+          client.auditDenial?.(table.name)
+          return { errorCode: ErrorCode.clusterAuthorizationFailed, topics: [] }
+        }
         const image = metadata.image()
         const isAnyGroupMoving = groupsOf(image).some(isReassigned)
         const wanted = asked && new Map(asked.map(({ name, partitionIndexes }) => [name, new Set(partitionIndexes)]))

@@ -3,10 +3,11 @@
  * one whose coordinator's data are lost. Coordinators use `TransactionRpcs`.
  */
 import * as Effect from "effect/Effect"
-import { type Call, plainApi } from "../Api.js"
+import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, int8, since, string } from "../codec/Field.js"
+import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
 import { openLed } from "../internal/openLed.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
@@ -36,10 +37,13 @@ const table = new ApiTable({
 
 type Marker = RequestOf<typeof table>["markers"][number]
 
-const abort = (marker: Marker, name: string, index: number, call: Call): Effect.Effect<number> => {
+const abort = (marker: Marker, name: string, index: number, call: Call, audit: AuditChange): Effect.Effect<number> => {
   const { client } = call
   const { coordinatorEpoch, producerEpoch, producerId, transactionResult } = marker
-  if (!client.isManager()) return Effect.succeed(ErrorCode.clusterAuthorizationFailed)
+  if (!client.isManager()) {
+    client.auditDenial?.(table.name, name)
+    return Effect.succeed(ErrorCode.clusterAuthorizationFailed)
+  }
   if (transactionResult) return Effect.succeed(ErrorCode.invalidRequest)
   return Effect.flatMap(openLed(client, client.topics.get(name), index), (partition) =>
     Effect.async<number>((resume) => {
@@ -49,19 +53,20 @@ const abort = (marker: Marker, name: string, index: number, call: Call): Effect.
       if (producerEpoch < (sequences.epochOf(producerId) ?? 0)) return answer(ErrorCode.invalidProducerEpoch)
       if (!transactions.firstOffsetsByProducer.has(producerId)) return answer(ErrorCode.none)
       call.log("warn", "an operator aborts a transaction in one partition", { topic: name, index, producerId })
-      partition.appendMarker({ producerId, producerEpoch, coordinatorEpoch, isCommit: false }, (error) =>
+      partition.appendMarker({ producerId, producerEpoch, coordinatorEpoch, isCommit: false }, (error) => {
+        if (error === undefined) audit(call, "transaction-abort", name, `partition ${index}, producer ${producerId}`)
         answer(error === undefined ? ErrorCode.none : storageErrorCode(error))
-      )
+      })
     })
   )
 }
 
-const write = (marker: Marker, call: Call) =>
+const write = (marker: Marker, call: Call, audit: AuditChange) =>
   Effect.map(
     forEachInTurns(call, marker.topics, ({ name, partitionIndexes }) =>
       Effect.map(
         forEachInTurns(call, partitionIndexes, (partitionIndex) =>
-          Effect.map(abort(marker, name, partitionIndex, call), (errorCode) => ({ partitionIndex, errorCode }))
+          Effect.map(abort(marker, name, partitionIndex, call, audit), (errorCode) => ({ partitionIndex, errorCode }))
         ),
         (partitions) => ({ name, partitions })
       )
@@ -69,9 +74,12 @@ const write = (marker: Marker, call: Call) =>
     (topics) => ({ producerId: marker.producerId, topics })
   )
 
-export const writeTxnMarkers = plainApi(table, (request, call) =>
-  Effect.map(
-    forEachInTurns(call, request.markers, (marker) => write(marker, call)),
-    (markers) => ({ markers })
-  )
-)
+const handler =
+  (audit: AuditChange): Handler<typeof table> =>
+  (request, call) =>
+    Effect.map(
+      forEachInTurns(call, request.markers, (marker) => write(marker, call, audit)),
+      (markers) => ({ markers })
+    )
+
+export const writeTxnMarkers = api(table, Effect.map(auditChanges, handler))

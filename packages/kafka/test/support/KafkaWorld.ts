@@ -8,6 +8,7 @@ import * as Meters from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { AuditTrail, type TrailEntry } from "@effectmq/security/AuditTrail"
 import { AuthenticationFailed, Authenticator } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
@@ -38,6 +39,7 @@ export interface WorldOptions {
   /** The release that this node registers with. */
   readonly version?: string
   readonly onLog?: (message: string) => void
+  readonly onAudit?: (entry: TrailEntry) => void
 }
 
 const allowAll: Permissions = { publish: () => true, subscribe: () => true }
@@ -51,6 +53,18 @@ const authenticator = ({ users }: WorldOptions) =>
     exchange: () => Effect.fail(new AuthenticationFailed({ reason: "bad-method", message: "passwords only" })),
     open: () => users === undefined
   })
+
+const auditTrail = ({ onAudit }: WorldOptions) =>
+  Layer.succeed(
+    AuditTrail,
+    onAudit && {
+      record: (_, entry) => onAudit(entry),
+      recordEvent: () => {},
+      stored: () => Effect.void,
+      drain: () => Effect.never,
+      summarise: () => {}
+    }
+  )
 
 const metadata = ({ version }: WorldOptions) =>
   MetadataStore.layerMemory(
@@ -67,6 +81,7 @@ const layerOf = (options: WorldOptions) =>
         authenticator(options),
         Layer.succeed(Authorizer, { permissions: ({ principal }) => options.permissions?.(principal.user) ?? allowAll }),
         Bans.layerNone,
+        auditTrail(options),
         Layer.succeed(TenantQuotas, options.quotas ?? fixed())
       )
     ),

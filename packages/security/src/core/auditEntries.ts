@@ -40,6 +40,7 @@ const withPlainValues: ReadonlySet<string> = new Set([
   "ConfigureTenant",
   "CreateTopic",
   "ConfigureTopic",
+  "MovePartition",
   "PutAcl",
   "SetAclDefault",
   "PutBan",

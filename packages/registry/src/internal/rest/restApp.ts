@@ -11,6 +11,8 @@ import { AdminError, bodyBytesMax, knownTenant, ofMetadata } from "@effectmq/adm
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { actingAs, actorOf } from "@effectmq/security/AuditActor"
+import { AuditTrail } from "@effectmq/security/AuditTrail"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { limits } from "../../limits.js"
@@ -80,6 +82,7 @@ const internal = new AdminError({ status: 500, error: "Internal", message: "The 
 export const makeRestApp = (gate: Gate, cacheSeconds: number) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
+    const trail = yield* AuditTrail
     const callerIn = yield* makeCallers(gate, cacheSeconds)
     const lines = new ClientLines(() => performance.now())
 
@@ -103,7 +106,14 @@ export const makeRestApp = (gate: Gate, cacheSeconds: number) =>
       const rest = new RestRequest(tenant, caller, parts, query, yield* bodyOf(request), () => metadata.image())
       // A change is audited even if its caller has gone.
       const route = request.method === "GET" ? found.route(rest) : Effect.uninterruptible(found.route(rest))
-      const value = yield* Effect.provideService(route, AdminCaller, caller.admin)
+      const actor = actorOf("schema registry", caller.admin.user, addressOf(request))
+      const value = yield* Effect.tapError(actingAs(actor, Effect.provideService(route, AdminCaller, caller.admin)), (error) =>
+        Effect.sync(() => {
+          const who = { tenant, by: actor.by, address: actor.address }
+          if ("status" in error && error.status === 403)
+            trail?.record("access", { kind: "denied", ...who, action: request.method, target: `/${words.join("/")}` })
+        })
+      )
       return value instanceof PlainText
         ? HttpServerResponse.text(value.text, { contentType })
         : HttpServerResponse.unsafeJson(value, { contentType })
