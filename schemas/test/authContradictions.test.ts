@@ -17,6 +17,8 @@ it.each([
   [["auth.token.issuer=http://id.example.com", "auth.token.audience=broker"], ["auth.token.issuer"]],
   [[...token, "auth.token.jwksUrl=http://127.0.0.1.example.com/keys"], ["auth.token.jwksUrl"]],
   [[...token, "auth.token.algorithms=HS256"], ["auth.token.algorithms"]],
+  [[...token, "auth.token.dashboard.clientId=dashboard"], []],
+  [[...token, "auth.token.dashboard.clientId=broker"], ["auth.token.dashboard.clientId"]],
   [["auth.token.rolesClaim=roles"], ["auth.token.rolesClaim"]],
   [["auth.ldap.urls=ldap.example.com", "auth.ldap.userBase=dc=example"], ["auth.ldap.urls"]],
   [["auth.chain=ldap"], ["auth.chain"]],

@@ -144,8 +144,11 @@ export const guard = (gate: Gate): Effect.Effect<AdminCallerService, AdminError,
           )
     }
     const given = bearerOf(request)
-    const signedIn = given === undefined ? undefined : gate.signIns.find(given, Date.now())
-    if (signedIn !== undefined) return Effect.succeed(signedIn)
-    const isChecked = given !== undefined && (gate.token !== undefined || (gate.tokens !== undefined && !isSignInToken(given)))
-    return isChecked ? byToken(request, given, gate) : byMachine(request, gate)
+    if (given === undefined) return byMachine(request, gate)
+    return Effect.flatMap(gate.signIns.refresh(given), () => {
+      const signedIn = gate.signIns.find(given, Date.now())
+      if (signedIn !== undefined) return Effect.succeed(signedIn)
+      const isChecked = gate.token !== undefined || (gate.tokens !== undefined && !isSignInToken(given))
+      return isChecked ? byToken(request, given, gate) : byMachine(request, gate)
+    })
   })

@@ -21,6 +21,8 @@ const heartbeat = "15 seconds"
 const toLines = (path: string, { status, text }: Answer): string =>
   `data: {"watch":${JSON.stringify(path)},"status":${status},"body":${text === "" ? "null" : text}}\n\n`
 
+const refreshMs = 2000
+
 /** Whether who asked may still: a sign-in ends while they watch. */
 export const stillIn = Effect.gen(function* () {
   const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
@@ -29,7 +31,10 @@ export const stillIn = Effect.gen(function* () {
   const byToken = gate?.tokens?.loginOf(caller)
   if (byToken !== undefined) return () => byToken.caller()?.role === caller.role
   const isSignedIn = () => bearer !== undefined && gate?.signIns.find(bearer, Date.now())?.role === caller.role
-  return isSignedIn() ? isSignedIn : () => true
+  if (gate === undefined || bearer === undefined || !isSignedIn()) return () => true
+  // A stream may be all that a page still asks for.
+  yield* gate.signIns.refresh(bearer).pipe(Effect.delay(refreshMs), Effect.forever, Effect.interruptible, Effect.forkScoped)
+  return isSignedIn
 })
 
 const tooMany = () =>

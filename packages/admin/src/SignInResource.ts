@@ -26,7 +26,7 @@ const byPassword = (user: string, password: string, address: string) =>
     )
     // Where there are no users, nobody looks at the password. A provider spells the name its own way.
     const isUser = principal.external !== undefined || (principal.user === user && principal.tenant === defaultTenant)
-    return isUser ? signedIn(principal) : yield* Effect.fail(refused)
+    return isUser ? signedIn(principal, authenticator.follow?.(principal, Buffer.from(password))) : yield* Effect.fail(refused)
   })
 
 const signOn = Effect.flatMap(principalCallers, ({ authenticator, signedIn }) =>
@@ -86,7 +86,7 @@ const signIn = Effect.gen(function* () {
   const caller = login.caller()
   if (caller?.role === undefined) return yield* Effect.fail(noRole)
   const endsAtMs = Math.min(login.endsAtMs, Date.now() + options.current.sessionMinutes * 60_000)
-  const token = signIns.open({ caller: login.caller, endsAtMs })
+  const token = signIns.open({ ...login, endsAtMs })
   yield* audited(defaultTenant, "sign-in", caller.user ?? "with the admin token")
   const answer: SignedIn = { role: caller.role, user: caller.user ?? null, endsAtMs, token }
   return ok(answer)

@@ -2,6 +2,7 @@
  * People who signed in, each by a token of their own that ends by itself. They are kept in memory: a restart ends them all.
  */
 import { createHash, randomBytes } from "node:crypto"
+import * as Effect from "effect/Effect"
 import type { AdminCallerService } from "./AdminCaller.js"
 
 /** Of whom there are more, the first ones have to sign in again. */
@@ -11,6 +12,8 @@ export interface SignedIn {
   /** As of now; undefined once they may no more: another password, no role, deleted. */
   readonly caller: () => AdminCallerService | undefined
   readonly endsAtMs: number
+  /** Brings `caller` up to date with an identity provider. */
+  readonly refresh?: Effect.Effect<void> | undefined
 }
 
 const keyOf = (token: string): string => createHash("sha256").update(token).digest("base64")
@@ -30,6 +33,11 @@ export class SignIns {
       if (first !== undefined) this.byKey.delete(first)
     }
     return token
+  }
+
+  /** Before `find`, where the caller can wait. */
+  refresh(token: string): Effect.Effect<void> {
+    return this.byKey.get(keyOf(token))?.refresh ?? Effect.void
   }
 
   find(token: string, nowMs: number): (AdminCallerService & Pick<SignedIn, "endsAtMs">) | undefined {

@@ -23,6 +23,8 @@ export interface Credentials {
   readonly listener?: string | undefined
   /** The protocol has said that `password` is a token. */
   readonly isToken?: boolean | undefined
+  /** The client has asked for `tenant` in its user name, so no provider may put it into another. */
+  readonly isTenantNamed?: boolean | undefined
   /** Given where the login is only tried. */
   readonly explain?: Explain | undefined
 }
@@ -95,6 +97,14 @@ export interface AuthenticatorService {
   readonly recognizes?: (credentials: Credentials) => boolean
   /** The identity providers that are asked for clients of a listener. */
   readonly providersOf?: (listener: string) => ReadonlyArray<{ readonly name: string; readonly takes: "token" | "password" }>
+  /**
+   * For a principal that a provider gave for this password: an Effect that asks for its groups as they are now, without a login. It gives
+   * undefined if the user is gone. undefined: its provider cannot be asked again.
+   */
+  readonly follow?: (
+    principal: Principal,
+    password: Uint8Array
+  ) => Effect.Effect<Principal | undefined, AuthenticationFailed> | undefined
   /** For the dashboard. */
   readonly signOn?: SignOn<Principal> | undefined
 }

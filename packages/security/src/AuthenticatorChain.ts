@@ -101,6 +101,9 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
       return Effect.succeed({ tenant, user, superuser: false, expiresAtMs, external: { provider: provider.name, groups, roles } })
     }
 
+    const principalsOf = (provider: IdentityProvider, found: Effect.Effect<Identity | undefined, AuthenticationFailed>) =>
+      Effect.flatMap(found, (identity) => (identity === undefined ? Effect.succeed(undefined) : principalOf(provider, identity)))
+
     const fail = (
       credentials: Credentials,
       by: string,
@@ -172,9 +175,11 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
           explain?.(link.name, "not asked: the name belongs to a user of the broker")
           return from(at + 1, down)
         }
-        const identified = Effect.flatMap(link.identify({ ...credentials, password }), (identity) =>
-          identity === undefined ? Effect.succeed(undefined) : principalOf(link, identity)
-        )
+        const identified = Effect.flatMap(link.identify({ ...credentials, password }), (identity) => {
+          if (identity === undefined) return Effect.succeed(undefined)
+          const isElsewhere = credentials.isTenantNamed === true && identity.tenant !== tenant
+          return isElsewhere ? notAuthorized("the login is for another tenant") : principalOf(link, identity)
+        })
         return Effect.matchEffect(identified, {
           onSuccess: (principal) => {
             if (principal === undefined) return from(at + 1, down)
@@ -203,7 +208,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
         return Effect.flatMap(
           authenticate({ ...credentials, password: Buffer.from(message.token), isToken: true }),
           (principal) =>
-            (message.actsAs ?? principal.user) === principal.user
+            [undefined, principal.user, `${principal.tenant}:${principal.user}`].includes(message.actsAs)
               ? Effect.succeed({ data: undefined, principal })
               : fail(credentials, "chain", notAuthorized(`${bearerMethod}: one may log in as oneself only`))
         )
@@ -260,6 +265,10 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
           stop()
           clearTimeout(timer)
         }
+      },
+      follow: ({ external, user = "" }, password) => {
+        const provider = providers.find(({ name }) => name === external?.provider)
+        return provider?.follow && principalsOf(provider, provider.follow(user, password))
       },
       providersOf: (listener) => chainOf(listener).filter((link) => link !== users),
       signOn: signOnOf(

@@ -24,6 +24,10 @@ export interface IdentityProvider {
   identify(
     credentials: Credentials & { readonly password: Uint8Array }
   ): Effect.Effect<Identity | undefined, AuthenticationFailed>
+  /** An Effect that tells, each time it runs, who a user that has logged in with this password is now. undefined: not known any more. */
+  readonly follow?:
+    | ((user: string, password: Uint8Array) => Effect.Effect<Identity | undefined, AuthenticationFailed>)
+    | undefined
   /** Signs people in through their browser. */
   readonly signOn?: SignOn<Identity> | undefined
 }

@@ -57,6 +57,8 @@ export const make = (options: LdapProviderOptions, nowMs: () => number = Date.no
   const userFilter = FilterParser.parseString(options.userFilter ?? "(objectClass=*)")
   const servers = options.urls.map((url) => ({ url, authorities, timeoutMs, breaker: new CircuitBreaker(nowMs) }))
   const remote = new RemoteLogins(options, nowMs)
+  /** Apart from the logins, so that a look-up never stands in for one. */
+  const lookUps = new RemoteLogins(options, nowMs)
 
   const bindAccount = async (connection: LdapConnection): Promise<void> => {
     if (account !== undefined && !(await connection.bind(account.dn, account.password))) {
@@ -86,10 +88,11 @@ export const make = (options: LdapProviderOptions, nowMs: () => number = Date.no
     return [...new Set([...namesByDn.values()].flat())].sort()
   }
 
+  /** Without a password the user is only looked up. */
   const logIn = async (
     connection: LdapConnection,
     username: string,
-    password: string,
+    password: string | undefined,
     explain?: Explain
   ): Promise<Identity | undefined> => {
     await bindAccount(connection)
@@ -101,16 +104,18 @@ export const make = (options: LdapProviderOptions, nowMs: () => number = Date.no
     const [user] = valuesOf(entry, userAttribute)
     if (entries.length > 1) throw badCredentials("more than one entry has the name")
     if (user === undefined) throw badCredentials(`the entry's ${userAttribute} cannot be read`)
-    if (!(await connection.bind(entry.dn, password))) throw badCredentials("the directory refuses the password")
-    explain?.(name, "the directory accepts the password")
+    if (password !== undefined) {
+      if (!(await connection.bind(entry.dn, password))) throw badCredentials("the directory refuses the password")
+      explain?.(name, "the directory accepts the password")
+    }
     if (groupBase === undefined) return { tenant, user, groups: [], roles: [] }
-    await bindAccount(connection)
+    if (password !== undefined) await bindAccount(connection)
     const groups = await groupsOf(connection, groupBase, entry.dn)
     explain?.(name, `groups below ${groupBase}, nested ones included: ${groups.join(", ") || "none"}`)
     return { tenant, user, groups, roles: [] }
   }
 
-  const ask = async (username: string, password: string, explain?: Explain): Promise<Identity | undefined> => {
+  const ask = async (username: string, password: string | undefined, explain?: Explain): Promise<Identity | undefined> => {
     const failures: Array<Error> = []
     for (const server of servers) {
       try {
@@ -126,15 +131,26 @@ export const make = (options: LdapProviderOptions, nowMs: () => number = Date.no
     throw new AggregateError(failures)
   }
 
+  const lookUpOf = (user: string) => ({ name: user, password: new Uint8Array(0), explain: undefined })
+
+  const lookUp = (user: string) => lookUps.identify(lookUpOf(user), () => ask(user, undefined))
+
+  const byPassword = (username: string, password: Uint8Array, explain?: Explain) =>
+    remote.identify({ name: username, password, explain }, async () => {
+      const identity = await ask(username, Buffer.from(password).toString(), explain)
+      if (identity !== undefined) lookUps.forget(lookUpOf(identity.user))
+      return identity
+    })
+
   return {
     name,
     takes: "password",
+    // Without an account, only the user may be able to read its groups.
+    follow: account === undefined ? byPassword : lookUp,
     identify: ({ explain, password, username = "" }) => {
       if (username === "" || username.length > nameLengthMax || password.length > passwordBytesMax)
         return Effect.succeed(undefined)
-      const found = remote.identify({ name: username, password, explain }, () =>
-        ask(username, Buffer.from(password).toString(), explain)
-      )
+      const found = byPassword(username, password, explain)
       return loginMinutes === 0
         ? found
         : Effect.map(found, (identity) => identity && { ...identity, expiresAtMs: nowMs() + loginMinutes * 60_000 })

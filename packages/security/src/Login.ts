@@ -111,10 +111,6 @@ export class Login {
         Effect.matchEffect(this.ports.authenticator.authenticate(credentials), {
           onFailure: (error) => Effect.fail(refusedIn(credentials)(error)),
           onSuccess: (principal) => {
-            const hasAskedForTenant = named === undefined && credentials.username !== given.username
-            if (hasAskedForTenant && principal.external !== undefined && principal.tenant !== credentials.tenant) {
-              return Effect.fail(notAuthorized(credentials.tenant, "the login is for another tenant"))
-            }
             // A certificate holds outside the listener's tenant only as long as its user does.
             const isAdopted = credentials.tenant !== given.tenant && credentials.certificateCommonName !== undefined
             return Effect.succeed(isAdopted ? this.adopt(principal) : principal)
@@ -240,7 +236,7 @@ export class Login {
     if (credentials instanceof AuthenticationFailed) return Effect.fail(refusedIn(given)(credentials))
     const { address, clientId, tenant, username: user } = credentials
     return bans.banned({ tenant, clientId, address, user }, nowMs()) === undefined
-      ? Effect.succeed(credentials)
+      ? Effect.succeed(named === undefined && user !== given.username ? { ...credentials, isTenantNamed: true } : credentials)
       : Effect.fail(banned(tenant))
   }
 }

@@ -60,6 +60,8 @@ const randomText = (): string => randomBytes(32).toString("base64url")
 export const make = (options: TokenProviderOptions, nowMs: () => number = Date.now): IdentityProvider => {
   const { audience, introspection, keys: source, name = "token" } = options
   if (audience.length === 0) throw new Error("a token provider needs an audience")
+  const signOnId = options.signOn?.clientId
+  if (signOnId !== undefined && audience.includes(signOnId)) throw new Error("the client of the sign-on must not be an audience")
   const issuer = new Issuer(options.issuer, options.timeoutMs ?? timeoutMsDefault, nowMs)
   const read = typeof source === "function" ? source : async () => issuer.get(source ?? (await issuer.endpoint("jwks_uri")))
   const keys = new SigningKeys(read, nowMs)
@@ -103,6 +105,9 @@ export const make = (options: TokenProviderOptions, nowMs: () => number = Date.n
     )
     if (iss !== issuer.name) return undefined
     const claims = await verified(token, audience)
+    // An ID token may name further audiences [OpenID Connect Core 2].
+    if (signOnId !== undefined && textsOf(aud).includes(signOnId) && (claims["azp"] ?? signOnId) === signOnId)
+      throw invalid("the token is an ID token of the dashboard, not an access token")
     explain?.(name, "its signature, algorithm, issuer and audience are right")
     return mapped(claims, explain)
   }

@@ -56,6 +56,14 @@ describe("a JWT", () => {
     expect(await world({ algorithms: ["RS256"] }).identify(signed())).toMatch(/algorithm/)
   })
 
+  it("is no ID token of the dashboard", async () => {
+    const { identify } = world({ signOn: { clientId: "dashboard" } })
+    const aud = ["dashboard", "broker"]
+    for (const azp of [undefined, "dashboard"]) expect(await identify(signed({ aud, azp }))).toMatch(/ID token/)
+    expect(await identify(signed({ aud, azp: "sensor" }))).toMatchObject({ user: "ann" })
+    expect(() => world({ signOn: { clientId: "broker" } })).toThrow(/audience/)
+  })
+
   it("of another issuer is left to the next provider", async () => {
     expect(await world().identify(signed({ iss: "another" }))).toBeUndefined()
   })

@@ -54,6 +54,9 @@ export const authContradictions = ({ settings }: Resolved, refuse: (key: KeyName
   }
   if (isSet("auth.token.jwksUrl") && isSet("auth.token.jwksFile"))
     refuse("auth.token.jwksFile", "this or auth.token.jwksUrl, not both")
+  // The dashboard's ID tokens would pass as access tokens.
+  if (settings["auth.token.audience"].some((audience) => audience === settings["auth.token.dashboard.clientId"]))
+    refuse("auth.token.dashboard.clientId", "a client id that is not in auth.token.audience")
   if (!settings["auth.token.dashboard.scope"].split(" ").includes("openid"))
     refuse("auth.token.dashboard.scope", "openid among the scopes")
   if (settings["auth.ldap.urls"].some((url) => !/^ldaps?:\/\/[^/@\s]+\/?$/.test(url) || !URL.canParse(url))) {

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs"
 import * as LdapProvider from "@effectmq/security/LdapProvider"
 import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { setMembers } from "../../../packages/security/test/support/setMembers.js"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { LdapServer } from "../../support/LdapServer.js"
 import { needs } from "../../support/Tool.js"
@@ -65,6 +66,19 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
     await expect(mqtt(as("root"))).rejects.toMatchObject({ code: 0x86 })
     expect(ldap.log).not.toContain("uid=root")
     await expect(mqtt({ username: "ROOT", password: "root-secret" })).rejects.toMatchObject({ code: 0x87 })
+  })
+
+  it("takes an admin role from a sign-in and its streams when the user leaves the group", async () => {
+    const signIn = async () => (await api("POST", "sign-in", { user: "carol", password: "carol-secret" }, "")).body.token
+    const [asking, watching] = [await signIn(), await signIn()]
+    const headers = { authorization: `Bearer ${watching}` }
+    const stream = await fetch(`${broker.adminUrl}/api/v1/events?watch=/status`, { headers })
+    expect([stream.status, (await api("GET", "users", undefined, asking)).status]).toEqual([200, 200])
+    await setMembers(ldap, "admins", ["dave"])
+    onTestFinished(() => setMembers(ldap, "admins", ["carol"]))
+    expect((await api("GET", "users", undefined, asking)).status).toBe(401)
+    // It resolves when the broker ends the stream.
+    await stream.text()
   })
 
   it("signs its administrators in to the admin API, and lets them use Kafka's admin calls", async () => {
@@ -172,6 +186,19 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
       expect(await Promise.all(outcomes)).toEqual(["bob", "bad-credentials", "unknown", "unknown", "unknown"])
     })
 
+    it("follows a user by its account or else by the password, and a look-up is no login", async () => {
+      const { "auth.ldap.bindDn": dn, "auth.ldap.groupBase": groupBase, "auth.ldap.userBase": userBase } = ldap.settings
+      const usual = { urls: [ldap.tlsUrl], authorities: readFileSync(ldap.certificates.caFile, "utf8"), userBase, groupBase }
+      const withAccount = LdapProvider.make({ ...usual, account: { dn, password: "broker-secret" } })
+      const follow = (provider: typeof withAccount, password: string) =>
+        Effect.runPromise(Effect.merge(provider.follow?.("carol", Buffer.from(password)) ?? Effect.die("it cannot follow")))
+      expect(await follow(withAccount, "old")).toMatchObject({ groups: ["admins"] })
+      expect(await follow(LdapProvider.make(usual), "carol-secret")).toMatchObject({ groups: ["admins"] })
+      expect(await follow(LdapProvider.make(usual), "old")).toMatchObject({ reason: "bad-credentials" })
+      const empty = { tenant: "default", clientId: "c", address: "", certificateCommonName: undefined, password: Buffer.alloc(0) }
+      expect(await Effect.runPromise(Effect.isFailure(withAccount.identify({ ...empty, username: "carol" })))).toBe(true)
+    })
+
     it("gives a login an end, if it is told to", async () => {
       expect(await providerOf({ loginMinutes: 2 }, () => 1000)("bob")).toBe(121_000)
     })
@@ -200,7 +227,11 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
 
   it("serves others while it is down, and sends no password in clear when it is back", async () => {
     const connected = await mqtt(as("alice"))
+    await set("PUT", "roles/manage", { adminRole: "viewer" })
+    await set("PUT", "roles/manage/grants/group/admins")
+    const { token } = (await api("POST", "sign-in", { user: "carol", password: "carol-secret" }, "")).body
     await ldap.kill9()
+    expect((await api("GET", "status", undefined, token)).status).toBe(200)
     await expect(mqtt(as("alice"))).rejects.toMatchObject({ code: 0x88 })
     await mqtt({ username: "root", password: "root's own" })
     await connected.publishAsync("office/a", "x", { qos: 1 })

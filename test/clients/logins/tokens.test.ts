@@ -95,6 +95,18 @@ describe("a token", () => {
     await mqtt({ username: "root", password: "root's own" }, webSocket)
   })
 
+  it("is refused beside the name of another tenant, as a password and by OAUTHBEARER", async () => {
+    await set("PUT", "tenants/shop")
+    const token = await provider.token("sensor")
+    for (const login of [{ password: token }, byBearer(token)]) {
+      await mqtt({ ...login, username: "default:x" })
+      await expect(mqtt({ ...login, username: "shop:x" })).rejects.toMatchObject({ code: 0x87 })
+    }
+    await mqtt(byBearer(`n,a=default:sensor,\x01auth=Bearer ${token}\x01\x01`))
+    await expect(mqtt(byBearer(`n,a=shop:sensor,\x01auth=Bearer ${token}\x01\x01`))).rejects.toMatchObject({ code: 0x87 })
+    await until(() => /login-failed.*the login is for another tenant/.test(broker.output), "the refusal is audited")
+  })
+
   it("gives rights by its groups and by its roles", async () => {
     const mayPublish = async (claims: object) => {
       const client = await mqtt(byBearer(await provider.token("sensor", { claims })))

@@ -13,6 +13,8 @@ import type { SignedIn } from "../SignIns.js"
 
 const listener = "admin"
 
+const refreshWaitMsMax = 1000
+
 export const adminCredentials = (address: string, username?: string, secret?: string): Credentials => ({
   tenant: defaultTenant,
   clientId: "admin API",
@@ -29,15 +31,31 @@ export const refusalOf = ({ message, reason }: AuthenticationFailed): AdminError
 export const principalCallers = Effect.gen(function* () {
   const authenticator = Option.getOrUndefined(yield* Effect.serviceOption(Authenticator))
   const metadata = yield* Metadata
-  /** For as long as the login and a role hold. */
-  const signedIn = (principal: Principal): SignedIn => {
-    const { expiresAtMs: endsAtMs = Number.POSITIVE_INFINITY, external, user } = principal
+  /** For as long as the login and a role hold. `followed`: see `AuthenticatorService.follow`. */
+  const signedIn = (principal: Principal, followed?: Effect.Effect<Principal | undefined, AuthenticationFailed>): SignedIn => {
+    const { expiresAtMs: endsAtMs = Number.POSITIVE_INFINITY, user } = principal
+    let current: Principal | undefined = principal
     const caller = () => {
-      const hasEnded = authenticator?.holds?.(principal) === false || Date.now() >= (principal.expiresAtMs ?? endsAtMs)
-      const role = hasEnded ? undefined : adminRoleOf(metadata.image(), principal, Date.now())
-      return role && { role, user, ...(external && { external }) }
+      if (current === undefined || authenticator?.holds?.(current) === false) return undefined
+      if (Date.now() >= (principal.expiresAtMs ?? endsAtMs)) return undefined
+      const role = adminRoleOf(metadata.image(), current, Date.now())
+      return role && { role, user, ...(current.external && { external: current.external }) }
     }
-    return { caller, endsAtMs }
+    // While the provider is down or slow, the groups stay as they were.
+    const refresh = followed?.pipe(
+      Effect.match({
+        onSuccess: (now) => {
+          current = now?.user === user ? now : undefined
+        },
+        onFailure: ({ reason }) => {
+          if (reason !== "unavailable") current = undefined
+        }
+      }),
+      Effect.forkDaemon,
+      Effect.flatMap((asking) => Effect.timeoutOption(Effect.interruptible(asking.await), refreshWaitMsMax)),
+      Effect.asVoid
+    )
+    return { caller, endsAtMs, refresh }
   }
   return { authenticator, signedIn }
 })

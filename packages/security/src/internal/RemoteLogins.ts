@@ -38,6 +38,11 @@ export const causeText = (cause: unknown): string => {
 export const attempt = <A>(work: () => Promise<A>): Effect.Effect<A, AuthenticationFailed> =>
   Effect.tryPromise({ try: work, catch: (cause) => (cause instanceof AuthenticationFailed ? cause : unavailable(cause)) })
 
+interface Secret {
+  readonly name: string
+  readonly password: Uint8Array
+}
+
 export class RemoteLogins {
   private readonly key = randomBytes(32)
   private readonly byDigest = new Map<string, { readonly identity: Identity; readonly untilMs: number }>()
@@ -52,11 +57,11 @@ export class RemoteLogins {
 
   /** A login that is explained is always asked for. */
   identify(
-    secret: { readonly name: string; readonly password: Uint8Array; readonly explain: Explain | undefined },
+    secret: Secret & { readonly explain: Explain | undefined },
     ask: () => Promise<Identity | undefined>
   ): Effect.Effect<Identity | undefined, AuthenticationFailed> {
     return Effect.suspend(() => {
-      const digest = createHmac("sha256", this.key).update(JSON.stringify(secret.name)).update(secret.password).digest("base64")
+      const digest = this.digestOf(secret)
       const cached = () => {
         const known = secret.explain === undefined ? this.byDigest.get(digest) : undefined
         return known !== undefined && this.nowMs() < known.untilMs ? known.identity : undefined
@@ -74,6 +79,14 @@ export class RemoteLogins {
         attempt(async () => cached() ?? asked())
       )
     })
+  }
+
+  forget(secret: Secret): void {
+    this.byDigest.delete(this.digestOf(secret))
+  }
+
+  private digestOf({ name, password }: Secret): string {
+    return createHmac("sha256", this.key).update(JSON.stringify(name)).update(password).digest("base64")
   }
 
   private remember(digest: string, identity: Identity | undefined): Identity | undefined {
