@@ -31,6 +31,14 @@ interface Partial {
 /** What keeping a part costs beside its bytes. */
 const partOverheadBytes = 256
 
+/** Without the checks of `readUInt32BE`, which are not inlined this deep. The caller has seen that the bytes are there. */
+const uint32At = (bytes: Buffer, at: number): number =>
+  (((bytes[at] as number) << 24) |
+    ((bytes[at + 1] as number) << 16) |
+    ((bytes[at + 2] as number) << 8) |
+    (bytes[at + 3] as number)) >>>
+  0
+
 export class Publishing {
   private readonly reader = new PublishReader()
   private partial: Partial | undefined = undefined
@@ -126,16 +134,16 @@ export class Publishing {
     const { length } = bytes
     if (at + beforeProperties + 3 > length || bytes[at] !== FrameType.header) return -1
     if ((((bytes[at + 1] as number) << 8) | (bytes[at + 2] as number)) !== id) return -1
-    const headerEnd = at + frameHeadBytes + bytes.readUInt32BE(at + 3)
+    const headerEnd = at + frameHeadBytes + uint32At(bytes, at + 3)
     // The upper half of the body size is 0 for all that fits into one frame.
-    if (headerEnd >= length || bytes[headerEnd] !== 0xce || bytes.readUInt32BE(at + 7) !== 60 << 16) return -1
-    if (bytes.readUInt32BE(at + 11) !== 0) return -1
-    const bodySize = bytes.readUInt32BE(at + 15)
+    if (headerEnd >= length || bytes[headerEnd] !== 0xce || uint32At(bytes, at + 7) !== 60 << 16) return -1
+    if (uint32At(bytes, at + 11) !== 0) return -1
+    const bodySize = uint32At(bytes, at + 15)
     const bodyStart = headerEnd + betweenFrames
     const bodyEnd = bodyStart + bodySize
     if (bodySize === 0 || bodyEnd >= length || bodySize + betweenFrames > frameMax || headerEnd - at >= frameMax) return -1
     const body = headerEnd + 1
-    if (bytes[body] !== FrameType.body || bytes[bodyEnd] !== 0xce || bytes.readUInt32BE(body + 3) !== bodySize) return -1
+    if (bytes[body] !== FrameType.body || bytes[bodyEnd] !== 0xce || uint32At(bytes, body + 3) !== bodySize) return -1
     if ((((bytes[body + 1] as number) << 8) | (bytes[body + 2] as number)) !== id) return -1
     this.checkSize(bodySize)
     const propertiesStart = at + beforeProperties
