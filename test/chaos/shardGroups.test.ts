@@ -66,7 +66,7 @@ it("a new cluster loses nothing when any one node is killed, wiped, paused, cut 
   await load.verify()
 })
 
-it("groups with one replica are balanced, drained and then replicated", async () => {
+it.runIf(isFull)("groups with one replica are balanced, drained and then replicated", async () => {
   const { add, cluster, command, groups, load, well, without } = await underLoad({
     nodes: 3,
     settings: { "cluster.replicas": 1 }

@@ -11,6 +11,7 @@ export const sized = ({ test, full }: { readonly test: number; readonly full: nu
 
 /** Suites that take long at any size. `npm test` leaves them to `npm run test:full`; `--project` runs them too. */
 export const longest = [
+  "packages/storage/test/FaultSweep.test.ts",
   "test/chaos/brokerCluster.test.ts",
   "test/chaos/clocks.test.ts",
   "test/chaos/cluster.test.ts",
@@ -33,5 +34,9 @@ export const longest = [
   "test/conformance/audit.test.ts",
   "test/conformance/encryption.test.ts",
   "test/conformance/kafka/copy.test.ts",
-  "test/conformance/kafka/transactionEngines.test.ts"
+  "test/conformance/kafka/transactionEngines.test.ts",
+  "test/scale/floods.test.ts",
+  "test/scale/storms.test.ts",
+  "test/sim/Mutants.test.ts",
+  "test/sim/NodeMutants.test.ts"
 ]
