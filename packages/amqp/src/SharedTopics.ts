@@ -317,10 +317,13 @@ const routeOfDue = (
 const routeOfTopic = (host: VirtualHost, topic: string, message: AmqpMessage): Route => {
   const exchange = host.exchangeNamed(sharedExchange)
   if (!topic.includes(".") && !topic.startsWith("$")) return host.route(exchange, message, message.routingKey)
-  return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), {
-    counts: ({ routingKey }) => matchesFilter(filterOfKey(routingKey), topic)
-  })
+  return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), { counts: countsFor(topic) })
 }
+
+export const countsFor =
+  (topic: string) =>
+  ({ routingKey }: Binding): boolean =>
+    matchesFilter(filterOfKey(routingKey), topic)
 
 export const openTopics = (
   messaging: typeof Messaging.Service,

@@ -80,6 +80,20 @@ export interface Interceptor {
   appliesTo?(source: MessageSource): boolean
   /** What it neither changes nor refuses passes. If it throws, the batch is refused. */
   intercept(batch: MessageBatch): undefined
+  /** `intercept` only changes or refuses messages, and neither counts, logs nor stores: the route explorer may run it. */
+  readonly isPure?: boolean
+  /** For the route explorer, in place of `intercept`: what it would do, without any side effect. A payload that is undefined is not known. */
+  explain?(source: MessageSource, message: MessageView): ReadonlyArray<Finding>
+}
+
+export interface Finding {
+  /** What checks the message: `schema readings`. */
+  readonly name: string
+  /** `stops`: the message is not routed. `unknown`: it depends on the payload. */
+  readonly verdict: "passes" | "stops" | "unknown"
+  readonly reason: string
+  /** The stored topic to which it is diverted. */
+  readonly deadLetterTopic?: string | undefined
 }
 
 /** Each has a Tag of its own, so that Layers that are merged do not replace each other. */

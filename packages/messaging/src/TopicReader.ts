@@ -62,7 +62,7 @@ export class TopicReader {
   ) {}
 
   /** Some records from `from` on; it does not wait for more. Before the start of the partition it fails with `OffsetOutOfRange`. */
-  read(from: number): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange, ShardEngines> {
+  read(from: number, bytesMax = readBytesMax): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange, ShardEngines> {
     return Effect.gen(this, function* () {
       const { partition, topic } = this
       let { open } = this
@@ -77,7 +77,7 @@ export class TopicReader {
       if (from < startOffset) {
         return yield* new OffsetOutOfRange({ offset: from, startOffset, committedOffset: open.shard.committedOffset() })
       }
-      const result = yield* open.reader.read(from, { bytesMax: readBytesMax })
+      const result = yield* open.reader.read(from, { bytesMax })
       if (result.nextOffset > from) this.open = open
       const records: Array<TopicRecord> = []
       let bytes = 0

@@ -132,6 +132,14 @@ export class Lane implements LaneStoreOwner {
     return entry.offset < (this.store as LaneStore).committedOffset() ? entry : undefined
   }
 
+  /** The first ready entries in memory, and the offset at which those that are only in the store begin. */
+  head(countMax: number): { readonly entries: ReadonlyArray<Entry>; readonly storedFrom: number | undefined } {
+    const { returned, window } = this
+    const length = Math.min(countMax, returned.length + window.length)
+    const at = (index: number) => (index < returned.length ? returned.at(index) : window.at(index - returned.length)) as Entry
+    return { entries: Array.from({ length }, (_, index) => at(index)), storedFrom: this.storedCount > 0 ? this.loadOffset : undefined }
+  }
+
   /** Its next message is being read: what comes after it has to wait too. */
   get isWaiting(): boolean {
     return this.returned.length > 0 || (this.isLoading && this.window.length === 0)

@@ -22,6 +22,7 @@ import type {
   ConsumeOptions,
   Delivery,
   GetCallback,
+  PeekedMessage,
   Publisher,
   Queue,
   QueueCounts,
@@ -40,6 +41,7 @@ import type { Turns, TurnTaker } from "./Turns.js"
 import { Claims } from "./core/Claims.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
+import { peekLanes } from "./internal/peekLanes.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
 const heldBytesMax = 64 * 1024 * 1024
@@ -348,6 +350,10 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       this.getting.push({ noAck, callback })
       this.wake()
     }
+  }
+
+  peek(countMax: number, callback: (messages: ReadonlyArray<PeekedMessage>) => void): void {
+    void peekLanes(this.lanes, countMax).then(callback)
   }
 
   private answer(entry: Entry | undefined, noAck: boolean, callback: GetCallback): void {

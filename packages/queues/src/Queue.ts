@@ -100,6 +100,11 @@ export type GetCallback = (
   left: number
 ) => void
 
+export interface PeekedMessage {
+  readonly message: QueueMessage
+  readonly isRedelivered: boolean
+}
+
 export interface QueueCounts {
   readonly ready: number
   readonly unacknowledged: number
@@ -144,6 +149,8 @@ export interface Queue {
   consume(consumer: Consumer, options: ConsumeOptions): Subscription | undefined
   /** Takes the next message. The answer may come at once, and comes later where the message has to be read. */
   get(noAck: boolean, callback: GetCallback): void
+  /** Shows the next ready messages and changes nothing. undefined: the queue is out of reach. Absent for a stream. */
+  peek?(countMax: number, callback: (messages: ReadonlyArray<PeekedMessage> | undefined) => void): void
   /** The message is done. */
   ack(delivery: Delivery): void
   /** The message is given up: it becomes a dead letter where the queue has an exchange for them. */

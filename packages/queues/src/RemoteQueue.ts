@@ -15,6 +15,7 @@ import type {
   Consumer,
   Delivery,
   GetCallback,
+  PeekedMessage,
   Progress,
   Publisher,
   Queue,
@@ -165,6 +166,18 @@ export class RemoteQueue implements Queue, LinkedQueue {
       const delivery = new LinkedDelivery(session, id, deliveryCount, failures, -1)
       if (noAck) this.ack(delivery)
       callback(message, deliveryCount > 0, noAck ? undefined : delivery, answer.count ?? 0)
+    })
+  }
+
+  peek(countMax: number, callback: (messages: ReadonlyArray<PeekedMessage> | undefined) => void): void {
+    const peeked: Array<PeekedMessage> = []
+    const heard: Answered = (answer, message) => {
+      if (message !== undefined) peeked.push({ message: message.compact(), isRedelivered: answer?.isRedelivered === true })
+      else callback(answer?.isDone === true ? peeked : undefined)
+    }
+    this.whenAttached({
+      send: (session) => session.call({ is: "peek", handle: this.handle, countMax }, heard),
+      refuse: () => callback(undefined)
     })
   }
 

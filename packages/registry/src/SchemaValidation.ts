@@ -131,6 +131,19 @@ const make = Effect.gen(function* () {
     if (count > 0) run(Effect.annotateLogs(Effect.logInfo("a message does not fit its schema"), fields))
   }
 
+  const explain = (tenant: string, message: Interceptor.MessageView, bound: Bound): Interceptor.Finding => {
+    const { binding } = bound
+    const { payload } = message
+    const name = `schema ${binding.subject}`
+    if (payload === undefined) return { name, verdict: "unknown", reason: `the payload must match it (${binding.onInvalid})` }
+    if (payload.length === 0 && message.isTombstone) return { name, verdict: "passes", reason: "a deletion is not checked" }
+    const problem = problemOf(tenant, bound, payload, headerFrameOf(message.headers))?.slice(name.length + 2)
+    if (problem === undefined) return { name, verdict: "passes", reason: "the payload is valid" }
+    if (binding.onInvalid === "count") return { name, verdict: "passes", reason: `invalid, but only counted: ${problem}` }
+    const isDiverted = binding.onInvalid === "dead-letter" && !wouldReturn(tenant, binding, message)
+    return { name, verdict: "stops", reason: problem, deadLetterTopic: isDiverted ? binding.deadLetterTopic : undefined }
+  }
+
   const boundsOf = (source: Interceptor.MessageSource) => byTenant.get(source.tenant)?.ofBatch(metadata.image(), source)
 
   const service: SchemaValidationService = {
@@ -143,7 +156,8 @@ const make = Effect.gen(function* () {
       intercept: (batch) => {
         const of = boundsOf(batch)
         if (of !== undefined) for (const message of batch.messages) check(batch, message, of(message))
-      }
+      },
+      explain: (source, message) => boundsOf(source)?.(message).map((bound) => explain(source.tenant, message, bound)) ?? []
     },
     counts: (tenant) =>
       Array.from(byTenant.get(tenant)?.all.values() ?? [], ({ binding: { name, target }, invalid, lastError, valid }) => ({

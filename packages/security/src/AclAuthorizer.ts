@@ -249,6 +249,10 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
       }
       return {
         permissions: (subject) => new AclPermissions(shared, subject),
+        trial: (subject, denied) => {
+          const audit: AuditService = { record: (event) => (event.kind === "denied" ? denied(event) : undefined) }
+          return new AclPermissions({ ...shared, audit, deniedPublishes: { value: 0 }, deniedSubscribes: { value: 0 } }, subject)
+        },
         onChange: (listener) => {
           const stops = [
             shared.metadata.onChange((delta) => {

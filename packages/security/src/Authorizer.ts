@@ -50,8 +50,17 @@ export const deniesTopic = (permissions: Permissions, action: "publish" | "subsc
   permissions.deniesTopic?.(action, topic) ??
   !(action === "publish" ? permissions.publish(topic, false) : permissions.subscribe(topic))
 
+export interface Denial {
+  readonly action: "publish" | "subscribe" | "configure"
+  readonly target: string
+  /** undefined: the default decided. */
+  readonly ruleId: string | undefined
+}
+
 export interface AuthorizerService {
   permissions(subject: Subject): Permissions
+  /** The same for a dry run: a denial goes to `denied`, not to the audit log and the metrics. */
+  trial?(subject: Subject, denied: (denial: Denial) => void): Permissions
   /** Tells whose permissions may answer otherwise now. */
   readonly onChange?: FollowRights
 }

@@ -68,6 +68,8 @@ export type QueueRequest<Declaration, Settings, Options> =
     }
   | { readonly is: "detach" | "touch"; readonly handle: number }
   | { readonly is: "current" | "settled" | "purge" | "get"; readonly call: number; readonly handle: number }
+  /** Answered once with each message and `hasMore`, then once without. */
+  | { readonly is: "peek"; readonly call: number; readonly handle: number; readonly countMax: number }
   | { readonly is: "configure"; readonly handle: number; readonly settings: Settings }
   | {
       readonly is: "consume"
@@ -92,6 +94,9 @@ export interface QueueAnswer {
   /** Messages purged, or left behind a get; the position of a stream's consumer. */
   readonly count?: number | undefined
   readonly delivery?: LinkedDelivery | undefined
+  /** Of a peek. */
+  readonly hasMore?: boolean
+  readonly isRedelivered?: boolean
 }
 
 export type QueueNotice =

@@ -77,6 +77,11 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   lastReason = 0
   lastTarget = ""
   lastDueMs: ((nowMs: number) => number | undefined) | undefined = undefined
+  /** Messages from and to this client, and the bytes of their payloads. */
+  messagesIn = 0
+  bytesIn = 0
+  messagesOut = 0
+  bytesOut = 0
   private rate: RateLimiter | undefined = undefined
   /** Set while the client is not read from because it is over its rate, or its CONNECT is being judged. */
   stopWaiting: (() => void) | undefined = undefined
@@ -269,6 +274,8 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     const { counters } = this.context
     counters.publishesSent++
     counters.publishBytesSent += message.payloadEnd - message.payloadStart
+    this.messagesOut++
+    this.bytesOut += message.payloadEnd - message.payloadStart
     if (version !== 5 || (message.expiresAtMs === 0 && subscriptionIds === undefined && this.outboundAliases === undefined)) {
       return encodePublish(connection, version, message, qos, retain, dup, packetId, undefined, packetSizeMax)
     }

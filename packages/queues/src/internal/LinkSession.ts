@@ -95,7 +95,7 @@ export class LinkSession implements WireHandler<QueueNotice> {
   control(notice: QueueNotice, message: QueueMessage | undefined): void {
     if (notice.is === "answer") {
       const answered = this.calls.get(notice.call)
-      this.calls.delete(notice.call)
+      if (notice.hasMore !== true) this.calls.delete(notice.call)
       answered?.(notice, message)
     } else if (notice.is === "cancelled") this.consumers.get(notice.consumer)?.cancelled(notice.reason)
     else this.owner.notice(notice, message)

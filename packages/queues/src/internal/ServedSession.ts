@@ -155,6 +155,8 @@ export class ServedSession implements WireHandler<Request>, Publisher {
         const answer = () => this.answer(request.call, { isDone: true })
         return subscription?.whenDrained === undefined ? answer() : subscription.whenDrained(answer)
       }
+      case "peek":
+        return this.peek(request)
       case "states":
         return this.answer(request.call, { isDone: true, states: this.changedStates() })
       case "letter-routed":
@@ -269,6 +271,15 @@ export class ServedSession implements WireHandler<Request>, Publisher {
       if (this.wire.isClosed) return queue.release(delivery, false)
       const { deliveryCount, failures = 0 } = delivery
       answer({ count, delivery: { id: this.hold({ queue, delivery, consumer: undefined }), deliveryCount, failures } }, message)
+    })
+  }
+
+  private peek({ call, countMax, handle }: Extract<Request, { readonly is: "peek" }>): void {
+    const queue = this.queueOf(handle)
+    if (queue.peek === undefined) return this.answer(call, { isDone: false })
+    queue.peek(countMax, (peeked) => {
+      for (const { isRedelivered, message } of peeked ?? []) this.answer(call, { isDone: true, hasMore: true, isRedelivered }, message)
+      this.answer(call, { isDone: peeked !== undefined })
     })
   }
 

@@ -21,6 +21,8 @@ import { originOf } from "../SessionRecords.js"
 export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish): void => {
   const { context } = machine
   context.counters.publishesReceived++
+  machine.messagesIn++
+  machine.bytesIn += publish.payloadEnd - publish.payloadStart
   const { qos, retain } = publish
   let { topic } = publish
   if (publish.topicAlias !== 0) {
