@@ -41,10 +41,12 @@ import { acceptTokens } from "./internal/principalCallers.js"
 import * as LoginsResource from "./LoginsResource.js"
 import * as OpenApi from "./OpenApi.js"
 import * as OtherNodes from "./OtherNodes.js"
+import * as RecordsResource from "./RecordsResource.js"
 import * as RetainedResource from "./RetainedResource.js"
 import { type Resources, ServedProtocols } from "./Protocol.js"
 import * as RolesResource from "./RolesResource.js"
 import { routes as ownRoutes, type Routes } from "./Routes.js"
+import * as RoutingResource from "./RoutingResource.js"
 import * as SealedResource from "./SealedResource.js"
 import * as SignInResource from "./SignInResource.js"
 import * as StatusResource from "./StatusResource.js"
@@ -72,6 +74,8 @@ const ownRouter = HttpRouter.concatAll(
   AclResource.router,
   BansResource.router,
   TopicsResource.router,
+  RecordsResource.router,
+  RoutingResource.router,
   StorageResource.router,
   EncryptionResource.router,
   AuditResource.router,
@@ -95,6 +99,8 @@ export const withResources = (resources: ReadonlyArray<Resources>) => {
     EncryptionResource.routes,
     AuditResource.routes,
     SealedResource.routes,
+    RecordsResource.routes,
+    RoutingResource.routes,
     ...resources.map((one) => one.routes)
   )
   const ofProtocols = HttpRouter.concatAll(...resources.map((one) => one.router))
@@ -152,12 +158,12 @@ const confirmed = <E, R>(app: HttpApp.Default<E, R>) =>
 const appOf = (api: Api) => confirmed(HttpRouter.withRouterConfig(allowed(api), { maxParamLength: headerBytesMax }))
 
 type Request = HttpServerRequest.HttpServerRequest
-type Needs = Exclude<Effect.Effect.Context<ReturnType<typeof appOf>>, Request | Watches.Watches>
+type Needs = Exclude<Effect.Effect.Context<ReturnType<typeof appOf>>, Request | Watches.Watches | RoutingResource.ClusterLook>
 
 /** What a path answers, as text. */
 const look =
   (api: ApiApp, routes: Routes): Watches.Look =>
-  (path, role) => {
+  (path, role, caller) => {
     // Files and streams are fetched, not watched.
     if (routes[`GET ${path.replace(/\?.*/, "")}`]?.contentType !== undefined) {
       const refusal = { error: "NotWatched", message: `${path} cannot be watched` }
@@ -169,7 +175,7 @@ const look =
         status,
         text: body._tag === "Uint8Array" ? Buffer.from(body.body).toString() : ""
       })),
-      Effect.provideService(AdminCaller, { role, user: undefined, isWatching: true }),
+      Effect.provideService(AdminCaller, { user: undefined, ...caller, role, isWatching: true }),
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),
       Effect.scoped
     )
@@ -184,8 +190,9 @@ export const layer = Layer.scopedDiscard(
     const served = withResources(resources)
     const whole = yield* WholeChanges.make
     const given = yield* Effect.context<Needs>()
-    const watches: Watches.WatchesService = yield* Watches.make((path, role) => look(api, served.routes)(path, role))
-    const context = Context.add(given, Watches.Watches, watches)
+    const lookAt: Watches.Look = (...asked) => look(api, served.routes)(...asked)
+    const watches: Watches.WatchesService = yield* Watches.make(lookAt)
+    const context = given.pipe(Context.add(Watches.Watches, watches), Context.add(RoutingResource.ClusterLook, lookAt))
     const own = Effect.mapInputContext(whole(appOf(served)), (request: Context.Context<Request>) =>
       Context.merge(context, request)
     )

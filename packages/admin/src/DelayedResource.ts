@@ -3,11 +3,12 @@
  */
 import { spacesOf } from "./AdminRequest.js"
 import type { DelayedSummary, DelayedView } from "@effectmq/schemas/admin/Messages"
-import type { DelayedEntry } from "@effectmq/messaging/Delayed"
+import { type DelayedEntry, exchangeTopic } from "@effectmq/messaging/Delayed"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { audited, done, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
+import { checkMayRead } from "./CallerRights.js"
 import { DelayedQuery } from "./Queries.js"
 import { messageContent, messageSummary } from "./RetainedResource.js"
 
@@ -47,6 +48,10 @@ const unknown = (id: string) => notFound(`no delayed message is called ${id}`)
 
 const showDelayed = Effect.gen(function* () {
   const { entry, suffix } = yield* named
+  const { topic } = entry.message
+  // Which queues the message of a delayed exchange is for is not known before it is due.
+  const what = topic === exchangeTopic ? "the messages of delayed exchanges" : `the topic ${topic}`
+  yield* checkMayRead(yield* tenant, what, (permissions) => topic !== exchangeTopic && permissions.subscribe(topic))
   const view: DelayedView = { ...summaryOf(entry, suffix), ...messageContent(entry.message) }
   return ok(view)
 })

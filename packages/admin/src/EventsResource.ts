@@ -18,6 +18,9 @@ import { type Answer, Watches } from "./Watches.js"
 /** Something is sent so often, that proxies keep the connection and both sides notice its end. */
 const heartbeat = "15 seconds"
 
+/** These are looked at for each caller apart. A shared look has no user, and so no right to payloads. */
+const payloadPaths = /^\/(records|retained|delayed)\/|^\/[^?]+\/(records|messages)(\?|$)/
+
 const toLines = (path: string, { status, text }: Answer): string =>
   `data: {"watch":${JSON.stringify(path)},"status":${status},"body":${text === "" ? "null" : text}}\n\n`
 
@@ -64,10 +67,11 @@ const events = Effect.gen(function* () {
     })
   )
   for (const path of paths) {
-    const ends = watches.watch(path, role, (answer) => {
+    const listener = (answer: Answer) => {
       waiting.set(path, answer)
       wake.unsafeOffer(undefined)
-    })
+    }
+    const ends = watches.watch(path, role, listener, payloadPaths.test(path) ? caller : undefined)
     if (ends === undefined) return yield* Effect.fail(tooMany())
     stops.push(ends)
   }

@@ -5,6 +5,7 @@
 import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
 import type { ChangeSummary } from "@effectmq/schemas/admin/Changes"
 import type { DelayedSummary } from "@effectmq/schemas/admin/Messages"
+import type { Subscribers } from "@effectmq/schemas/admin/Routing"
 import type { ClientError, SessionSummary } from "@effectmq/schemas/admin/Sessions"
 
 export type ListOrder = (left: unknown, right: unknown) => number
@@ -30,6 +31,26 @@ export const by =
 
 export const byClientId = by<SessionSummary>(({ clientId }) => clientId)
 
+export const subscribersListedMax = 25
+
+/** A shared subscription with members in several places is one. */
+export const sumSubscribers = (parts: ReadonlyArray<Subscribers>): Subscribers => {
+  const groups = new Map<string, Subscribers["groups"][number]>()
+  for (const group of parts.flatMap((part) => part.groups)) {
+    const key = `${group.name}/${group.filter}`
+    const { connected = 0, members = 0 } = groups.get(key) ?? {}
+    groups.set(key, { ...group, members: members + group.members, connected: connected + group.connected })
+  }
+  return {
+    clientCount: parts.reduce((sum, part) => sum + part.clientCount, 0),
+    clients: parts
+      .flatMap((part) => part.clients)
+      .sort(byClientId)
+      .slice(0, subscribersListedMax),
+    groups: [...groups.values()]
+  }
+}
+
 /** By the first part of the path. */
 export const mergedLists: Readonly<Record<string, MergedList>> = {
   backlog: { order: () => by<BacklogEntry>(({ messages }) => -messages), limit: 10 },
@@ -37,6 +58,7 @@ export const mergedLists: Readonly<Record<string, MergedList>> = {
   changes: { order: () => by<ChangeSummary>(({ atMs }) => -atMs) },
   "client-errors": { order: () => by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)) },
   connections: {},
+  subscribers: { sum: (answers) => sumSubscribers(answers as ReadonlyArray<Subscribers>) },
   encryption: { order: () => by<{ readonly nodeId: number }>(({ nodeId }) => nodeId), limit: 10_000, isOfAllRoles: true },
   delayed: { order: () => by<DelayedSummary>(({ dueMs }) => dueMs) }
 }

@@ -20,7 +20,7 @@ export interface Page<A> {
 /** Looked at in one turn: about a millisecond. */
 const turnMax = 4000
 
-const nextTurn = Effect.async<void>((resume) => {
+export const nextTurn = Effect.async<void>((resume) => {
   const turn = setImmediate(() => resume(Effect.void))
   return Effect.sync(() => clearImmediate(turn))
 })
@@ -28,7 +28,8 @@ const nextTurn = Effect.async<void>((resume) => {
 /** Whether a page in the order of names is asked for, and not the list as it has always been. */
 export const isPaged = ({ after, contains }: PageWanted): boolean => after !== undefined || contains !== undefined
 
-const finds = (sought: string): ((name: string) => boolean) => {
+/** Ignores case. */
+export const finds = (sought: string): ((name: string) => boolean) => {
   const lower = sought.toLowerCase()
   return (name) => sought === "" || name.includes(sought) || name.toLowerCase().includes(lower)
 }

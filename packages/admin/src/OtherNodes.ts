@@ -10,7 +10,7 @@
  * | reading retained messages, on a node without a shard group | another node |
  * | shard groups | their owners |
  * | what has a home, such as a virtual host | the node that has it; a large import is done here, through the metadata |
- * | a protocol's resource, on a node without protocols | a broker, which goes by this table |
+ * | a protocol's resource, records and routing, on a node without protocols | a broker, which goes by this table |
  *
  * Who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
  */
@@ -46,6 +46,9 @@ type App<R> = HttpApp.Default<AdminError | RouteNotFound, R>
 type Api = App<HttpServerRequest.HttpServerRequest>
 
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
+
+/** Every node has these routes, but they need the registry, the rules and the subscribers of a broker. */
+const ofBrokers: ReadonlySet<string> = new Set(["records", "routing", "subscribers"])
 
 const answerMsMax = 10_000
 /** Probes of readiness often give up after a second. */
@@ -268,6 +271,10 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       const standIn = resource === "retained" ? groups?.standIn("") : undefined
       const retained = standIn && (yield* ask(standIn, read))
       if (retained !== undefined) return responseOf(retained)
+      if (resources.length === 0 && ofBrokers.has(resource) && others().length > 0) {
+        const body = yield* Effect.mapError(request.text, () => unavailable("the body could not be read"))
+        return yield* forwarded({ ...read, body })
+      }
       const isTrial = pathname === "/api/v1/acl/try/rule"
       const list = lists.get(resource)
       if (list?.sum !== undefined) return yield* request.method === "GET" ? listed(read, 0, false, list.sum) : app

@@ -3,6 +3,7 @@
  * protocol's package exports one; `Protocols.layer` starts a list of them.
  */
 import type * as HttpRouter from "@effect/platform/HttpRouter"
+import type { Content, Destination } from "@effectmq/messaging/BrokerPublisher"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
@@ -12,8 +13,12 @@ import type { FurtherListenOptions } from "@effectmq/network/ListenWhereFree"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import type { ShutOut } from "@effectmq/schemas/admin/Acl"
 import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
+import type { DecodedValue } from "@effectmq/schemas/admin/Records"
+import type { RouteStep } from "@effectmq/schemas/admin/Routing"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { Audit } from "@effectmq/security/Audit"
 import type { PasswordHash } from "@effectmq/security/PasswordHash"
 import * as Context from "effect/Context"
@@ -83,6 +88,35 @@ export interface ProtocolAdmin {
   persistentSessions?(tenant: string): number
   /** Ends what a deleted tenant left, unless the protocol follows the metadata itself. */
   clearTenant?(tenant: string): void
+  /** For `/records`. */
+  readonly codecs?: RecordCodecs
+  /** The rules and connectors that would read a message, for `/routing/try`. It publishes and counts nothing. */
+  readers?(tenant: string, arrival: Arrival): Effect.Effect<ReadonlyArray<ReaderTrial>>
+}
+
+export interface RecordCodecs {
+  /** undefined: no schema is known for the record. */
+  decoder(topic: Topic): (value: Buffer, headers: ReadonlyArray<RecordHeader>) => DecodedValue | undefined
+  encode(topic: Topic, subject: string, json: Buffer): Either.Either<Buffer, string>
+}
+
+/** A message at a place where rules and connectors read. */
+export interface Arrival {
+  readonly at: "mqtt" | "topic" | "queue"
+  readonly name: string
+  /** undefined: not known. */
+  readonly payload: Buffer | undefined
+  readonly headers: ReadonlyArray<RecordHeader>
+  /** As SQL names them: `topic`, `clientid`, `key`. */
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+export interface ReaderTrial extends Pick<RouteStep, "kind" | "name" | "verdict" | "detail"> {
+  /** It reads and publishes with this user's rights. */
+  readonly user: string | undefined
+  /** The filter by which it reads MQTT topics. */
+  readonly filter?: string | undefined
+  readonly outputs: ReadonlyArray<{ readonly destination: Destination; readonly content: Content }>
 }
 
 export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | ServerSettings

@@ -39,7 +39,9 @@ export const SessionsQuery = Schema.Struct({
   ...page,
   limit: limit(100, namesMax),
   prefix: Schema.optionalWith(Schema.String, { default: () => "" }),
-  connected: Schema.optional(Schema.Literal("true", "false"))
+  connected: Schema.optional(Schema.Literal("true", "false")),
+  /** `traffic`: connected clients with the most messages first, and no further pages. */
+  order: Schema.optional(Schema.Literal("traffic"))
 })
 
 export const SubscriptionsQuery = Schema.Struct({
@@ -47,7 +49,9 @@ export const SubscriptionsQuery = Schema.Struct({
   limit: limit(100, namesMax),
   clientId: Schema.optional(Schema.String),
   /** Exactly this filter. */
-  filter: Schema.optional(Schema.String)
+  filter: Schema.optional(Schema.String),
+  /** A part of the filter or of the client id. */
+  contains: page.contains
 })
 
 export const ClientErrorsQuery = Schema.Struct({ tenant, contains: page.contains, limit: limit(100, 1000) })
@@ -90,6 +94,31 @@ export const RecordsQuery = Schema.Struct({
   key: Schema.optional(Schema.String),
   limit: limit(100, 1000)
 })
+
+/** An offset for each partition, as an earlier answer has them. */
+const cursor = Schema.optional(
+  Schema.String.pipe(Schema.pattern(/^[\d,]*$/, { message: () => "expected offsets such as 10,0,7" }))
+)
+
+export const BrowseQuery = Schema.Struct({
+  tenant,
+  /** Absent: all. */
+  partition: Schema.optional(offset),
+  /** The range begins at the latest of these. */
+  from: cursor,
+  offset: Schema.optional(offset),
+  sinceMs: Schema.optional(offset),
+  to: cursor,
+  /** The end of the range that is read. */
+  end: Schema.optionalWith(Schema.Literal("newest", "oldest"), { default: () => "newest" as const }),
+  /** Text in the key, a header or the value, decoded or not. */
+  contains: page.contains,
+  limit: limit(50, 100)
+})
+
+export const PeekQuery = Schema.Struct({ tenant, limit: limit(20, 100) })
+
+export const SubscribersQuery = Schema.Struct({ tenant, topic: Schema.NonEmptyString })
 
 const backupBytesPerSecondDefault = 50_000_000
 

@@ -10,6 +10,7 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "./ServerSettings.js"
 import { audited, badRequest, done, notFound, ok, pathPart, query, spaceOf, tenant } from "./AdminRequest.js"
+import { checkMayRead } from "./CallerRights.js"
 import { RetainedQuery } from "./Queries.js"
 
 export const messageSummary = (message: Message): RetainedSummary => ({
@@ -49,6 +50,7 @@ const listRetained = Effect.gen(function* () {
 const showRetained = Effect.gen(function* () {
   const space = yield* spaceOf(yield* Messaging, yield* tenant)
   const topic = yield* pathPart("topic")
+  yield* checkMayRead(space.tenant, `the topic ${topic}`, (permissions) => permissions.subscribe(topic))
   const entry = space.retained.get(topic)
   if (entry === undefined) return yield* Effect.fail(notFound(`no message is retained for ${topic}`))
   const view: RetainedView = { ...messageSummary(entry.message), ...messageContent(entry.message) }

@@ -5,7 +5,7 @@ import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { TopicPartition, TopicRecord, TopicRecords } from "@effectmq/schemas/admin/Topics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { type ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import { shardOf } from "@effectmq/messaging/TopicReader"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
@@ -60,13 +60,14 @@ export const offsetAt = (topic: Topic, partition: number, timeMs: number): Effec
     refused
   )
 
-const headersOf = (cursor: RecordCursor) =>
-  cursor.headers().flatMap(({ name, value }) => {
+/** Without those that only the broker reads. */
+export const shownHeaders = (headers: ReadonlyArray<ReadHeader>) =>
+  headers.flatMap(({ name, value }) => {
     const shown = userHeaderFromStored(name) ?? (name.startsWith("emq-") ? undefined : name)
     return shown === undefined ? [] : [{ name: shown, value: value?.toString("utf8") ?? "" }]
   })
 
-const recordOf = (cursor: RecordCursor, headers = headersOf(cursor)): TopicRecord => ({
+const recordOf = (cursor: RecordCursor, headers = shownHeaders(cursor.headers())): TopicRecord => ({
   offset: cursor.offset,
   timestampMs: cursor.timestampMs,
   key: cursor.bytes.toString("utf8", cursor.keyStart, Math.max(cursor.keyStart, cursor.keyEnd)),

@@ -27,12 +27,13 @@ import {
   query,
   tenant
 } from "./AdminRequest.js"
+import { checkMayReadTopic } from "./CallerRights.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { namesOf } from "./NamePages.js"
 import { NamesQuery, RecordsQuery } from "./Queries.js"
 import * as TopicShards from "./TopicShards.js"
 
-const show = (tenantId: string, name: string) =>
+export const show = (tenantId: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) => {
     const topic = topicOf(metadata.image(), tenantId, name)
     return topic === undefined || isInternalTopic(name)
@@ -119,6 +120,7 @@ const partitionsOfTopic = Effect.gen(function* () {
 const readTopic = Effect.gen(function* () {
   const { from, limit, tenant: tenantId, ...rest } = yield* query(RecordsQuery)
   const topic = yield* show(tenantId, yield* pathPart("name"))
+  yield* checkMayReadTopic(topic)
   return ok(yield* TopicShards.read(topic, { ...rest, offset: from, limit }))
 })
 

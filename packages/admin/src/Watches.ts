@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
+import type { AdminCallerService } from "./AdminCaller.js"
 
 export interface Answer {
   readonly status: number
@@ -17,8 +18,8 @@ export interface Answer {
   readonly text: string
 }
 
-/** What the path answers whoever has the role. */
-export type Look = (path: string, role: AdminRole) => Effect.Effect<Answer>
+/** What the path answers whoever has the role, or that one caller. */
+export type Look = (path: string, role: AdminRole, caller?: AdminCallerService) => Effect.Effect<Answer>
 
 type Listener = (answer: Answer) => void
 
@@ -37,7 +38,7 @@ const watchesMax = 1000
 
 export interface WatchesService {
   /** Calls `listener` with the answer now and whenever it has changed, until the returned function is called; undefined: too many are watched. */
-  watch(path: string, role: AdminRole, listener: Listener): (() => void) | undefined
+  watch(path: string, role: AdminRole, listener: Listener, caller?: AdminCallerService): (() => void) | undefined
   /** Calls when the node stops; what is returned takes that back. */
   onEnd(ended: () => void): () => void
 }
@@ -50,10 +51,10 @@ export const make = (look: Look): Effect.Effect<WatchesService, never, Scope> =>
     const byKey = new Map<string, Watch>()
     const enders = new Set<() => void>()
 
-    const looks = (watch: Watch, path: string, role: AdminRole): Effect.Effect<never> =>
+    const looks = (watch: Watch, ...asked: Parameters<Look>): Effect.Effect<never> =>
       Effect.gen(function* () {
         const startMs = performance.now()
-        const answer = yield* look(path, role)
+        const answer = yield* look(...asked)
         const tookMs = performance.now() - startMs
         if (answer.status !== watch.last?.status || answer.text !== watch.last.text) {
           watch.last = answer
@@ -70,8 +71,8 @@ export const make = (look: Look): Effect.Effect<WatchesService, never, Scope> =>
     )
 
     return {
-      watch: (path, role, listener) => {
-        const key = `${role} ${path}`
+      watch: (path, role, listener, caller) => {
+        const key = JSON.stringify([role, path, caller])
         const known = byKey.get(key)
         if (known === undefined && byKey.size >= watchesMax) return undefined
         const watch: Watch = known ?? { last: undefined, listeners: new Set(), fiber: undefined }
@@ -79,7 +80,7 @@ export const make = (look: Look): Effect.Effect<WatchesService, never, Scope> =>
         if (watch.last !== undefined) listener(watch.last)
         if (known === undefined) {
           byKey.set(key, watch)
-          watch.fiber = runFork(looks(watch, path, role))
+          watch.fiber = runFork(looks(watch, path, role, caller))
         }
         return () => {
           watch.listeners.delete(listener)

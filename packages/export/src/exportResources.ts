@@ -4,6 +4,7 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, audited, badRequest, notFound, ok, pathPart, query } from "@effectmq/admin/AdminRequest"
+import { checkMayReadTopic } from "@effectmq/admin/CallerRights"
 import type { Resources } from "@effectmq/admin/Protocol"
 import { TenantQuery } from "@effectmq/admin/Queries"
 import { viewer } from "@effectmq/admin/Routes"
@@ -102,6 +103,7 @@ export const exportResources: Effect.Effect<Resources, never, ShardEngines | Met
     const download = Effect.gen(function* () {
       const { format, ...wished } = yield* query(ExportQuery)
       const { plan, ranges, topic } = yield* planOf(wished)
+      yield* checkMayReadTopic(topic)
       if (running >= exportsMax) {
         return yield* new AdminError({ status: 503, error: "Busy", message: `this node runs ${exportsMax} exports already` })
       }

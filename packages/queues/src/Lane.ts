@@ -137,7 +137,10 @@ export class Lane implements LaneStoreOwner {
     const { returned, window } = this
     const length = Math.min(countMax, returned.length + window.length)
     const at = (index: number) => (index < returned.length ? returned.at(index) : window.at(index - returned.length)) as Entry
-    return { entries: Array.from({ length }, (_, index) => at(index)), storedFrom: this.storedCount > 0 ? this.loadOffset : undefined }
+    return {
+      entries: Array.from({ length }, (_, index) => at(index)),
+      storedFrom: this.storedCount > 0 ? this.loadOffset : undefined
+    }
   }
 
   /** Its next message is being read: what comes after it has to wait too. */

@@ -4,7 +4,7 @@
  *
  * The engine is loaded with the first definition.
  */
-import { ServedProtocols } from "@effectmq/admin/Protocol"
+import { type ProtocolAdmin, ServedProtocols } from "@effectmq/admin/Protocol"
 import type { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
@@ -96,6 +96,11 @@ export const admin = Layer.effect(
     const served = yield* ServedProtocols
     if (served.size === 0) return served
     const context = yield* Effect.context<NodeRules | ShardEngines | Authenticator>()
-    return new Map([...served, ["rules", { resources: resourcesOf(context) }]])
+    const [{ load }, metadata] = [yield* NodeRules, yield* Metadata]
+    const readers: ProtocolAdmin["readers"] = (tenant, arrival) =>
+      Definitions.count(metadata.image(), rules, tenant) + Definitions.count(metadata.image(), connectors, tenant) === 0
+        ? Effect.succeed([])
+        : Effect.map(load, (engine) => engine.tryReaders(tenant, arrival))
+    return new Map([...served, ["rules", { resources: resourcesOf(context), readers }]])
   })
 )

@@ -30,6 +30,8 @@ export const AmqpQueueDetails = Schema.Struct({
   /** False while its store cannot be opened. */
   available: Schema.Boolean,
   readyBytes: Schema.Number,
+  /** Of a stream: the stored topic that has its messages. */
+  topic: Schema.optional(Schema.String),
   /** Messages since the queue was opened on its node. */
   totals: Flow,
   /** Per second, since an earlier request for this queue; 0 at the first. */
@@ -94,6 +96,20 @@ export const AmqpMessageView = Schema.Struct({
 })
 export type AmqpMessageView = typeof AmqpMessageView.Type
 
+export const AmqpSendBackBody = Schema.Struct({
+  /** How many messages from the head of the queue are looked at. */
+  count: Schema.optionalWith(Schema.Int.pipe(Schema.between(1, 10_000)), { default: () => 1000 })
+})
+
+export const AmqpSentBack = Schema.Struct({
+  sent: Schema.Array(Schema.Struct({ queue: Schema.String, messages: Schema.Int })),
+  /** These stay in their places. */
+  kept: Schema.Array(Schema.Struct({ reason: Schema.String, messages: Schema.Int })),
+  /** Ready in the queue now. */
+  left: Schema.Int
+})
+export type AmqpSentBack = typeof AmqpSentBack.Type
+
 const Consumer = Schema.Struct({
   tag: Schema.String,
   queue: Schema.String,
@@ -132,6 +148,7 @@ export type AmqpConnectionDetails = typeof ConnectionDetails.Type
 export const AmqpConnectionSummary = Schema.Struct({
   /** As in `/connections`. */
   id: Schema.String,
+  clientId: Schema.optional(Schema.String),
   node: Schema.String,
   user: Schema.NullOr(Schema.String),
   address: Schema.String,

@@ -5,6 +5,15 @@
  */
 import * as Schema from "effect/Schema"
 
+/** Messages from and to a client, and the bytes of their payloads. */
+const Traffic = Schema.Struct({
+  messagesIn: Schema.Number,
+  bytesIn: Schema.Number,
+  messagesOut: Schema.Number,
+  bytesOut: Schema.Number
+})
+export type Traffic = typeof Traffic.Type
+
 export const SessionSummary = Schema.Struct({
   tenant: Schema.String,
   clientId: Schema.String,
@@ -25,6 +34,10 @@ export const SessionSummary = Schema.Struct({
   dropped: Schema.optionalWith(Schema.Int, { default: () => 0 }),
   /** Publishes of the client that were refused since then: not allowed, too many, malformed. */
   refused: Schema.optionalWith(Schema.Int, { default: () => 0 }),
+  /** Since it connected; absent while it is offline. */
+  traffic: Schema.optional(Traffic),
+  /** The same per second, since an earlier request for this client; 0 at the first. */
+  rates: Schema.optional(Traffic),
   /** When the client came, or when it left where it is not connected. */
   sinceMs: Schema.NullOr(Schema.Number)
 })

@@ -18,6 +18,7 @@ import { group } from "./commands/Group.js"
 import { delayed, retained } from "./commands/Message.js"
 import { pub } from "./commands/Pub.js"
 import { role } from "./commands/Role.js"
+import { route } from "./commands/Route.js"
 import { rule } from "./commands/Rule.js"
 import { schema } from "./commands/Schema.js"
 import { sealed } from "./commands/Sealed.js"
@@ -55,6 +56,7 @@ export const commands = [
   ban,
   session,
   connection,
+  route,
   trace,
   retained,
   delayed,

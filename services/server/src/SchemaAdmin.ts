@@ -3,6 +3,8 @@
  */
 import { ServedProtocols } from "@effectmq/admin/Protocol"
 import { exportResources } from "@effectmq/export/exportResources"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { recordCodecs } from "@effectmq/registry/recordCodecs"
 import { registryResources } from "@effectmq/registry/registryResources"
 import { SchemaValidation } from "@effectmq/registry/SchemaValidation"
 import * as Effect from "effect/Effect"
@@ -13,7 +15,7 @@ export const layer = Layer.effect(
   Effect.gen(function* () {
     const served = yield* ServedProtocols
     if (served.size === 0) return served
-    const registry = { resources: registryResources(yield* SchemaValidation) }
+    const registry = { resources: registryResources(yield* SchemaValidation), codecs: recordCodecs(yield* Metadata) }
     return new Map([...served, ["registry", registry], ["export", { resources: yield* exportResources }]])
   })
 )

@@ -4,21 +4,33 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { knownTenant, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
 import { lookThrough, pageOf } from "@effectmq/admin/NamePages"
-import { NamesQuery } from "@effectmq/admin/Queries"
+import { NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
+import { ratesOf } from "@effectmq/admin/Rates"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
-import type { AmqpConnectionSummary, AmqpExchangeDetails, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import type { AmqpConnectionSummary, AmqpExchangeDetails, AmqpFlow, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import { AmqpServer } from "../AmqpServer.js"
 import { tableToJson } from "../codec/JsonTable.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { policyFor } from "../exchanges/Policies.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
-import { noFlow, ratesOf } from "../internal/queueRates.js"
 import { attempt, hostOf } from "./AmqpHost.js"
 import { queueNamed, queueSummary } from "./AmqpResource.js"
 import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
+
+export const ConnectionDetailsQuery = Schema.Struct({
+  ...TenantQuery.fields,
+  id: Schema.optional(Schema.String),
+  /** Only the consumers of this queue, with their channels and connections; at most 200 connections of each node. */
+  queue: Schema.optional(Schema.String)
+})
+
+const consumingConnectionsMax = 200
+
+const noFlow: AmqpFlow = { published: 0, delivered: 0, acknowledged: 0, redelivered: 0 }
 
 const settings = Effect.map(ServerSettings, ({ atStart }) => atStart.settings)
 
@@ -43,11 +55,12 @@ const queueDetailsIn = (host: VirtualHost) =>
     const nowMs = performance.now()
     return (hosted: HostedQueue): AmqpQueueDetails => {
       const { definition, queue } = hosted
-      const totals = queue.totals?.() ?? noFlow
+      const totals: AmqpFlow = queue.totals?.() ?? noFlow
       return Object.assign(queueSummary(hosted), applied(definition), {
         node: (definition.placement && ownerNodeOf(image, definition.placement.group)?.name) ?? node,
         available: queue.fault === undefined,
         readyBytes: queue.counts().readyBytes,
+        topic: queue.foreignTopic ?? queue.ownTopic,
         totals,
         rates: ratesOf(queue, totals, nowMs)
       })
@@ -94,14 +107,21 @@ const showExchange = Effect.gen(function* () {
 const connectionsPerTurn = 500
 
 const listConnections = Effect.gen(function* () {
-  const clients = (yield* AmqpServer).clients?.(yield* tenant) ?? []
+  const wished = yield* query(ConnectionDetailsQuery)
+  const clients = (yield* AmqpServer).clients?.(yield* knownTenant(wished.tenant)) ?? []
   const { "node.id": nodeId, "node.name": node } = yield* settings
   const found: Array<AmqpConnectionSummary> = []
   yield* lookThrough(clients, connectionsPerTurn, (client) => {
-    const { address, id, sinceMs, user = null } = client
-    const details = client.details?.()
-    if (details !== undefined) found.push({ id: `amqp-${nodeId}-${id}`, node, user, address, sinceMs, ...details })
-    return true
+    const { address, sinceMs, user = null } = client
+    const id = `amqp-${nodeId}-${client.id}`
+    const details = (wished.id ?? id) === id ? client.details?.() : undefined
+    if (details === undefined) return true
+    const connection = { id, clientId: client.clientId, node, user, address, sinceMs, ...details }
+    if (wished.queue === undefined) return found.push(connection) > 0
+    const channels = details.channels
+      .map((channel) => ({ ...channel, consumers: channel.consumers.filter(({ queue }) => queue === wished.queue) }))
+      .filter(({ consumers }) => consumers.length > 0)
+    return channels.length === 0 || found.push({ ...connection, channels }) < consumingConnectionsMax
   })
   return ok(found)
 })

@@ -2,12 +2,10 @@
  * `/amqp/publish` and `/amqp/queues/:name/get`. Beside the role, a caller who is a user needs the rights that its AMQP client would need.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
+import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { AdminError, audited, badRequest, body, ok, pathPart, tenant } from "@effectmq/admin/AdminRequest"
-import { userOf } from "@effectmq/metadata/core/Image"
-import { Metadata } from "@effectmq/metadata/Metadata"
+import { callerClientId as clientId, principalIn } from "@effectmq/admin/CallerRights"
 import { AmqpGetBody, type AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
-import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
 import { AmqpServer } from "../AmqpServer.js"
@@ -23,7 +21,6 @@ import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
 import { checkedTable } from "./AmqpDeclarations.js"
 import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
 
-const clientId = "admin API"
 /** A body must fit into a frame between nodes. */
 const publishBytesMax = 12 * 1024 * 1024
 /** With so many bytes of messages, a get ends early. */
@@ -31,7 +28,7 @@ const gottenBytesMax = 4 * 1024 * 1024
 /** Of one payload, so that the answer fits into a frame between nodes. */
 const shownBytesMax = 6 * 1024 * 1024
 
-const unavailable = (message: string) => new AdminError({ status: 503, error: "Unavailable", message })
+export const unavailable = (message: string) => new AdminError({ status: 503, error: "Unavailable", message })
 export const refused = (message: string) => new AdminError({ status: 403, error: "ACCESS_REFUSED", message })
 
 /** The live virtual host, and the caller's rights there. The admin token and this machine have all. */
@@ -40,18 +37,11 @@ export const access = Effect.gen(function* () {
   const { operatorAccess } = yield* AmqpServer
   const host = yield* hostOf(tenantId)
   if (operatorAccess === undefined || isDetached(host)) return yield* unavailable(`vhost '${host.name}' is down: try again later`)
-  const caller = yield* AdminCaller
-  const { address = "", user } = caller
+  const { address = "", user } = yield* AdminCaller
   const common = { tenantId, host, user, context: operatorAccess.context }
   if (user === undefined) return { ...common, rights: undefined }
-  const image = (yield* Metadata).image()
-  const [own, there] = [userOf(image, defaultTenant, user), userOf(image, tenantId, user)]
-  // Another tenant's user of that name may be somebody else.
-  const hasSamePassword = own?.passwordHash !== undefined && own.passwordHash === there?.passwordHash
-  const isThere = tenantId === defaultTenant || hasSamePassword || (there !== undefined && mayAs(caller, "administrator"))
-  if (!isThere) return yield* refused(`access to vhost '${host.name}' refused for user '${user}'`)
-  const external = tenantId === defaultTenant ? caller.external : undefined
-  const principal = { tenant: tenantId, user, external, superuser: there?.superuser === true }
+  const principal = yield* principalIn(tenantId)
+  if (principal === undefined) return yield* refused(`access to vhost '${host.name}' refused for user '${user}'`)
   const permissions = operatorAccess.authorizer.permissions({ principal, clientId, address, virtualHost: host.name })
   return { ...common, rights: nameRights(permissions, (topic) => host.rewritten(topic)) }
 })
@@ -123,7 +113,10 @@ const getOne = (queue: Queue, hold: (delivery: Delivery) => void) =>
     })
   )
 
-const viewOf = ({ left, message: stored, redelivered }: Gotten, payloadBytesMax: number): AmqpMessageView => {
+export const viewOf = (
+  { left, message: stored, redelivered }: Omit<Gotten, "delivery">,
+  payloadBytesMax: number
+): AmqpMessageView => {
   const message = as091(stored)
   const { bytesByName: _, headers, ...properties } = readProperties(message.properties)
   return {

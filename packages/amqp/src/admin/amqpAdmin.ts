@@ -9,6 +9,7 @@ import { administrator, operator, type Routes, viewer } from "@effectmq/admin/Ro
 import * as Amqp from "@effectmq/schemas/admin/Amqp"
 import * as Details from "@effectmq/schemas/admin/AmqpDetails"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
+import { AmqpRouting } from "@effectmq/schemas/admin/Routing"
 import { AmqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -16,7 +17,9 @@ import { AmqpServer, type AmqpServerService } from "../AmqpServer.js"
 import * as AmqpDetailsResource from "./AmqpDetailsResource.js"
 import * as AmqpLabelsResource from "./AmqpLabelsResource.js"
 import * as AmqpMessagesResource from "./AmqpMessagesResource.js"
+import * as AmqpQueueContents from "./AmqpQueueContents.js"
 import * as AmqpResource from "./AmqpResource.js"
+import * as AmqpRoutingResource from "./AmqpRoutingResource.js"
 import * as AmqpUsersResource from "./AmqpUsersResource.js"
 import { refreshed } from "./AmqpHost.js"
 
@@ -24,6 +27,8 @@ const router = HttpRouter.concatAll(
   AmqpResource.router,
   AmqpDetailsResource.router,
   AmqpMessagesResource.router,
+  AmqpQueueContents.router,
+  AmqpRoutingResource.router,
   AmqpUsersResource.router,
   AmqpLabelsResource.router
 )
@@ -48,6 +53,19 @@ const routes: Routes = {
     body: Details.AmqpGetBody,
     answer: Schema.Array(Details.AmqpMessageView)
   }),
+  "GET /amqp/queues/:name/messages": viewer("Peeks at the next messages; needs the right to read the queue", {
+    query: Queries.PeekQuery,
+    answer: Schema.Array(Details.AmqpMessageView)
+  }),
+  "POST /amqp/queues/:name/send-back": operator("Returns dead letters to the queues in which they died", {
+    query,
+    body: Details.AmqpSendBackBody,
+    answer: Details.AmqpSentBack
+  }),
+  "GET /amqp/routing": viewer("AMQP's part of `POST /routing/try`", {
+    query: AmqpRoutingResource.RoutingQuery,
+    answer: AmqpRouting
+  }),
   "POST /amqp/publish": operator("Publishes a message; needs the right to write to the exchange", {
     query,
     body: Details.AmqpPublishBody,
@@ -64,7 +82,7 @@ const routes: Routes = {
   }),
   "GET /amqp/details/exchanges/:name": viewer("One such exchange", { query, answer: Details.AmqpExchangeDetails }),
   "GET /amqp-connections": viewer("AMQP connections with channels and consumers", {
-    query,
+    query: AmqpDetailsResource.ConnectionDetailsQuery,
     answer: Schema.Array(Details.AmqpConnectionSummary)
   }),
   "GET /amqp-labels": viewer("Description and tags of a virtual host", { query, answer: AmqpLabels }),

@@ -19,7 +19,10 @@ export interface OwnPublish extends Pick<MessageSource, "tenant" | "clientId" | 
   readonly message: AmqpMessage
 }
 
-const mayUseKey = ({ exchange: { declaration, name }, rights }: OwnPublish, key: string): boolean =>
+export const mayUseKey = (
+  { exchange: { declaration, name }, rights }: Pick<OwnPublish, "exchange" | "rights">,
+  key: string
+): boolean =>
   rights === undefined || declaration.type !== "topic" || (rights.writeTopic(name, key) && rights.writeKey?.(name, key) !== false)
 
 /** Why it is denied, by its own key or one in CC and BCC. @throws AmqpError past a limit */

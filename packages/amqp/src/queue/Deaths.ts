@@ -87,6 +87,18 @@ export const bury = (message: AmqpMessage, death: Death): Buried => {
   }
 }
 
+/** Where a dead letter died last, and how it had come there. undefined for any other message. */
+export const lastDeathOf = (message: AmqpMessage) => {
+  const [last] = message.hasDied ? deathTables(readProperties(as091(message).properties).headers ?? emptyTable) : []
+  return (
+    last && {
+      queue: textOf(last, "queue"),
+      exchange: textOf(last, "exchange"),
+      routingKey: textsOf(last.get("routing-keys"))[0] ?? ""
+    }
+  )
+}
+
 /** The message with one more header. */
 export const withHeader = (message: AmqpMessage, name: string, value: Field): AmqpMessage =>
   withHeaders(message, new Map([[name, value]]))

@@ -2,6 +2,7 @@
  * What the admin API needs to know of MQTT sessions. Adapter: `MqttProtocol`; tests bring their own.
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import type { Traffic } from "@effectmq/schemas/admin/Sessions"
 import type { SlowSubscriberSummary } from "@effectmq/schemas/admin/SlowSubscribers"
 import * as Context from "effect/Context"
 
@@ -39,7 +40,7 @@ export interface SessionFacts {
   /** 0 while connected. */
   readonly disconnectedAtMs: number
   /** undefined while no client is connected. */
-  readonly client: { readonly lastTopic?: string; readonly lastRetain?: boolean } | undefined
+  readonly client: ({ readonly lastTopic?: string; readonly lastRetain?: boolean } & Partial<Traffic>) | undefined
   readonly outbound: {
     readonly inflightCount: number
     readonly queuedCount: number

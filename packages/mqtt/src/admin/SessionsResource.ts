@@ -7,8 +7,9 @@ import { recentErrors } from "@effectmq/admin/ClientErrorsResource"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
-import { firstOf, isPaged, pageOf } from "@effectmq/admin/NamePages"
+import { finds, firstOf, isPaged, pageOf } from "@effectmq/admin/NamePages"
 import { SessionsQuery, SubscriptionsQuery } from "@effectmq/admin/Queries"
+import { ratesOf } from "@effectmq/admin/Rates"
 import type { InflightFacts, SessionFacts, SubscriptionFacts, TenantSessions } from "./Sessions.js"
 import { Sessions } from "./Sessions.js"
 
@@ -31,6 +32,17 @@ const sessionsOf = (tenantId: string) =>
     Effect.map(Sessions, (sessions) => sessions.ofTenant(tenantId) ?? none)
   )
 
+const trafficOf = ({ client }: SessionFacts) => {
+  if (client?.messagesIn === undefined) return {}
+  const { bytesIn = 0, bytesOut = 0, messagesIn, messagesOut = 0 } = client
+  const traffic = { messagesIn, bytesIn, messagesOut, bytesOut }
+  return { traffic, rates: ratesOf(client, traffic, performance.now()) }
+}
+
+/** Sorts before those of clients with fewer messages. */
+const trafficRank = ({ client }: SessionFacts): string =>
+  String(Number.MAX_SAFE_INTEGER - (client?.messagesIn ?? 0) - (client?.messagesOut ?? 0))
+
 const summaryOf = (tenantId: string, session: SessionFacts): SessionSummary => {
   const connected = session.client !== undefined
   return {
@@ -46,6 +58,7 @@ const summaryOf = (tenantId: string, session: SessionFacts): SessionSummary => {
     queued: session.outbound.queuedCount,
     dropped: session.droppedCount ?? 0,
     refused: session.refusedCount ?? 0,
+    ...trafficOf(session),
     sinceMs: (connected ? session.connectedAtMs : session.disconnectedAtMs) || null
   }
 }
@@ -85,9 +98,14 @@ const listSessions = Effect.gen(function* () {
   const sessions = (yield* sessionsOf(wished.tenant)).values()
   const isWanted = ({ client, clientId }: SessionFacts) =>
     clientId.startsWith(prefix) && (connected === undefined || (connected === "true") === (client !== undefined))
-  const { items, more } = isPaged(wished)
-    ? yield* pageOf(sessions, ({ clientId }) => clientId, wished, isWanted)
-    : yield* firstOf(sessions, isWanted, limit)
+  const has = finds(wished.contains ?? "")
+  const isBusy = (session: SessionFacts) => session.client !== undefined && has(session.clientId) && isWanted(session)
+  const { items, more } =
+    wished.order === "traffic"
+      ? yield* pageOf(sessions, trafficRank, { limit }, isBusy)
+      : isPaged(wished)
+        ? yield* pageOf(sessions, ({ clientId }) => clientId, wished, isWanted)
+        : yield* firstOf(sessions, isWanted, limit)
   return ok({ sessions: items.map((session) => summaryOf(wished.tenant, session)), more })
 })
 
@@ -153,7 +171,9 @@ const listSubscriptions = Effect.gen(function* () {
       for (const [filter, facts] of subscriptions) yield { clientId, filter, facts }
     }
   }
-  const isWanted = ({ filter }: { readonly filter: string }) => wished.filter === undefined || wished.filter === filter
+  const has = finds(wished.contains ?? "")
+  const isWanted = ({ clientId, filter }: { readonly clientId: string; readonly filter: string }) =>
+    (wished.filter === undefined || wished.filter === filter) && (has(filter) || has(clientId))
   const { items, more } = yield* firstOf(all(), isWanted, wished.limit)
   return ok({ subscriptions: items.map(({ clientId, facts, filter }) => subscriptionOf(clientId, filter, facts)), more })
 })

@@ -29,6 +29,8 @@ const routes: Routes = {
   "GET /slow-subscribers": viewer("Who is slow to take messages", { query, answer: SlowSubscribers.SlowSubscriberList })
 }
 
+const byTraffic = by<Sessions.SessionSummary>(({ traffic }) => -(traffic?.messagesIn ?? 0) - (traffic?.messagesOut ?? 0))
+
 /** Sessions looked at in one turn. */
 const turnMax = 10_000
 
@@ -44,7 +46,10 @@ export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
       routes,
       router: HttpRouter.provideService(router, SessionsTag, sessions),
       lists: {
-        sessions: { order: (asked) => (asked.has("contains") || asked.has("after") ? byClientId : undefined) },
+        sessions: {
+          order: (asked) =>
+            asked.has("order") ? byTraffic : asked.has("contains") || asked.has("after") ? byClientId : undefined
+        },
         subscriptions: {},
         "slow-subscribers": {
           order: () => by<SlowSubscribers.SlowSubscriberSummary>(({ latencyMs }) => -latencyMs),

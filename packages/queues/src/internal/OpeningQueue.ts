@@ -113,6 +113,11 @@ export class OpeningQueue implements Queue {
     else this.queue.whenCurrent(callback)
   }
 
+  peek(...[countMax, callback]: Parameters<NonNullable<Queue["peek"]>>): void {
+    if (this.queue?.peek === undefined) callback(undefined)
+    else this.queue.peek(countMax, callback)
+  }
+
   mqttFilter(): string | undefined {
     return this.queue?.mqttFilter?.()
   }

@@ -278,7 +278,8 @@ export class ServedSession implements WireHandler<Request>, Publisher {
     const queue = this.queueOf(handle)
     if (queue.peek === undefined) return this.answer(call, { isDone: false })
     queue.peek(countMax, (peeked) => {
-      for (const { isRedelivered, message } of peeked ?? []) this.answer(call, { isDone: true, hasMore: true, isRedelivered }, message)
+      for (const { isRedelivered, message } of peeked ?? [])
+        this.answer(call, { isDone: true, hasMore: true, isRedelivered }, message)
       this.answer(call, { isDone: peeked !== undefined })
     })
   }

@@ -1,6 +1,7 @@
 /**
  * Follows the definitions of rules and connectors on one node. It is loaded with the first of them.
  */
+import type { Arrival } from "@effectmq/admin/Protocol"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -26,6 +27,7 @@ import { Job, type JobHost } from "./Job.js"
 import { RunningRule } from "./RunningRule.js"
 import { type Placement, serveGroup, type Work, type WorkList } from "./serveGroup.js"
 import type { JobKind } from "./Tallies.js"
+import { tryReaders } from "./tryReaders.js"
 
 const workOfRule = (host: JobHost, { name, tenant, value }: Definitions.Defined<Rule>): Work => {
   const rule = new RunningRule(new Job(host, "rule", tenant, name, value), new CompiledRule(value))
@@ -141,6 +143,12 @@ export const start = (parts: Omit<JobHost, "environmentOf">, metadata: MetadataS
       serve: (group: ActiveGroup) => serveGroup(group, works),
       compile,
       connectorProblem,
+      tryReaders: (tenant: string, arrival: Arrival) =>
+        tryReaders(
+          [...byKey.values()].filter(({ job }) => job.tenant === tenant),
+          arrival,
+          (name) => Definitions.get(metadata.image(), connectors, tenant, name)?.value.options
+        ),
       hasSubject: (tenant: string, subject: string) => codecs.has(tenant, subject),
       tryRule: (tenant: string, rule: CompiledRule, sample: TryRuleBody) => tryRule(rule, sample, host.environmentOf(tenant))
     }

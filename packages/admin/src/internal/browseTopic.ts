@@ -1,0 +1,205 @@
+/**
+ * One page of a stored topic, merged over its partitions by time.
+ *
+ * Invariants
+ * - A page has every matching record of the range that it reports, so pages that follow each other skip and repeat nothing.
+ * - Within a partition the order is that of the offsets, whatever the timestamps say.
+ * - A request reads a bounded number of records and bytes, and keeps no more than one page.
+ */
+import { shardOf, TopicReader, type TopicRecord } from "@effectmq/messaging/TopicReader"
+import { type BrowsedRecord, type RecordPage, shownBytesMax } from "@effectmq/schemas/admin/Records"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import * as Effect from "effect/Effect"
+import { finds, nextTurn } from "../NamePages.js"
+import type { RecordCodecs } from "../Protocol.js"
+import type { BrowseQuery } from "../Queries.js"
+import { shownHeaders } from "../TopicShards.js"
+
+type Wanted = typeof BrowseQuery.Type
+type Decoder = ReturnType<RecordCodecs["decoder"]>
+
+/** Of one request, shared evenly by its partitions. Each may do one read. */
+const budget = { records: 100_000, bytes: 64 * 1024 * 1024, ms: 2000 }
+const partitionMsMax = 4000
+const readBytesMax = 128 * 1024
+/** Reading backwards goes by windows of offsets that hold about so many bytes. */
+const windowBytes = 512 * 1024
+const windowRecordsMax = 2000
+const headersShownMax = 32
+
+const sizeOf = ({ headers, key, value }: TopicRecord): number =>
+  headers.reduce((sum, header) => sum + (header.value?.length ?? 0), 32 + (key?.length ?? 0) + (value?.length ?? 0))
+
+const viewOf = (
+  { headers, key, offset, partition, timestampMs, value }: TopicRecord,
+  decode: Decoder | undefined
+): BrowsedRecord => {
+  const decoded = value && decode?.(value, headers)
+  const cut = (text: string) => text.slice(0, shownBytesMax / headersShownMax)
+  return {
+    partition,
+    offset,
+    timestampMs,
+    key: key?.toString("utf8", 0, shownBytesMax) ?? null,
+    headers: shownHeaders(headers)
+      .slice(0, headersShownMax)
+      .map((header) => ({ name: cut(header.name), value: cut(header.value) })),
+    valueBase64: value?.toString("base64", 0, shownBytesMax) ?? null,
+    valueBytes: value?.length ?? 0,
+    ...(decoded && { decoded: { ...decoded, json: decoded.json?.slice(0, shownBytesMax) } })
+  }
+}
+
+const matcherOf = (contains: string, decode: Decoder | undefined): ((record: TopicRecord) => boolean) => {
+  if (contains === "") return () => true
+  const has = finds(contains)
+  return ({ headers, key, value }) =>
+    has(key?.toString() ?? "") ||
+    has(value?.toString() ?? "") ||
+    shownHeaders(headers).some((header) => has(`${header.name}: ${header.value}`)) ||
+    has((value && decode?.(value, headers)?.json) ?? "")
+}
+
+/** What is covered of one partition. */
+interface Range {
+  from: number
+  to: number
+  readonly startOffset: number
+  endOffset: number
+}
+
+/** The best `limit` records so far. */
+class Page {
+  /** `rank`: lower is nearer to the end that is read. It never falls within a partition. */
+  readonly kept: Array<{ readonly rank: number; readonly record: BrowsedRecord }> = []
+  scanned = 0
+
+  constructor(
+    private readonly limit: number,
+    private readonly evicted: (record: BrowsedRecord) => void
+  ) {}
+
+  takes(rank: number): boolean {
+    return this.kept.length < this.limit || rank < this.kept[this.limit - 1].rank
+  }
+
+  add(rank: number, record: BrowsedRecord): void {
+    this.kept.splice(this.kept.findLastIndex((one) => one.rank <= rank) + 1, 0, { rank, record })
+    for (const { record } of this.kept.splice(this.limit)) this.evicted(record)
+  }
+}
+
+const offsetIn = (cursor: string | undefined, partition: number): number | undefined => {
+  const text = cursor?.split(",", partition + 1)[partition]
+  return text === undefined || text === "" ? undefined : Number(text)
+}
+
+export const browseTopic = (topic: Topic, wanted: Wanted, decode: Decoder | undefined) =>
+  Effect.gen(function* () {
+    const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
+    const partitions = wanted.partition === undefined ? all : [wanted.partition]
+    const isBackwards = wanted.end === "newest"
+    const matches = matcherOf(wanted.contains ?? "", decode)
+    const untilMs = performance.now() + budget.ms
+    const ranges = new Map<number, Range>()
+    /** By partition: the first record, in the order of reading, for which the page has no room. */
+    const firstEvicted = new Map<number, number>()
+    const page = new Page(wanted.limit, ({ offset, partition }) => firstEvicted.set(partition, offset))
+    const unavailable: Array<RecordPage["unavailable"][number]> = []
+
+    const scan = (partition: number) =>
+      Effect.gen(function* () {
+        const shard = yield* shardOf(topic, partition)
+        const [startOffset, endOffset] = [shard?.startOffset() ?? 0, shard?.committedOffset() ?? 0]
+        const since = wanted.sinceMs === undefined || shard === undefined ? 0 : yield* shard.offsetForTimestamp(wanted.sinceMs)
+        const high = Math.max(startOffset, Math.min(endOffset, offsetIn(wanted.to, partition) ?? endOffset))
+        const low = Math.min(high, Math.max(startOffset, since, wanted.offset ?? 0, offsetIn(wanted.from, partition) ?? 0))
+        const first = isBackwards ? high : low
+        const range: Range = { from: first, to: first, startOffset, endOffset }
+        ranges.set(partition, range)
+
+        const reader = new TopicReader(topic, partition)
+        const left = { records: budget.records / partitions.length, bytes: budget.bytes / partitions.length }
+        let rank = Number.NEGATIVE_INFINITY
+        /** False: the page has no room for this record, nor for any behind it. */
+        const visit = (record: TopicRecord): boolean => {
+          rank = Math.max(rank, isBackwards ? -record.timestampMs : record.timestampMs)
+          if (firstEvicted.has(partition) || !page.takes(rank)) return false
+          page.scanned++
+          left.records--
+          if (matches(record)) page.add(rank, viewOf(record, decode))
+          if (isBackwards) range.from = record.offset
+          else range.to = record.offset + 1
+          return true
+        }
+        const read = (from: number) =>
+          Effect.map(Effect.zipRight(nextTurn, reader.read(from, readBytesMax)), (result) => {
+            for (const record of result.records) left.bytes -= sizeOf(record)
+            return result
+          })
+        const mayGoOn = () => left.records > 0 && left.bytes > 0 && performance.now() < untilMs
+
+        if (!isBackwards) {
+          while (range.to < high) {
+            const from = range.to
+            const { nextOffset, records } = yield* read(from)
+            // An open transaction ends what can be read.
+            if (nextOffset === from) range.endOffset = from
+            if (nextOffset === from || !records.every((record) => record.offset >= high || visit(record))) return
+            range.to = Math.min(high, nextOffset)
+            if (!mayGoOn()) return
+          }
+          return
+        }
+        for (let size = Math.min(wanted.limit + 1, 16); range.from > low; ) {
+          const [from, to] = [Math.max(low, range.from - size), range.from]
+          const window: Array<TopicRecord> = []
+          let [at, bytes] = [from, 0]
+          while (at < to && (size === 1 || bytes < 16 * windowBytes)) {
+            const { nextOffset, records } = yield* read(at)
+            if (nextOffset === at) range.endOffset = range.to = Math.min(range.to, at)
+            for (const record of records.filter(({ offset }) => offset < to)) {
+              window.push(record)
+              bytes += sizeOf(record)
+            }
+            at = nextOffset === at ? to : nextOffset
+          }
+          if (at < to) {
+            size = Math.ceil(size / 16)
+            continue
+          }
+          if (!window.reverse().every(visit)) return
+          range.from = from
+          if (!mayGoOn()) return
+          // Compaction leaves gaps of any length.
+          const fitting = Math.min((size * windowBytes) / (bytes + 1), (size * windowRecordsMax) / (window.length + 1))
+          size = Math.max(1, Math.floor(Math.min(4 * size, fitting)))
+        }
+      }).pipe(
+        Effect.timeoutFail({ duration: partitionMsMax, onTimeout: () => ({ message: "it did not answer in time" }) }),
+        Effect.catchAll(({ message }) =>
+          Effect.sync(() => void unavailable.push({ partition, reason: message || "its oldest records were just deleted" }))
+        )
+      )
+
+    yield* Effect.forEach(partitions, scan, { concurrency: 16, discard: true })
+    for (const [partition, offset] of firstEvicted) {
+      const range = ranges.get(partition) as Range
+      if (isBackwards) range.from = offset + 1
+      else range.to = offset
+    }
+    // A partition that was not read stays where the request had it.
+    const cursor = (side: "from" | "to") =>
+      all.map((one) => ranges.get(one)?.[side] ?? offsetIn(wanted.from, one) ?? offsetIn(wanted.to, one) ?? "").join()
+    const records = page.kept.map(({ record }) => record)
+    const result: RecordPage = {
+      records: isBackwards ? records : records.reverse(),
+      from: cursor("from"),
+      to: cursor("to"),
+      hasOlder: [...ranges.values()].some(({ from, startOffset }) => from > startOffset),
+      hasNewer: [...ranges.values()].some(({ endOffset, to }) => to < endOffset),
+      scanned: page.scanned,
+      unavailable
+    }
+    return result
+  })

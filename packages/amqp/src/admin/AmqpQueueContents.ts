@@ -1,0 +1,64 @@
+/**
+ * `/amqp/queues/:name/messages` shows the head of a queue and changes nothing. `/send-back` returns its dead letters.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { audited, body, knownTenant, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import { callerPermissions, checkMayRead } from "@effectmq/admin/CallerRights"
+import { PeekQuery } from "@effectmq/admin/Queries"
+import type { PeekedMessage } from "@effectmq/queues/Queue"
+import { AmqpSendBackBody } from "@effectmq/schemas/admin/AmqpDetails"
+import { shownBytesMax } from "@effectmq/schemas/admin/Records"
+import * as Effect from "effect/Effect"
+import { nameRights } from "../NameRights.js"
+import { sendBack } from "../internal/sendBack.js"
+import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
+import { unavailable, viewOf } from "./AmqpMessagesResource.js"
+import { queueNamed } from "./AmqpResource.js"
+
+const peekMsMax = 8000
+
+const readableQueue = (tenantId: string) =>
+  Effect.gen(function* () {
+    const name = yield* pathPart("name")
+    yield* checkMayRead(tenantId, `the queue ${name}`, (permissions) => permissions.name?.("subscribe", name) !== false)
+    const host = yield* hostOf(tenantId)
+    const { queue } = yield* queueNamed(host, name)
+    if (queue.kind === "stream") return yield* preconditionFailed(`${name} is a stream: read its topic`)
+    if (queue.whenCurrent !== undefined) yield* asked((done) => queue.whenCurrent?.(() => done(undefined)))
+    if (isDetached(host) || queue.fault !== undefined)
+      return yield* unavailable(`the queue ${name} is unavailable: try again later`)
+    return { host, queue }
+  })
+
+const peek = Effect.gen(function* () {
+  const wished = yield* query(PeekQuery)
+  const { queue } = yield* readableQueue(yield* knownTenant(wished.tenant))
+  const peeked = yield* asked<ReadonlyArray<PeekedMessage> | undefined>((done) =>
+    queue.peek?.(wished.limit, (messages) => done(undefined, messages))
+  ).pipe(Effect.timeoutTo({ duration: peekMsMax, onSuccess: (messages) => messages, onTimeout: () => undefined }))
+  if (peeked === undefined) return yield* unavailable(`the queue ${queue.name} does not answer: try again later`)
+  const { ready } = queue.counts()
+  return ok(
+    peeked.map(({ isRedelivered: redelivered, message }, at) =>
+      viewOf({ message, redelivered, left: Math.max(0, ready - at - 1) }, shownBytesMax)
+    )
+  )
+})
+
+const sendBackLetters = Effect.gen(function* () {
+  const { count } = yield* body(AmqpSendBackBody)
+  const tenantId = yield* tenant
+  const { host, queue } = yield* readableQueue(tenantId)
+  // An exclusive queue is its connection's alone.
+  yield* attempt(() => host.queueNamed(queue.name, undefined))
+  const permissions = yield* callerPermissions(tenantId)
+  const result = yield* sendBack(host, queue, count, permissions && nameRights(permissions, (topic) => host.rewritten(topic)))
+  const sent = result.sent.reduce((sum, { messages }) => sum + messages, 0)
+  yield* audited(tenantId, "amqp-queue-send-back", queue.name, `${sent} messages`)
+  return ok(result)
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/amqp/queues/:name/messages", peek),
+  HttpRouter.post("/amqp/queues/:name/send-back", sendBackLetters)
+)

@@ -1,0 +1,128 @@
+/**
+ * Returns dead letters to the queues in which they died last. They pass no exchange, so no other queue gets a second copy.
+ *
+ * Invariants
+ * - A letter leaves its queue only after the other has confirmed it. A crash in between leaves it in both.
+ * - A letter that cannot be sent goes back to its place. A full queue gets none, since it would drop another for it.
+ */
+import type { AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
+import * as Effect from "effect/Effect"
+import type { AmqpMessage } from "../AmqpMessage.js"
+import type { NameRights } from "../connection/ConnectionContext.js"
+import type { VirtualHost } from "../exchanges/VirtualHost.js"
+import { lastDeathOf } from "../queue/Deaths.js"
+import type { Delivery, Queue } from "../queue/Queue.js"
+
+/** Letters that wait for their confirms together. */
+const batch = { countMax: 200, bytesMax: 4 * 1024 * 1024 }
+/** No batch begins later, so that a request from another node is answered in time. */
+const workMsMax = 4000
+const keptBytesMax = 32 * 1024 * 1024
+
+interface Letter {
+  readonly message: AmqpMessage
+  readonly delivery: Delivery
+}
+
+const called = <A>(call: (callback: (value: A) => void) => void) =>
+  Effect.async<A>((resume) => call((value) => resume(Effect.succeed(value))))
+
+const current = (queue: Queue) => called<void>((done) => (queue.whenCurrent === undefined ? done() : queue.whenCurrent(done)))
+
+const counted = (counts: Map<string, number>, key: string): void => void counts.set(key, (counts.get(key) ?? 0) + 1)
+
+/** `rights` undefined: all. */
+export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rights: NameRights | undefined) =>
+  Effect.gen(function* () {
+    const sentByQueue = new Map<string, number>()
+    const keptByReason = new Map<string, number>()
+    // They are held until the end: given back at once, they would be the next to come.
+    const held = new Set<Delivery>()
+    let keptBytes = 0
+    const keep = ({ message }: Letter, reason: string): void => {
+      counted(keptByReason, reason)
+      keptBytes += message.bodySize
+    }
+
+    const take = (count: number) =>
+      Effect.gen(function* () {
+        const letters: Array<Letter> = []
+        for (let bytes = 0; letters.length < count && bytes < batch.bytesMax; ) {
+          const letter = yield* called<Letter | undefined>((done) =>
+            source.get(false, (message, _, delivery) => done(message && delivery && { message: message.compact(), delivery }))
+          )
+          if (letter === undefined) break
+          held.add(letter.delivery)
+          letters.push(letter)
+          bytes += letter.message.bodySize
+        }
+        return letters
+      })
+
+    const send = (letters: ReadonlyArray<Letter>) =>
+      Effect.gen(function* () {
+        const roomByQueue = new Map<Queue, { count: number; bytes: number }>()
+        const publishes: Array<Effect.Effect<void>> = []
+        for (const letter of letters) {
+          const death = lastDeathOf(letter.message)
+          const target = death && host.topology.queue(death.queue)
+          if (death === undefined) keep(letter, "not a dead letter")
+          else if (target === undefined) keep(letter, `the queue ${death.queue} no longer exists`)
+          else if (target === source || target.kind === "stream") keep(letter, `the queue ${death.queue} cannot take it back`)
+          else if (rights?.write(target.name) === false) keep(letter, `no right to write to the queue ${target.name}`)
+          else {
+            if (!roomByQueue.has(target)) {
+              yield* current(target)
+              const { lengthBytesMax = Number.POSITIVE_INFINITY, lengthMax = Number.POSITIVE_INFINITY } = target.settings
+              roomByQueue.set(target, {
+                count: lengthMax - target.counts().ready,
+                bytes: lengthBytesMax - target.counts().readyBytes
+              })
+            }
+            const room = roomByQueue.get(target) as { count: number; bytes: number }
+            const { delivery, message } = letter
+            room.count--
+            room.bytes -= message.bodySize
+            const original = message.withProperties(message.properties, death.exchange, death.routingKey)
+            const confirmed = called<boolean>((done) => target.publish(original, { settled: (_, accepted) => done(accepted) }, 0))
+            const settle = (isAccepted: boolean) => {
+              // A queue that is being deleted confirms what it drops.
+              if (!isAccepted || host.topology.queue(target.name) !== target)
+                return keep(letter, `the queue ${target.name} refused it`)
+              held.delete(delivery)
+              source.ack(delivery)
+              counted(sentByQueue, target.name)
+            }
+            if (room.count < 0 || room.bytes < 0) keep(letter, `the queue ${target.name} is full`)
+            else publishes.push(Effect.map(confirmed, settle))
+          }
+        }
+        yield* Effect.all(publishes, { concurrency: "unbounded", discard: true })
+      })
+
+    const work = Effect.gen(function* () {
+      const untilMs = performance.now() + workMsMax
+      // Letters that die again meanwhile are not taken a second time.
+      for (
+        let left = Math.min(countMax, source.counts().ready);
+        left > 0 && keptBytes < keptBytesMax && performance.now() < untilMs;
+      ) {
+        const letters = yield* take(Math.min(left, batch.countMax))
+        if (letters.length === 0) return
+        left -= letters.length
+        yield* send(letters)
+      }
+    })
+    const giveBack = Effect.sync(() => {
+      for (const delivery of held) if (source.recall?.(delivery) !== true) source.release(delivery, false)
+    })
+    yield* Effect.ensuring(work, giveBack)
+    yield* called<boolean>((done) => source.whenSettled(done))
+    yield* current(source)
+    const result: AmqpSentBack = {
+      sent: Array.from(sentByQueue, ([queue, messages]) => ({ queue, messages })),
+      kept: Array.from(keptByReason, ([reason, messages]) => ({ reason, messages })),
+      left: source.counts().ready
+    }
+    return result
+  })

@@ -1,0 +1,63 @@
+/**
+ * `/api/v1/records/<topic>`: `GET` browses and searches all partitions of a stored topic together, `POST` produces a record.
+ */
+import * as Schema from "effect/Schema"
+
+/** Longer keys, headers and values are cut. */
+export const shownBytesMax = 16 * 1024
+
+export const DecodedValue = Schema.Struct({
+  /** The subject, or the id that the payload names. */
+  schema: Schema.String,
+  /** Absent: the payload does not match, and `error` says why. */
+  json: Schema.optional(Schema.String),
+  error: Schema.optional(Schema.String)
+})
+export type DecodedValue = typeof DecodedValue.Type
+
+export const BrowsedRecord = Schema.Struct({
+  partition: Schema.Int,
+  offset: Schema.Int,
+  timestampMs: Schema.Number,
+  key: Schema.NullOr(Schema.String),
+  headers: Schema.Array(Schema.Struct({ name: Schema.String, value: Schema.String })),
+  /** null: a tombstone. */
+  valueBase64: Schema.NullOr(Schema.String),
+  /** Before it was cut. */
+  valueBytes: Schema.Int,
+  decoded: Schema.optional(DecodedValue)
+})
+export type BrowsedRecord = typeof BrowsedRecord.Type
+
+export const RecordPage = Schema.Struct({
+  /** Newest first. */
+  records: Schema.Array(BrowsedRecord),
+  /** The range that this page covers, as an offset for each partition. The older page ends at `from`, the newer one begins at `to`. */
+  from: Schema.String,
+  to: Schema.String,
+  hasOlder: Schema.Boolean,
+  hasNewer: Schema.Boolean,
+  /** Records that were read for this page. */
+  scanned: Schema.Int,
+  /** Partitions that could not be read, and are left out. */
+  unavailable: Schema.Array(Schema.Struct({ partition: Schema.Int, reason: Schema.String }))
+})
+export type RecordPage = typeof RecordPage.Type
+
+/** The fields of a message that somebody types. */
+export const contentFields = {
+  payload: Schema.optional(Schema.String),
+  /** In place of `payload`. */
+  payloadBase64: Schema.optional(
+    Schema.String.pipe(Schema.pattern(/^[A-Za-z0-9+/]*={0,2}$/, { message: () => "invalid Base64" }))
+  ),
+  headers: Schema.optional(Schema.Record({ key: Schema.String, value: Schema.String }))
+}
+
+/** Without a payload it is a tombstone. The key chooses the partition. */
+export const ProduceBody = Schema.Struct({
+  key: Schema.optional(Schema.String),
+  ...contentFields,
+  /** The payload is JSON, and is encoded by the latest schema of this subject. */
+  subject: Schema.optional(Schema.String)
+})

@@ -1,0 +1,75 @@
+/**
+ * `effectmq route`: where a message would go, and what would stop it.
+ */
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import { type RouteStep, RouteTrial } from "@effectmq/schemas/admin/Routing"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { adminOptions, call } from "../AdminClient.js"
+import { usage } from "../CliFailure.js"
+import { json, line, table } from "../Output.js"
+
+const optional = (name: string, description: string) =>
+  Options.text(name).pipe(Options.withDescription(description), Options.optional, Options.map(Option.getOrUndefined))
+
+const labels: Partial<Record<RouteStep["kind"], string>> = {
+  "mqtt-topic": "MQTT topic ",
+  topic: "topic ",
+  exchange: "exchange ",
+  queue: "queue ",
+  client: "client ",
+  rule: "rule ",
+  connector: "connector "
+}
+
+const rowOf = ({ depth, detail, isBlocked, kind, name, verdict }: RouteStep) => [
+  `${"  ".repeat(depth)}${labels[kind] ?? ""}${name === "" && kind === "exchange" ? "(default)" : name}`,
+  isBlocked === true ? "blocked" : verdict,
+  detail
+]
+
+const summaryOf = ({ receivers, stoppedBy }: RouteTrial): string =>
+  stoppedBy !== null
+    ? `Stopped by ${stoppedBy.name}: ${stoppedBy.detail}`
+    : receivers === 1
+      ? "1 receiver."
+      : `${receivers} receivers.`
+
+export const route = Command.make(
+  "route",
+  {
+    protocol: Args.choice<"mqtt" | "kafka" | "amqp">(
+      [
+        ["mqtt", "mqtt"],
+        ["kafka", "kafka"],
+        ["amqp", "amqp"]
+      ],
+      { name: "mqtt|kafka|amqp" }
+    ).pipe(Args.withDescription("the publisher's protocol")),
+    destination: Args.text({ name: "topic|exchange" }).pipe(Args.withDescription("amq.default is the default exchange")),
+    key: optional("key", "the record's key, or the routing key"),
+    payload: optional("payload", "needed to check schemas and run rules"),
+    header: Options.text("header").pipe(Options.withDescription("NAME=VALUE"), Options.repeated),
+    retain: Options.boolean("retain").pipe(Options.withDescription("with MQTT's retain flag")),
+    user: optional("user", "publish as this user; else anonymously"),
+    group: Options.text("group").pipe(Options.withDescription("a group that the user's token or LDAP names"), Options.repeated),
+    clientId: optional("client-id", "the publisher's client id; else the user's name"),
+    address: optional("address", "the publisher's address"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const { address, clientId, group: groups, key, payload, protocol, retain, user } = options
+      const wrong = options.header.find((header) => !header.includes("="))
+      if (wrong !== undefined) return yield* Effect.fail(usage(`invalid header ${wrong}: expected NAME=VALUE`))
+      const headers = Object.fromEntries(options.header.map((header) => header.split(/=(.*)/s, 2)))
+      const destination = protocol === "amqp" && options.destination === "amq.default" ? "" : options.destination
+      const body = { protocol, destination, key, payload, headers, retain, user, groups, clientId, address }
+      const trial = yield* call(options, { method: "POST", path: ["routing", "try"], body }, RouteTrial)
+      if (options.json) return yield* json(trial)
+      yield* line(table(["step", "result", "detail"], trial.steps.map(rowOf)))
+      yield* line(`\n${summaryOf(trial)}${trial.more ? " The route is longer than shown." : ""}`)
+    })
+).pipe(Command.withDescription("show where a message would go and what would stop it; publishes nothing"))

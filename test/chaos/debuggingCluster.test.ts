@@ -1,0 +1,78 @@
+/**
+ * The routes behind the dashboard's detail pages give the same answers on every node of a cluster.
+ */
+import type { RouteTrial } from "@effectmq/schemas/admin/Routing"
+import { expect, it, onTestFinished } from "vitest"
+import { ClusterProcesses } from "../support/ClusterProcesses.js"
+import { amqpAt, mqttAt } from "../support/Pipelines.js"
+
+it("browses, peeks, sends back and explores from any node, and loses no letter when the nodes are killed", async () => {
+  const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+  onTestFinished(() => cluster.remove())
+  await cluster.leader()
+  const { nodeIds } = cluster
+  const call = async <A>(nodeId: number, method: string, path: string, body?: unknown) => {
+    const answer = await cluster.call(nodeId, method, path, body)
+    expect(answer.status, JSON.stringify(answer.body)).toBeLessThan(300)
+    return answer.body as A
+  }
+  await call(1, "PUT", "topics/plant", { partitions: 6, mqttFilter: "plant/#" })
+  const letters = 300
+  const dead = (nodeId: number) => `dead-${1 + (nodeId % 3)}`
+  const channels = await Promise.all(nodeIds.map(async (nodeId) => (await amqpAt(cluster.node(nodeId).amqpPort)).channel))
+  const local = { "x-queue-leader-locator": "client-local" }
+  for (const [at, channel] of channels.entries()) {
+    const nodeId = at + 1
+    await mqttAt(cluster.node(nodeId).port, { clientId: `screen-${nodeId}` }, "plant/1", "$share/g/plant/1")
+    await channel.assertQueue(`dead-${nodeId}`, { arguments: local })
+    await channel.assertQueue(`work-${nodeId}`, { deadLetterExchange: "", deadLetterRoutingKey: dead(nodeId), arguments: local })
+    await channel.bindQueue(`work-${nodeId}`, "amq.topic", "plant.1")
+    for (let key = 0; key < 5; key++)
+      await call(nodeId, "POST", "records/plant", { key: `plant/x/${nodeId}/${key}`, payload: "x" })
+  }
+  const queue = (name: string) => call<{ ready: number; node: string }>(1, "GET", `amqp/details/queues/${name}`)
+  expect(new Set(await Promise.all(nodeIds.map(async (nodeId) => (await queue(`dead-${nodeId}`)).node))).size).toBe(3)
+  for (const [at, channel] of channels.entries()) {
+    // They expire at once, and come back without their expiration.
+    for (let count = 0; count < letters; count++) {
+      channel.sendToQueue(`work-${at + 1}`, Buffer.from(String(count)), { persistent: true, expiration: 0 })
+    }
+    await channel.waitForConfirms()
+    await expect.poll(async () => (await queue(dead(at + 1))).ready, { timeout: 20_000 }).toBe(letters)
+  }
+
+  const head = async (nodeId: number, name: string) =>
+    (await call<Array<{ payload: string }>>(nodeId, "GET", `amqp/queues/${name}/messages?limit=3`)).map(({ payload }) =>
+      atob(payload)
+    )
+  for (const nodeId of nodeIds) {
+    expect((await call<{ records: [] }>(nodeId, "GET", "records/plant")).records).toHaveLength(15)
+    for (const other of nodeIds) expect(await head(nodeId, `dead-${other}`)).toEqual(["0", "1", "2"])
+    const { receivers, steps } = await call<RouteTrial>(nodeId, "POST", "routing/try", {
+      protocol: "mqtt",
+      destination: "plant/1"
+    })
+    expect(
+      steps
+        .filter(({ verdict }) => verdict === "receives")
+        .map(({ name }) => name)
+        .sort()
+    ).toEqual([...["$share/g/plant/1", "plant"], ...["screen-1", "screen-2", "screen-3", "work-1", "work-2", "work-3"]])
+    expect([receivers, steps.find(({ kind }) => kind === "shared-subscription")?.detail]).toEqual([
+      8,
+      "one member gets it; 3 of 3 connected"
+    ])
+    expect((await call<{ sessions: [] }>(nodeId, "GET", "sessions?order=traffic")).sessions).toHaveLength(3)
+  }
+  for (const nodeId of nodeIds) {
+    const sent = [{ queue: `work-${nodeId}`, messages: letters }]
+    expect(await call(nodeId, "POST", `amqp/queues/${dead(nodeId)}/send-back`, {})).toEqual({ sent, kept: [], left: 0 })
+  }
+
+  await Promise.all(nodeIds.map((nodeId) => cluster.node(nodeId).kill9()))
+  await Promise.all(nodeIds.map((nodeId) => cluster.node(nodeId).start()))
+  const counts = () =>
+    Promise.all(nodeIds.flatMap((id) => [`work-${id}`, `dead-${id}`]).map(async (name) => (await queue(name)).ready))
+  await expect.poll(counts, { timeout: 60_000 }).toEqual(nodeIds.flatMap(() => [letters, 0]))
+  for (const nodeId of nodeIds) expect(await head(1, `work-${nodeId}`)).toEqual(["0", "1", "2"])
+})
