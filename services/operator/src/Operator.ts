@@ -44,7 +44,7 @@ const clusterPass = (name: string) =>
   Effect.gen(function* () {
     const kubernetes = yield* Kubernetes
     const cluster = yield* kubernetes.get<ClusterResource>("EffectMQCluster", name)
-    if (cluster === undefined || isDeleted(cluster)) return true
+    if (cluster === undefined) return true
     const listed = (yield* Effect.forEach(parts, (kind) => kubernetes.list(kind, selectorOf(cluster)), { concurrency: 3 })).flat()
     const claims = yield* kubernetes.list("PersistentVolumeClaim")
     const isOwn = ({ metadata }: KubeObject) => metadata.labels?.[labelNames.cluster] === name
@@ -73,16 +73,15 @@ const clusters = Effect.gen(function* () {
   return yield* repeated(pass)
 })
 
+const passwordSecretOf = (user: UserResource) =>
+  Effect.flatMap(Kubernetes, (kubernetes) => kubernetes.get("Secret", Declarations.passwordSecretOf(user).name))
+
 const declarationPlan = (resource: Declaration, call: ClusterAdmin.AdminCall) =>
   Effect.gen(function* () {
     const found = (yield* call({ method: "GET", path: Declarations.pathOf(resource), mayBeMissing: true })) as Declarations.Found
     if (resource.kind === "Topic") return Declarations.reconcileTopic(resource, found)
     const user = resource as UserResource
-    return Declarations.reconcileUser(
-      user,
-      found,
-      yield* (yield* Kubernetes).get("Secret", Declarations.passwordSecretOf(user).name)
-    )
+    return Declarations.reconcileUser(user, found, yield* passwordSecretOf(user))
   }).pipe(Effect.catchAll(({ message }) => Effect.succeed(Declarations.waiting("Unreachable", message))))
 
 const declarations = Effect.gen(function* () {
@@ -110,7 +109,10 @@ const declarations = Effect.gen(function* () {
     for (const all of lists) {
       for (const resource of all.filter((one) => (dueByVersion.get(versionOf(one)) ?? 0) <= nowMs)) {
         const { call, hasCluster } = yield* cachedAdminOf(resource.spec.cluster)
-        const plan = Declarations.reconcileLifecycle(resource, all, hasCluster) ?? (yield* declarationPlan(resource, call))
+        const secret =
+          resource.kind === "User" && isDeleted(resource) ? yield* passwordSecretOf(resource as UserResource) : undefined
+        const plan =
+          Declarations.reconcileLifecycle(resource, all, hasCluster, secret) ?? (yield* declarationPlan(resource, call))
         const isReady = yield* carryOut(resource, plan, call)
         dueByVersion.set(versionOf(resource), nowMs + (isReady ? resyncMs : retryMs))
       }

@@ -30,12 +30,9 @@ const run = (resource: Resource, admin: AdminCall, step: Step): Effect.Effect<un
         return yield* kubernetes.remove(step.object)
       case "Generate": {
         const values = Object.fromEntries(step.keys.map((key) => [key, randomBytes(24).toString("hex")]))
-        const { annotations: _applied, ...metadata } = step.object.metadata
-        // A cluster's Secret gets its owner by a later apply, which can then take it away again.
-        const ownerReferences = resource.kind === "User" ? (metadata.ownerReferences ?? []) : []
         return yield* kubernetes.save({
           kind: "Secret",
-          metadata: { ...metadata, ownerReferences },
+          metadata: step.object.metadata,
           stringData: { ...step.given, ...values }
         })
       }

@@ -1,5 +1,5 @@
 /**
- * The operator's process. It manages the resources of the namespace that it runs in.
+ * The operator's process. It manages the resources of the namespace that it runs in, or with `DELETE_CLUSTER` deletes one and ends.
  */
 import { randomUUID } from "node:crypto"
 import { hostname } from "node:os"
@@ -9,17 +9,19 @@ import { runMain } from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import { deleteCluster } from "./deleteCluster.js"
 import * as Kubernetes from "./Kubernetes.js"
 import * as Operator from "./Operator.js"
 import { whileLeading } from "./whileLeading.js"
 
 const services = Layer.merge(NodeHttpClient.layer, Layer.provide(Kubernetes.layer, NodeFileSystem.layer))
 
+const { DELETE_CLUSTER: doomed, POD_NAME: podName = hostname() } = process.env
+
 runMain(
-  whileLeading(`${process.env["POD_NAME"] ?? hostname()}_${randomUUID()}`, Operator.run).pipe(
-    Effect.provide(services),
-    Effect.withTracerEnabled(false),
-    Effect.provide(Logger.json)
-  ),
+  Effect.gen(function* () {
+    if (doomed === undefined) yield* whileLeading(`${podName}_${randomUUID()}`, Operator.run)
+    else yield* deleteCluster(doomed)
+  }).pipe(Effect.provide(services), Effect.withTracerEnabled(false), Effect.provide(Logger.json)),
   { disablePrettyLogger: true }
 )

@@ -27,6 +27,8 @@ export class World {
   replicas: Array<Array<number>> = []
   plan!: Plan
   otherClaims: ReadonlyArray<string> = []
+  finalizers: ReadonlyArray<string> = []
+  private deletion: { readonly deletionTimestamp?: string } = {}
   private copies = 0
   private readonly draining = new Set<number>()
   /** Of running nodes: ticks since their start. */
@@ -48,7 +50,7 @@ export class World {
   pass(stepsMax = Number.POSITIVE_INFINITY): void {
     const cluster: ClusterResource = {
       kind: "EffectMQCluster",
-      metadata: { name: "mq", namespace: "ns", uid: "u" },
+      metadata: { name: "mq", namespace: "ns", uid: "u", finalizers: this.finalizers, ...this.deletion },
       spec: this.spec
     }
     this.plan = reconcileCluster({
@@ -67,6 +69,18 @@ export class World {
       this.pass()
       idle = this.plan.upkeep.length + this.plan.steps.length === 0 ? idle + 1 : 0
     }
+    return this
+  }
+
+  /** Deletes the resource. Once no finalizer holds it, what it owns is collected. */
+  delete(stepsMax?: number): this {
+    this.deletion = { deletionTimestamp: "now" }
+    for (let passes = 0; this.finalizers.some((name) => name !== "orphan"); passes++) {
+      expect(passes, "it is finalized").toBeLessThan(20)
+      this.pass(stepsMax)
+    }
+    for (const [key, { kind, metadata }] of this.objects)
+      if (kind === "Pod" || metadata.ownerReferences?.length) this.objects.delete(key)
     return this
   }
 
@@ -102,6 +116,7 @@ export class World {
 
   private run(step: Step): void {
     if (step._tag === "Call") this.answer(step.request)
+    if (step._tag === "Finalizers") this.finalizers = step.finalizers
     if (!("object" in step)) return
     const { object } = step
     const key = `${object.kind}/${object.metadata.name}`
@@ -116,7 +131,7 @@ export class World {
         [...this.parts.keys()].filter((one) => (this.replicas.flat().includes(one) ? !this.hasCaughtUp(one) : !this.isUp(one))),
         "behind at a restart"
       ).toEqual([])
-    else if (object.kind === "StatefulSet" || object.kind === "PersistentVolumeClaim")
+    else if (object.kind === "StatefulSet" || (object.kind === "PersistentVolumeClaim" && !this.deletion.deletionTimestamp))
       expect(this.replicas.flat(), "holds data").not.toContain(id)
     this.objects.delete(key)
     if (object.kind === "StatefulSet") this.objects.delete(`Pod/${object.metadata.name}-0`)

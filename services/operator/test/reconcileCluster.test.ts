@@ -1,6 +1,6 @@
 import fc from "fast-check"
 import { expect, it } from "vitest"
-import { bytesOf } from "../src/core/Objects.js"
+import { bytesOf, type KubeObject } from "../src/core/Objects.js"
 import type { ClusterSpec } from "../src/core/Resources.js"
 import { World } from "./World.js"
 
@@ -141,10 +141,47 @@ it("begins anew where the volumes of a deleted cluster were still being deleted"
   expect(world.settle().conditionOf("Ready")?.status).toBe("True")
 })
 
-it("owns volumes and secrets only where they are to be deleted", () => {
-  const owned = (world: World) =>
-    new Set([...world.objects.values()].flatMap(({ kind, metadata }) => (metadata.ownerReferences?.length ? [kind] : [])))
-  const world = running()
-  expect(owned(world)).toEqual(new Set(["Service", "PodDisruptionBudget", "StatefulSet"]))
-  expect(owned(change(world, { deletionPolicy: "Delete" })).size).toBe(6)
+const data = ["ConfigMap/mq-nodes", ...[1, 2, 3].map((id) => `PersistentVolumeClaim/mq-${id}`), "Secret/mq-secrets"]
+const left = (world: World) => [...world.objects.keys()].sort()
+const deleting = () => running({ nodes: { replicas: 3 }, deletionPolicy: "Delete" })
+
+it("keeps the data of a deleted cluster, and needs no operator for that", () => {
+  for (const world of [running(), change(deleting(), { deletionPolicy: "Retain" })]) {
+    expect(world.finalizers).toEqual([])
+    expect(left(world.delete())).toEqual(data)
+  }
+})
+
+it("keeps the data when the policy changes to Retain just before the deletion", () => {
+  const world = deleting()
+  world.spec = { ...world.spec, deletionPolicy: "Retain" }
+  expect(left(world.delete())).toEqual(data)
+})
+
+it("deletes the data where it says so, wherever the operator is killed, but not a copy of a volume", () => {
+  const world = deleting()
+  const [claim] = world.all("PersistentVolumeClaim") as [KubeObject]
+  world.objects.set("PersistentVolumeClaim/copy", { ...claim, metadata: { ...claim.metadata, name: "copy" } })
+  expect(left(world.delete(1))).toEqual(["PersistentVolumeClaim/copy"])
+})
+
+it("keeps the data of nodes that are orphaned", () => {
+  const [before, after] = [deleting(), deleting()]
+  before.finalizers = [...before.finalizers, "orphan"]
+  for (const [key, object] of after.objects)
+    after.objects.set(key, { ...object, metadata: { ...object.metadata, ownerReferences: [] } })
+  for (const world of [before, after]) expect(left(world.delete())).toEqual(expect.arrayContaining(data))
+})
+
+it("does not delete kept volumes with a resource that was refused them", () => {
+  const world = new World({
+    ...base,
+    meta: { replicas: 1 },
+    journals: { replicas: 3 },
+    brokers: { replicas: 1 },
+    deletionPolicy: "Delete"
+  })
+  for (const [key, object] of running().delete().objects) world.objects.set(key, object)
+  expect(world.settle().conditionOf("Refused")?.reason).toBe("OtherTopology")
+  expect(left(world.delete())).toEqual(data)
 })

@@ -2,6 +2,9 @@ import { expect, it } from "vitest"
 import { mayTake, sighted } from "../src/core/Lease.js"
 import { pathOf, reconcileLifecycle, reconcileTopic, reconcileUser } from "../src/core/reconcileDeclarations.js"
 import type { Plan } from "../src/core/reconcileCluster.js"
+import type { KubeObject } from "../src/core/Objects.js"
+import type { Declaration } from "../src/core/Resources.js"
+import type { Step } from "../src/core/Step.js"
 
 const spec = { cluster: "mq", tenant: "default", deletionPolicy: "Retain" } as const
 const topic = { kind: "Topic", metadata: { name: "t", creationTimestamp: "2" }, spec } as const
@@ -50,6 +53,18 @@ it("deletes only what says so, and never what an older resource declares", () =>
     expect(plan?.steps).toEqual([{ _tag: "Finalizers", finalizers: [] }])
   }
   expect(reconcileLifecycle(topic, [older, topic], true)?.conditions[0]?.reason).toBe("Conflict")
+})
+
+it("deletes a generated password only with a user that says so when it is deleted", () => {
+  const declared = { ...user, spec: { ...user.spec, deletionPolicy: "Delete" } } as const
+  const [{ object: generated }] = reconcileUser(declared, undefined, undefined).steps as [Extract<Step, { _tag: "Generate" }>]
+  expect(generated.metadata.ownerReferences).toBeUndefined()
+  const metadata = { ...user.metadata, deletionTimestamp: "3", finalizers: ["effectmq.io/delete-from-cluster"] }
+  const tags = (resource: Declaration, secret: KubeObject) =>
+    reconcileLifecycle({ ...resource, metadata }, [], true, secret)?.steps.map(({ _tag }) => _tag)
+  expect(tags(declared, generated)).toEqual(["Call", "Delete", "Finalizers"])
+  expect(tags(declared, { kind: "Secret", metadata: { name: generated.metadata.name } })).toEqual(["Call", "Finalizers"])
+  expect(tags(user, generated)).toEqual(["Finalizers"])
 })
 
 it("takes another operator's lease only once it has not changed for its duration", () => {

@@ -1,6 +1,6 @@
 /**
  * Stands in for scheduler and kubelet: starts a real process for each pod, with the arguments, variables, volumes and readiness probe of
- * its spec. It restarts one that ends, and stops one whose pod is deleted. An image with the tag `missing` never starts.
+ * its spec. It restarts one that ends, as its restart policy says, and stops one whose pod is deleted. An image with the tag `missing` never starts.
  */
 import type { ChildProcess } from "node:child_process"
 import { writeFileSync } from "node:fs"
@@ -16,6 +16,7 @@ export interface RunningPod {
   isReady: boolean
   isStopping: boolean
   starts: number
+  exitCode?: number | null
 }
 
 const decode = (value: string) => Buffer.from(value, "base64").toString()
@@ -64,6 +65,8 @@ export class Kubelet {
     if (pod.spec.containers[0].image.endsWith(":missing")) return
     const running = known ?? { pod, ip: this.containers.nextIp(), isReady: false, isStopping: false, starts: 0 }
     this.pods.set(uid, running)
+    if (running.exitCode === 0 && pod.spec.restartPolicy === "OnFailure")
+      return this.plane.api("PATCH", `pods/${name}/status`, { status: { phase: "Succeeded" } })
     if (running.child === undefined) await this.start(running)
     const isReady = await this.probe(running)
     if (isReady === running.isReady && pod.status.podIP !== undefined) return
@@ -149,7 +152,8 @@ export class Kubelet {
     }
     this.containers.setName(`${pod.spec.hostname}.${pod.spec.subdomain}.default.svc`, ip)
     running.starts++
-    running.child = this.containers.run({ name: pod.metadata.name, ip, command, args: words, env }).on("exit", () => {
+    running.child = this.containers.run({ name: pod.metadata.name, ip, command, args: words, env }).on("exit", (code) => {
+      running.exitCode = code
       running.child = undefined
     })
   }

@@ -38,6 +38,11 @@ it("installs the operator alone, or a cluster alone", async () => {
   expect(kindsOf(await render("operator.enabled=false"))).toEqual(["EffectMQCluster", "User"])
 })
 
+it("has a hook before uninstall only where data are to be deleted", async () => {
+  expect(kindsOf(await render("cluster.deletionPolicy=Delete"))).toContain("Pod")
+  expect(kindsOf(await render("cluster.deletionPolicy=Retain"))).not.toContain("Pod")
+})
+
 it("has a monitor, the dashboard, and rules for its release", async () => {
   const only = (name: string) =>
     render(`monitoring.${name}=true,monitoring.labels.release=prometheus`, "--show-only", "templates/monitoring.yaml")

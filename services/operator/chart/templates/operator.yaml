@@ -12,15 +12,17 @@ metadata:
   name: {{ $name }}
   labels: {{- include "effectmq.labels" . | nindent 4 }}
 rules:
-  - { apiGroups: [effectmq.io], resources: [effectmqclusters], verbs: [get, list] }
+  - { apiGroups: [effectmq.io], resources: [effectmqclusters], verbs: [get, list, patch] }
+  # For the hook that uninstalls.
+  - { apiGroups: [effectmq.io], resources: [effectmqclusters], resourceNames: [{{ .Release.Name | quote }}], verbs: [delete] }
   - { apiGroups: [effectmq.io], resources: [topics, users], verbs: [list, patch] }
   - { apiGroups: [effectmq.io], resources: [effectmqclusters/status, topics/status, users/status], verbs: [patch] }
   - { apiGroups: [""], resources: [persistentvolumeclaims, services], verbs: [list, create, patch, delete] }
   - { apiGroups: [apps], resources: [statefulsets], verbs: [list, create, patch, delete] }
   - { apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, create, patch] }
   - { apiGroups: [""], resources: [pods], verbs: [list, delete] }
-  - { apiGroups: [""], resources: [configmaps], verbs: [list, create, update] }
-  - { apiGroups: [""], resources: [secrets], verbs: [get, create, patch] }
+  - { apiGroups: [""], resources: [configmaps], verbs: [list, create, update, delete] }
+  - { apiGroups: [""], resources: [secrets], verbs: [get, create, patch, delete] }
   - { apiGroups: [""], resources: [events], verbs: [create] }
   - { apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update] }
 ---

@@ -26,7 +26,7 @@ const hashed = <
 export const hashOf = (object: { readonly metadata: Pick<Metadata, "annotations"> } | undefined): string | undefined =>
   object?.metadata.annotations?.[hashName]
 
-/** These hold data, or what is needed to use them again. Without an owner they outlive the resource. */
+/** These hold data, or what is needed to use them again. They have no owner: see `Deletion`. */
 const keptKinds: ReadonlyArray<Kind> = ["PersistentVolumeClaim", "ConfigMap", "Secret"]
 
 const manifest = (
@@ -36,8 +36,7 @@ const manifest = (
   body: Pick<KubeObject, "spec" | "data">,
   { annotations, member }: { readonly member?: Member; readonly annotations?: object | undefined } = {}
 ): KubeObject => {
-  const isKept = keptKinds.includes(kind) && cluster.spec.deletionPolicy === "Retain"
-  const ownerReferences = isKept ? [] : [{ ...referenceTo(cluster), controller: true }]
+  const ownerReferences = keptKinds.includes(kind) ? [] : [{ ...referenceTo(cluster), controller: true }]
   return hashed({ kind, metadata: { name, labels: Names.labelsOf(cluster, member), annotations, ownerReferences }, ...body })
 }
 

@@ -2,6 +2,7 @@
  * From what was observed of a cluster to what is to be done, and to its status.
  */
 import * as Option from "effect/Option"
+import { deletionSteps, finalizerSteps } from "./Deletion.js"
 import * as Manifests from "./Manifests.js"
 import { clusterSelector, nodeName, nodesName, secretName } from "./Names.js"
 import { type Change, nextChange } from "./nextChange.js"
@@ -43,7 +44,7 @@ const upkeepOf = (observed: Observed, nodes: ReadonlyArray<NodeView>, mayDisrupt
     Manifests.hashOf(object) !== undefined &&
     !isDeleted(object) &&
     !wanted.some(({ kind, metadata }) => kind === "Service" && metadata.name === object.metadata.name)
-  return [...objects.filter(isSurplus).map(remove), ...wanted.filter(differs).map(apply)]
+  return [...finalizerSteps(cluster, true), ...objects.filter(isSurplus).map(remove), ...wanted.filter(differs).map(apply)]
 }
 
 const conditionsOf = (
@@ -82,6 +83,8 @@ const statusOf = ({ cluster }: Observed, nodes: ReadonlyArray<NodeView>) => ({
 
 export const reconcileCluster = (observed: Observed): Plan => {
   const { cluster, live, objects, unreachable = "no node answers" } = observed
+  if (isDeleted(cluster))
+    return { upkeep: [], steps: deletionSteps(observed), conditions: [condition("Ready", false, "Deleting")], status: {} }
   const map = find(observed, "ConfigMap", nodesName(cluster))
   const saved = Option.getOrUndefined(decodeRoster(map?.data?.roster))
   const traces = objects.filter(
@@ -117,7 +120,13 @@ export const reconcileCluster = (observed: Observed): Plan => {
           message: `restore the Secret ${secretName(cluster)}: with a new one, restarted nodes would not reach the others`
         }
       : undefined)
-  if (blocking !== undefined) return { upkeep: [], steps: [], conditions: conditionsOf(observed, undefined, [blocking]), status }
+  if (blocking !== undefined)
+    return {
+      upkeep: finalizerSteps(cluster, false),
+      steps: [],
+      conditions: conditionsOf(observed, undefined, [blocking]),
+      status
+    }
 
   // Nothing is created before the secrets and the roster exist.
   const first: ReadonlyArray<Step> = [

@@ -1,12 +1,14 @@
 /**
  * From a `Topic` or `User` resource, and what the broker has under its name, to what is to be done.
  */
-import { apiGroup, condition, isDeleted, isSameJson, type KubeObject, referenceTo } from "./Objects.js"
+import { apiGroup, condition, isDeleted, isSameJson, type KubeObject } from "./Objects.js"
 import type { Plan } from "./reconcileCluster.js"
 import type { Declaration, TopicResource, UserResource } from "./Resources.js"
-import { type AdminRequest, call, event, type Step } from "./Step.js"
+import { type AdminRequest, call, event, remove, type Step } from "./Step.js"
 
 const finalizer = `${apiGroup}/delete-from-cluster`
+/** On a password Secret that the operator generated: the name of the `User`. */
+const generatedFor = `${apiGroup}/generated-for`
 
 /** As the admin API answers it; undefined if there is none. */
 export type Found = Readonly<Record<string, unknown>> | undefined
@@ -38,11 +40,12 @@ const rivalOf = (resource: Declaration, all: ReadonlyArray<Declaration>): Declar
   )
 }
 
-/** What does not depend on the broker's answer: the finalizer, deletion, rivals. undefined: ask the broker. */
+/** What does not depend on the broker's answer: the finalizer, deletion, rivals. undefined: ask the broker. `secret`: of a deleted user. */
 export const reconcileLifecycle = (
   resource: Declaration,
   all: ReadonlyArray<Declaration>,
-  hasCluster: boolean
+  hasCluster: boolean,
+  secret?: KubeObject
 ): Plan | undefined => {
   const { finalizers = [] } = resource.metadata
   const others = finalizers.filter((name) => name !== finalizer)
@@ -51,7 +54,9 @@ export const reconcileLifecycle = (
   const deletes = resource.spec.deletionPolicy === "Delete" && rival === undefined
   if (isDeleted(resource)) {
     const deletion = deletes && hasCluster ? [call({ method: "DELETE", path: pathOf(resource), mayBeMissing: true })] : []
-    return plan(false, "Deleting", "", isHeld ? [...deletion, { _tag: "Finalizers", finalizers: others }] : [])
+    const isOwn = secret?.metadata.annotations?.[generatedFor] === resource.metadata.name
+    const password = deletes && isOwn ? [remove(secret)] : []
+    return plan(false, "Deleting", "", isHeld ? [...deletion, ...password, { _tag: "Finalizers", finalizers: others }] : [])
   }
   if (deletes !== isHeld)
     return plan(false, "Pending", "", [{ _tag: "Finalizers", finalizers: deletes ? [...others, finalizer] : others }])
@@ -91,11 +96,10 @@ export const passwordSecretOf = ({ metadata, spec }: UserResource) =>
 
 /** `secret` has its values decoded. */
 export const reconcileUser = (resource: UserResource, found: Found, secret: KubeObject | undefined): Plan => {
-  const { deletionPolicy, passwordSecret, role = null, superuser } = resource.spec
+  const { passwordSecret, role = null, superuser } = resource.spec
   const { key, name } = passwordSecretOf(resource)
-  const ownerReferences = deletionPolicy === "Delete" ? [referenceTo(resource)] : []
   if (secret === undefined && passwordSecret === undefined) {
-    const object = { kind: "Secret", metadata: { name, ownerReferences } } as const
+    const object = { kind: "Secret", metadata: { name, annotations: { [generatedFor]: resource.metadata.name } } } as const
     return plan(false, "Pending", "generating a password", [
       { _tag: "Generate", object, keys: [key], given: { username: nameOf(resource) } }
     ])
