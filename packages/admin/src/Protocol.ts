@@ -9,7 +9,7 @@ import type { Metadata } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import type { BoundListener } from "@effectmq/network/Listener"
 import type { ListenerLimits } from "@effectmq/network/ListenOptions"
-import type { FurtherListenOptions } from "@effectmq/network/ListenWhereFree"
+import type { AnyFurtherListenOptions } from "@effectmq/network/ListenWhereFree"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import type { ShutOut } from "@effectmq/schemas/admin/Acl"
 import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
@@ -35,7 +35,7 @@ import type { Routes } from "./Routes.js"
 import type { ServerSettings } from "./ServerSettings.js"
 
 /** It provides `A`, may fail to start with `E`, and needs `R`. */
-export interface Protocol<A, E, R, Listen extends FurtherListenOptions = FurtherListenOptions> {
+export interface Protocol<A, E, R, Listen extends AnyFurtherListenOptions = AnyFurtherListenOptions> {
   /** The first part of its listeners' names and of its connections' ids: `mqtt`. */
   readonly name: string
   /** For people: `MQTT`. */
@@ -58,7 +58,7 @@ export interface Protocol<A, E, R, Listen extends FurtherListenOptions = Further
 }
 
 /** Infers the types of a protocol. */
-export const define = <A, E, R, Listen extends FurtherListenOptions>(
+export const define = <A, E, R, Listen extends AnyFurtherListenOptions>(
   protocol: Protocol<A, E, R, Listen>
 ): Protocol<A, E, Exclude<R, Scope>> => protocol as Protocol<A, E, Exclude<R, Scope>, Listen>
 

@@ -3,6 +3,7 @@
  */
 import { register } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
+import { anyTransportKindOf } from "@effectmq/network/Connection"
 import type { ListenerLimits } from "@effectmq/network/ListenOptions"
 import { defaultMemoryBytesMax } from "@effectmq/network/MemoryBudget"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -31,10 +32,10 @@ const start = <E, R>(protocol: Protocol<never, E, R>) =>
     const started = yield* protocol.start(live, wanted)
     // The same port on `::1` tells nobody anything new.
     const spare = wanted.filter(({ ifUnavailable }) => ifUnavailable === "ignore")
-    for (const { host, kind, port, reloadCertificates } of started.listeners) {
+    for (const { host, isQuic, kind, port, reloadCertificates } of started.listeners) {
       state.certificates?.push(reloadCertificates)
       if (spare.some((one) => one.host === host && one.port === port)) continue
-      state.listeners.push({ name: `${protocol.name}.${kind}`, host, port })
+      state.listeners.push({ name: `${protocol.name}.${anyTransportKindOf(kind, isQuic)}`, host, port })
     }
     const limits = live.map((settings) => protocol.limits(settings))
     const configure = (now: ListenerLimits) => {

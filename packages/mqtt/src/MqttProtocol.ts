@@ -31,10 +31,11 @@ export const protocol = define({
   subscriptions: "joins",
   start: (live, listeners) =>
     Effect.gen(function* () {
-      const context = yield* MqttServer.layer({ mqtt: live.map(mqttOptions), listeners }).pipe(
-        Layer.provide(SessionStore.layer(live.map(sessionStoreOptions))),
-        Layer.build
-      )
+      const context = yield* MqttServer.layer({
+        mqtt: live.map(mqttOptions),
+        listeners: listeners.filter((one) => one.kind !== "quic"),
+        quicListeners: listeners.filter((one) => one.kind === "quic")
+      }).pipe(Layer.provide(SessionStore.layer(live.map(sessionStoreOptions))), Layer.build)
       const server = Context.get(context, MqttServer.MqttServer)
       const sessions: SessionsService = {
         ofTenant: (tenant) => mergedSessions(server.registries?.(tenant) ?? []),

@@ -17,7 +17,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectionAcceptor } from "@effectmq/network/Connection"
 import type { ListenError } from "@effectmq/network/ListenError"
 import type { BoundListener } from "@effectmq/network/Listener"
-import { type FurtherListenOptions, listenWhereFree } from "@effectmq/network/ListenWhereFree"
+import { type AnyFurtherListenOptions, type FurtherListenOptions, listenWhereFree } from "@effectmq/network/ListenWhereFree"
 import { LineBudget } from "@effectmq/network/core/LineBudget"
 import { Network } from "@effectmq/network/Network"
 import { Relay } from "@effectmq/network/Relay"
@@ -57,6 +57,8 @@ import { followPacketTrace } from "./internal/followPacketTrace.js"
 
 export interface MqttServerOptions {
   readonly listeners: ReadonlyArray<FurtherListenOptions>
+  /** Opened after `listeners`. */
+  readonly quicListeners?: ReadonlyArray<AnyFurtherListenOptions & { readonly kind: "quic" }>
   /** What is not given is as in `defaultMqttOptions`. What says who the broker is stays as it was first. */
   readonly mqtt?: Options<Partial<MqttOptions>>
   /** The clock of sessions and messages, for tests that move it; connections go by the host's. */
@@ -289,7 +291,7 @@ const make = (given: MqttServerOptions) =>
     if (relay !== undefined)
       yield* relay.accept("mqtt", (connection, word) => new ClientConnection(connection, context, word as RelayedLogin))
     const listeners: Array<BoundListener> = []
-    for (const listener of given.listeners) {
+    for (const listener of [...given.listeners, ...(given.quicListeners ?? [])]) {
       const bound = yield* listenWhereFree(network, listener, accept)
       if (bound !== undefined) listeners.push(bound)
     }

@@ -7,7 +7,15 @@
  */
 import type { ConnectionBudget } from "./ConnectionBudget.js"
 
-export type TransportKind = "tcp" | "tls" | "ws" | "wss" | "quic"
+export type TransportKind = "tcp" | "tls" | "ws" | "wss"
+
+/** As settings, metrics and logs name them. Wherever a `TransportKind` is given, QUIC counts as `tls`, and `isQuic` tells them apart. */
+export type AnyTransportKind = TransportKind | "quic"
+
+export const transportKindOf = (kind: AnyTransportKind): TransportKind => (kind === "quic" ? "tls" : kind)
+
+export const anyTransportKindOf = (kind: TransportKind, isQuic: boolean | undefined): AnyTransportKind =>
+  isQuic === true ? "quic" : kind
 
 export interface PeerCertificate {
   readonly commonName: string | undefined
@@ -34,6 +42,8 @@ export interface Connection {
   /** Unique while the process lives. */
   readonly id: number
   readonly transport: TransportKind
+  /** Its `transport` is `tls` then. */
+  readonly isQuic?: boolean
   /** Address of the client: as PROXY protocol says where that is trusted, else the socket's. */
   readonly remoteAddress: string
   readonly remotePort: number

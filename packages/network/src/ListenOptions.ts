@@ -74,7 +74,9 @@ export interface QuicListenOptions extends CommonListenOptions {
   readonly applicationProtocol: string
 }
 
-export type ListenOptions = TcpListenOptions | TlsListenOptions | WsListenOptions | WssListenOptions | QuicListenOptions
+export type ListenOptions = TcpListenOptions | TlsListenOptions | WsListenOptions | WssListenOptions
+
+export type AnyListenOptions = ListenOptions | QuicListenOptions
 
 /** A fleet comes back at once. The system lowers it to what it allows (`net.core.somaxconn`). */
 export const defaultBacklog = 65_535

@@ -6,22 +6,24 @@ import type { Scope } from "effect/Scope"
 import type { ConnectionAcceptor } from "./Connection.js"
 import type { ListenError } from "./ListenError.js"
 import type { BoundListener } from "./Listener.js"
-import type { ListenOptions } from "./ListenOptions.js"
-import type { NetworkService } from "./Network.js"
+import type { AnyListenOptions, ListenOptions } from "./ListenOptions.js"
+import { listenOn, type NetworkService } from "./Network.js"
 
 /** Where the address cannot be had: the server does not start, or it starts without it, with a warning in the log or without a word. */
 export type IfUnavailable = "fail" | "warn" | "ignore"
 
 export type FurtherListenOptions = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
 
+export type AnyFurtherListenOptions = AnyListenOptions & { readonly ifUnavailable?: IfUnavailable }
+
 /** undefined where the address cannot be had and need not be; `protocol` is named to who reads the log. */
 export const listenWhereFree = (
   network: NetworkService,
-  options: FurtherListenOptions,
+  options: AnyFurtherListenOptions,
   acceptor: ConnectionAcceptor,
   protocol = "MQTT"
 ): Effect.Effect<BoundListener | undefined, ListenError, Scope> =>
-  Effect.catchAll(network.listen(options, acceptor), (error) => {
+  Effect.catchAll(listenOn(network, options, acceptor), (error) => {
     if (options.ifUnavailable === "ignore") return Effect.as(Effect.logDebug(error.message), undefined)
     return options.ifUnavailable === "warn"
       ? Effect.as(Effect.logWarning(`${protocol} is not served here: ${error.message}`), undefined)

@@ -25,14 +25,16 @@ import { socketFlush } from "./internal/TickFlush.js"
 import { TlsStage } from "./internal/TlsStage.js"
 import { carryWebSocket } from "./internal/WebSocketCarrier.js"
 import { WebSocketStage } from "./internal/WebSocketStage.js"
-import { ListenError, type ListenErrorReason, listenErrorOf } from "./ListenError.js"
-import { defaultBacklog, defaultHandshakeTimeoutMs, type ListenerLimits, type ListenOptions } from "./ListenOptions.js"
+import { ListenError, type ListenErrorReason, listenErrorOf, listenPlace } from "./ListenError.js"
+import { defaultBacklog, defaultHandshakeTimeoutMs, type ListenerLimits, type AnyListenOptions } from "./ListenOptions.js"
 import { whenChanged } from "./TlsCertificates.js"
 import type { TlsOptions } from "./TlsOptions.js"
 import { defaultWebSocketOptions, type WebSocketOptions } from "./WebSocketOptions.js"
 
 export interface BoundListener {
   readonly kind: TransportKind
+  /** Its `kind` is `tls` then, and its port is one of UDP. */
+  readonly isQuic?: boolean
   readonly host: string
   /** The port that was bound, also where 0 was asked for. */
   readonly port: number
@@ -58,7 +60,7 @@ const makeLog = (runtime: Runtime.Runtime<never>): LogLine => {
 
 /** The gates from the accept to the protocol. @throws Error that says which option is wrong */
 const makeStages = (
-  options: ListenOptions,
+  options: AnyListenOptions,
   home: ConnectionHome,
   context: SecureContextOptions | undefined
 ): { readonly first: Stage; readonly tls: TlsStage | undefined; readonly webSocket: WebSocketStage | undefined } => {
@@ -85,7 +87,7 @@ const makeStages = (
 
 /** Listens until the scope closes. */
 export const listen = (
-  options: ListenOptions,
+  options: AnyListenOptions,
   acceptor: ConnectionAcceptor
 ): Effect.Effect<BoundListener, ListenError, Scope | ConnectionLimits | Meters> =>
   Effect.gen(function* () {
@@ -95,7 +97,7 @@ export const listen = (
     const { host, kind, port, rate } = options
     const at = { kind, host, port, backlog: options.backlog ?? defaultBacklog, exclusive: options.exclusive ?? false }
     const refused = (reason: ListenErrorReason) => (cause: unknown) =>
-      new ListenError({ kind, host, port, reason, detail: cause instanceof Error ? cause.message : String(cause), cause })
+      new ListenError({ ...listenPlace(options), reason, detail: cause instanceof Error ? cause.message : String(cause), cause })
     const checked = <A>(make: () => A) => Effect.try({ try: make, catch: refused("invalid-options") })
 
     const tlsOptions = kind === "tls" || kind === "wss" || kind === "quic" ? options.tls : undefined
@@ -168,9 +170,7 @@ export const listen = (
       if (webSocket !== undefined) webSocket.messageBytesMax = now.messageBytesMax
     }
     return {
-      kind,
-      host: bound.address,
-      port: bound.port,
+      ...listenPlace({ kind, host: bound.address, port: bound.port }),
       connections: () => home.connections.size,
       configure,
       reloadCertificates

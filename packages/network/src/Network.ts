@@ -9,24 +9,38 @@ import type { Scope } from "effect/Scope"
 import type { ConnectionAcceptor } from "./Connection.js"
 import type { ConnectionLimits } from "./ConnectionLimits.js"
 import { type BoundListener, listen } from "./Listener.js"
-import type { ListenError } from "./ListenError.js"
-import type { ListenOptions } from "./ListenOptions.js"
+import { ListenError, listenPlace } from "./ListenError.js"
+import type { AnyListenOptions, ListenOptions, QuicListenOptions } from "./ListenOptions.js"
 
 export interface NetworkService {
   /** Listens until the scope closes; then takes no more connections, tells the handlers and waits for them, see `Listener`. */
   listen(options: ListenOptions, acceptor: ConnectionAcceptor): Effect.Effect<BoundListener, ListenError, Scope>
+  /** The same for QUIC. Absent where the network has none. */
+  listenQuic?(options: QuicListenOptions, acceptor: ConnectionAcceptor): Effect.Effect<BoundListener, ListenError, Scope>
 }
 
 export class Network extends Context.Tag("@effectmq/network/Network")<Network, NetworkService>() {}
+
+/** Listens by whichever method the kind needs. */
+export const listenOn = (
+  network: NetworkService,
+  options: AnyListenOptions,
+  acceptor: ConnectionAcceptor
+): Effect.Effect<BoundListener, ListenError, Scope> =>
+  options.kind !== "quic"
+    ? network.listen(options, acceptor)
+    : (network.listenQuic?.(options, acceptor) ??
+      Effect.fail(
+        new ListenError({ ...listenPlace(options), reason: "invalid-options", detail: "this Network has no listenQuic" })
+      ))
 
 /** Sockets of this host. */
 export const layer: Layer.Layer<Network, never, ConnectionLimits | Meters> = Layer.effect(
   Network,
   Effect.gen(function* () {
     const context = yield* Effect.context<ConnectionLimits | Meters>()
-    return {
-      listen: (options, acceptor) =>
-        Effect.mapInputContext(listen(options, acceptor), (scope: Context.Context<Scope>) => Context.merge(context, scope))
-    }
+    const listenAny = (options: AnyListenOptions, acceptor: ConnectionAcceptor) =>
+      Effect.mapInputContext(listen(options, acceptor), (scope: Context.Context<Scope>) => Context.merge(context, scope))
+    return { listen: listenAny, listenQuic: listenAny }
   })
 )

@@ -12,7 +12,7 @@ import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
-import type { Connection, ConnectionHandler, TransportKind } from "./Connection.js"
+import { type AnyTransportKind, anyTransportKindOf, type Connection, type ConnectionHandler } from "./Connection.js"
 import { ConnectionLimits } from "./ConnectionLimits.js"
 import { type ConnectionOptions, withConnectionDefaults } from "./ConnectionOptions.js"
 import { relayChannel, type RelayOpening } from "./core/RelayFrame.js"
@@ -58,11 +58,11 @@ const nowMs = (): number => Math.floor(performance.now())
 
 /** One for each transport that clients come by. */
 class ProtocolHomes {
-  private readonly homesByTransport = new Map<TransportKind, ConnectionHome>()
+  private readonly homesByTransport = new Map<AnyTransportKind, ConnectionHome>()
   word: unknown
-  constructor(private readonly make: (kind: TransportKind) => ConnectionHome) {}
+  constructor(private readonly make: (kind: AnyTransportKind) => ConnectionHome) {}
 
-  of(kind: TransportKind): ConnectionHome {
+  of(kind: AnyTransportKind): ConnectionHome {
     let home = this.homesByTransport.get(kind)
     if (home === undefined) {
       home = this.make(kind)
@@ -91,7 +91,7 @@ export const make = Effect.gen(function* () {
   const take: RelayAcceptor = (opening, carrier, end) => {
     const homes = homesByProtocol.get(opening.protocol)
     if (homes === undefined) return undefined
-    const home = homes.of(opening.transport)
+    const home = homes.of(anyTransportKindOf(opening.transport, opening.isQuic))
     if (home.shuttingDown) return undefined
     homes.word = opening.word
     return home.accept(carrier, end, opening, opening.peerCertificate)
@@ -166,6 +166,7 @@ export const make = Effect.gen(function* () {
       const opening: RelayOpening = {
         protocol,
         transport: kind,
+        ...(connection.isQuic === true && { isQuic: true }),
         remoteAddress,
         remotePort,
         localPort,

@@ -62,7 +62,7 @@ const suite = (harness: Harness) => {
     Effect.gen(function* () {
       const { client, listener, peer } = yield* pair({}, echo)
       const { connection } = peer
-      expect(connection.transport).toBe(harness.kind)
+      expect([connection.transport, connection.isQuic]).toEqual(harness.kind === "quic" ? ["tls", true] : [harness.kind, false])
       expect(connection.remoteAddress).toBe("127.0.0.1")
       expect(connection.remotePort).toBeGreaterThan(0)
       expect(connection.localPort).toBe(listener.port)

@@ -1,8 +1,12 @@
 import { describe, expect, it } from "@effect/vitest"
+import { expectTypeOf } from "vitest"
 import { Meters } from "@effectmq/metrics/Meters"
 import { layerMemory } from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
-import { listen } from "@effectmq/network/Listener"
+import type { Connection } from "@effectmq/network/Connection"
+import type { ListenError } from "@effectmq/network/ListenError"
+import { type BoundListener, listen } from "@effectmq/network/Listener"
+import { listenOn, type NetworkService } from "@effectmq/network/Network"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -99,7 +103,8 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
       const clientRevocations = { pem: fixture("revoked.crl.pem") }
       const revoking = yield* Effect.flip(start({ clientAuthorities, clientRevocations, clientCertificate: "required" }))
       expect(revoking.message).toContain("revocation lists")
-      expect((yield* Effect.flip(start({}, (yield* start()).port))).reason).toBe("address-in-use")
+      const taken = yield* Effect.flip(start({}, (yield* start()).port))
+      expect([taken.reason, taken.message]).toEqual(["address-in-use", expect.stringContaining("cannot listen for quic")])
     })
   )
 
@@ -120,6 +125,17 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
     })
   )
 })
+
+it.scoped("a Network that knows only the four kinds of release 0.5 is never given QUIC", () =>
+  Effect.gen(function* () {
+    type Kinds = "tcp" | "tls" | "ws" | "wss"
+    expectTypeOf<Connection["transport"] | BoundListener["kind"] | ListenError["kind"]>().toEqualTypeOf<Kinds>()
+    const network: NetworkService = { listen: ({ kind }) => Effect.dieMessage(kind satisfies Kinds) }
+    const options = { kind: "quic", host: "127.0.0.1", port: 0, tls: serverTls, applicationProtocol: "mqtt" } as const
+    const { message } = yield* Effect.flip(listenOn(network, options, makePeers(echo).acceptor))
+    expect(message).toBe("cannot listen for quic on 127.0.0.1:0: this Network has no listenQuic")
+  })
+)
 
 it("a Retry token holds for its address and connection id, for ten seconds", () => {
   const tokens = new RetryTokens()

@@ -29,6 +29,9 @@ export const layerNetwork = Layer.effect(
       yield* Effect.interruptible(restored)
       state.waitsFor = waitsFor
     }).pipe(Effect.once)
-    return Network.Network.of({ listen: (options, acceptor) => Effect.zipRight(wait, network.listen(options, acceptor)) })
+    return Network.Network.of({
+      listen: (options, acceptor) => Effect.zipRight(wait, network.listen(options, acceptor)),
+      listenQuic: (options, acceptor) => Effect.zipRight(wait, Network.listenOn(network, options, acceptor))
+    })
   })
 )

@@ -4,7 +4,7 @@
  *
  * What is not free is passed over: other nodes of this machine have the same wish.
  */
-import type { FurtherListenOptions } from "@effectmq/network/ListenWhereFree"
+import type { AnyFurtherListenOptions } from "@effectmq/network/ListenWhereFree"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import type { NamedListener } from "./MqttListeners.js"
 
@@ -13,16 +13,16 @@ const standardTlsPort = 8883
 export const furtherListeners = (
   { settings, sources }: Resolved,
   listeners: ReadonlyArray<NamedListener>
-): ReadonlyArray<FurtherListenOptions> => {
-  const further: Array<FurtherListenOptions> = []
+): ReadonlyArray<AnyFurtherListenOptions> => {
+  const further: Array<AnyFurtherListenOptions> = []
   for (const { options } of listeners) {
     const isHostGiven = settings[`mqtt.${options.kind}.host`] !== undefined
-    const onIpv6 = (at: FurtherListenOptions) => {
+    const onIpv6 = (at: AnyFurtherListenOptions) => {
       if (!isHostGiven && at.port !== 0) further.push({ ...at, host: "::1", ifUnavailable: "ignore" })
     }
     onIpv6(options)
     if (options.kind !== "tls" || sources["mqtt.tls.port"].kind !== "default") continue
-    const standard: FurtherListenOptions = { ...options, port: standardTlsPort, ifUnavailable: "warn" }
+    const standard: AnyFurtherListenOptions = { ...options, port: standardTlsPort, ifUnavailable: "warn" }
     further.push(standard)
     onIpv6(standard)
   }

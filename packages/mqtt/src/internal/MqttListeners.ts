@@ -6,7 +6,7 @@
  */
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultConnectionOptions } from "@effectmq/network/ConnectionOptions"
-import type { ListenerLimits, ListenOptions } from "@effectmq/network/ListenOptions"
+import type { AnyListenOptions, ListenerLimits } from "@effectmq/network/ListenOptions"
 import { defaultWebSocketOptions } from "@effectmq/network/WebSocketOptions"
 import { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
 import * as Either from "effect/Either"
@@ -16,7 +16,7 @@ import { isLoopback } from "@effectmq/network/Loopback"
 export interface NamedListener {
   /** For instance `mqtt.tcp`. */
   readonly name: string
-  readonly options: ListenOptions
+  readonly options: AnyListenOptions
 }
 
 const anyAddress = "0.0.0.0"

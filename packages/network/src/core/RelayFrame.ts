@@ -12,6 +12,7 @@ const headerBytes = 5
 export interface RelayOpening {
   readonly protocol: string
   readonly transport: TransportKind
+  readonly isQuic?: boolean
   readonly remoteAddress: string
   readonly remotePort: number
   readonly localPort: number

@@ -5,7 +5,7 @@
  * it is never early and late by at most two intervals.
  */
 import type { Counter, MetersService } from "@effectmq/metrics/Meters"
-import type { CloseReason, ConnectionAcceptor, PeerCertificate, TransportKind } from "../Connection.js"
+import type { CloseReason, ConnectionAcceptor, PeerCertificate, AnyTransportKind } from "../Connection.js"
 import type { ConnectionOptions } from "../ConnectionOptions.js"
 import type { ListenerLimits } from "../ListenOptions.js"
 import type { MemoryBudget } from "../MemoryBudget.js"
@@ -49,7 +49,7 @@ export class ConnectionHome {
   private whenEmpty: (() => void) | undefined = undefined
 
   constructor(
-    readonly kind: TransportKind,
+    readonly kind: AnyTransportKind,
     private readonly options: ConnectionOptions,
     readonly flush: TickFlush,
     private readonly acceptor: ConnectionAcceptor,

@@ -3,7 +3,7 @@
  * the protocol. Everything here is plain callbacks; `Listener` makes Effects of it.
  */
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net"
-import type { TransportKind } from "../Connection.js"
+import type { AnyTransportKind } from "../Connection.js"
 import type { AcceptGate, Arrival } from "./AcceptGate.js"
 import { type ConnectionHome, scanIntervalMs } from "./ConnectionHome.js"
 import { listenedTime } from "./listenedTime.js"
@@ -12,7 +12,7 @@ import { listenedTime } from "./listenedTime.js"
 export type Stage = (socket: Socket, arrival: Arrival) => void
 
 export interface ListenAt {
-  readonly kind: TransportKind
+  readonly kind: AnyTransportKind
   readonly host: string
   readonly port: number
   readonly backlog: number

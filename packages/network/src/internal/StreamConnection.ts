@@ -8,7 +8,14 @@
  */
 import { Buffer } from "node:buffer"
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
-import type { CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "../Connection.js"
+import {
+  type CloseReason,
+  type Connection,
+  type ConnectionHandler,
+  type PeerCertificate,
+  type TransportKind,
+  transportKindOf
+} from "../Connection.js"
 import { indirectWork } from "../ConnectionBudget.js"
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
@@ -101,12 +108,16 @@ export class StreamConnection implements Connection {
     peerCertificate: PeerCertificate | undefined
   ) {
     this.id = nextId++
-    this.transport = home.kind
+    this.transport = transportKindOf(home.kind)
     this.remoteAddress = peer.remoteAddress
     this.remotePort = peer.remotePort
     this.localPort = peer.localPort
     this.localAddress = peer.localAddress
     this.peerCertificate = peerCertificate
+  }
+
+  get isQuic(): boolean {
+    return this.home.kind === "quic"
   }
 
   get budget(): StreamBudget {

@@ -1,11 +1,11 @@
 /** A kind of network under test: how to listen on it, how to reach it, how time passes there. */
 import type { Meters } from "@effectmq/metrics/Meters"
 import { layerMemory as metersMemory } from "@effectmq/metrics/PrometheusMeters"
-import type { ConnectionAcceptor, TransportKind } from "@effectmq/network/Connection"
+import type { ConnectionAcceptor, AnyTransportKind } from "@effectmq/network/Connection"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import type { BoundListener } from "@effectmq/network/Listener"
 import type { ListenError } from "@effectmq/network/ListenError"
-import type { ListenOptions } from "@effectmq/network/ListenOptions"
+import type { AnyListenOptions, ListenOptions } from "@effectmq/network/ListenOptions"
 import * as Memory from "@effectmq/network/MemoryNetwork"
 import * as Network from "@effectmq/network/Network"
 import * as Effect from "effect/Effect"
@@ -14,7 +14,7 @@ import type { Scope } from "effect/Scope"
 import { type Client, fixture, memoryClient, tcpClient, tlsClient, webSocketClient } from "./Clients.js"
 import { hasQuic, quicClient } from "./QuicClient.js"
 
-export type Options = Partial<Omit<ListenOptions, "kind" | "tls" | "ws" | "applicationProtocol">>
+export type Options = Partial<Omit<ListenOptions, "kind" | "tls" | "ws">>
 
 export interface Started {
   readonly listener: BoundListener
@@ -26,7 +26,7 @@ export type Services = Network.Network | ConnectionLimits.ConnectionLimits | Met
 
 export interface Harness {
   readonly name: string
-  readonly kind: TransportKind
+  readonly kind: AnyTransportKind
   /** Clients can end their sending and read on. */
   readonly halfOpen: boolean
   readonly start: (options: Options, acceptor: ConnectionAcceptor) => Effect.Effect<Started, ListenError, Scope | Services>
@@ -43,9 +43,9 @@ export const serverTls = { certificate: { pem: fixture("server.pem") }, key: { p
 const at = { host: "127.0.0.1", port: 0, drainTimeoutMs: 50 }
 
 const socketHarness = (
-  kind: TransportKind,
+  kind: AnyTransportKind,
   halfOpen: boolean,
-  listenOptions: (options: Options) => ListenOptions,
+  listenOptions: (options: Options) => AnyListenOptions,
   connect: (port: number) => Promise<Client>
 ): Harness => ({
   name: kind,
@@ -53,7 +53,7 @@ const socketHarness = (
   halfOpen,
   start: (options, acceptor) =>
     Effect.flatMap(Network.Network, (network) =>
-      Effect.map(network.listen(listenOptions({ ...at, ...options }), acceptor), (listener) => ({
+      Effect.map(Network.listenOn(network, listenOptions({ ...at, ...options }), acceptor), (listener) => ({
         listener,
         connect: Effect.tryPromise(() => connect(listener.port))
       }))

@@ -1,6 +1,7 @@
 /**
  * AUTH [MQTT5 3.15, 4.12]: enhanced authentication before CONNACK, and again later.
  */
+import { anyTransportKindOf } from "@effectmq/network/Connection"
 import { encodeAuth } from "../../codec/Auth.js"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { isSameUser } from "@effectmq/security/Login"
@@ -45,7 +46,7 @@ const reAuthenticate = (machine: ConnectionMachine, data: Uint8Array): void => {
     password: undefined,
     certificateCommonName: machine.connection.peerCertificate?.commonName,
     address: machine.connection.remoteAddress,
-    listener: `mqtt.${machine.connection.transport}`
+    listener: `mqtt.${anyTransportKindOf(machine.connection.transport, machine.connection.isQuic)}`
   }
   machine.context.login.reauthenticate(machine.authenticationMethod as string, credentials, (exchange) => {
     if (machine.state !== "connected") return

@@ -1,6 +1,7 @@
 /**
  * CONNECT and CONNACK [MQTT5 3.1, 3.2]: judges the packet, has the client authenticated, opens its session, answers.
  */
+import { anyTransportKindOf } from "@effectmq/network/Connection"
 import type { Authenticated } from "../ConnectionContext.js"
 import { encodeAuth } from "../../codec/Auth.js"
 import { encodeConnack } from "../../codec/Connack.js"
@@ -103,7 +104,7 @@ export const credentialsOf = (machine: ConnectionMachine, packet: ConnectPacket)
   password: packet.password,
   certificateCommonName: machine.connection.peerCertificate?.commonName,
   address: machine.connection.remoteAddress,
-  listener: `mqtt.${machine.connection.transport}`
+  listener: `mqtt.${anyTransportKindOf(machine.connection.transport, machine.connection.isQuic)}`
 })
 
 /**
