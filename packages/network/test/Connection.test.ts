@@ -180,7 +180,7 @@ const suite = (harness: Harness) => {
       expect(peer.received().length).toBeLessThan(bytes.length)
       connection.resume(4)
       connection.resume(1)
-      yield* until("all received", () => peer.received().length === bytes.length)
+      yield* until("all received", () => peer.receivedBytes === bytes.length)
       expect(digest(peer.received())).toBe(digest(bytes))
     })
   )

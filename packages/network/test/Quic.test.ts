@@ -12,11 +12,14 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import fc from "fast-check"
+import { randomBytes } from "node:crypto"
+import { MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
+import { QuicMemory } from "../src/internal/quic/QuicMemory.js"
 import { createSocket } from "node:dgram"
 import { RetryTokens } from "../src/internal/quic/RetryTokens.js"
 import { fixture } from "./support/Clients.js"
 import { serverTls } from "./support/Harness.js"
-import { echo, makePeers } from "./support/Peer.js"
+import { echo, makePeers, type Peer } from "./support/Peer.js"
 import { hasQuic, type QuicClientOptions, quicClient } from "./support/QuicClient.js"
 import { until } from "./support/until.js"
 
@@ -24,9 +27,9 @@ const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
 const live = (name: string, body: Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>) =>
   it.scopedLive(name, () => Effect.provide(body, services))
 
-const start = (tls: Partial<TlsOptions> = {}, port = 0) =>
+const start = (tls: Partial<TlsOptions> = {}, port = 0, prepare: (peer: Peer) => void = echo) =>
   Effect.gen(function* () {
-    const { acceptor, peers } = makePeers(echo)
+    const { acceptor, peers } = makePeers(prepare)
     const at = { kind: "quic", host: "127.0.0.1", port, drainTimeoutMs: 50, applicationProtocol: "mqtt" } as const
     const listener = yield* listen({ ...at, tls: { ...serverTls, ...tls } }, acceptor)
     const meters = yield* Meters
@@ -124,6 +127,72 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
       expect(connections()).toBe(1)
     })
   )
+})
+
+describe.runIf(hasQuic)("QUIC's buffers", () => {
+  const memoryBytesMax = 256 * 1024
+  const budgeted = (
+    name: string,
+    body: (memory: MemoryBudget) => Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>
+  ) =>
+    it.scopedLive(name, () =>
+      Effect.flatMap(ConnectionLimits.ConnectionLimits, ({ memory }) => body(memory as MemoryBudget)).pipe(
+        Effect.provide(
+          Layer.provideMerge(ConnectionLimits.layer({ ...ConnectionLimits.defaultConnectionLimits, memoryBytesMax }), layerMemory)
+        )
+      )
+    )
+
+  budgeted("of paused connections fill half of the memory budget, and nothing is lost", (memory) =>
+    Effect.gen(function* () {
+      const { peers, port } = yield* start({}, 0, ({ connection }) => connection.pause(1))
+      const sent = randomBytes(300_000)
+      for (let count = 0; count < 3; count++) (yield* Effect.promise(() => quicClient(port))).write(sent)
+      yield* until("half of the budget", () => peers.length === 3 && memory.bytes > memoryBytesMax / 2)
+      for (const peer of peers) {
+        peer.connection.resume(1)
+        yield* until("all was read", () => peer.receivedBytes === sent.length)
+        expect(peer.received().equals(sent)).toBe(true)
+      }
+      yield* until("all is given back", () => memory.bytes === 0)
+      expect(memory.shortages).toBe(0)
+    })
+  )
+
+  budgeted("count until they are acknowledged, and end a connection that has no room", (memory) =>
+    Effect.gen(function* () {
+      let [most, evictions] = [0, 0]
+      const { peers, port } = yield* start({}, 0, (peer) => Object.assign(peer, { onEvicted: () => evictions++ }))
+      const client = yield* Effect.promise(() => quicClient(port, { firstBytes: Buffer.alloc(1) }))
+      yield* until("the stream", () => peers[0]?.chunks.length === 1)
+      const [peer] = peers as [Peer]
+      const record = memory.record.bind(memory)
+      memory.record = (account, bytes) => {
+        record(account, bytes)
+        most = Math.max(most, memory.bytes)
+      }
+      peer.connection.write(Buffer.alloc(10_000))
+      yield* until("acknowledged", () => client.received().length === 10_000 && memory.bytes === 0)
+      expect(most).toBe(10_000)
+      new MemoryAccount([memory]).take(memoryBytesMax)
+      peer.connection.write(Buffer.alloc(10_000))
+      yield* until("the end", () => peer.closes === 1 && client.closed())
+      expect([evictions, memory.bytes]).toEqual([1, memoryBytesMax])
+    })
+  )
+})
+
+it("data behind a gap in a QUIC stream count although they cannot be read, and acknowledgements do not", () => {
+  const budget = new MemoryBudget(() => 100_000)
+  let evictions = 0
+  const memory = new QuicMemory({ memory: new MemoryAccount([budget]), evicted: () => evictions++ }, [budget], () => 0)
+  const receive = (count: number, bytes: number) => {
+    for (let at = 0; at < count; at++) memory.admits(Buffer.alloc(bytes), false)
+    return [memory.balance(), budget.bytes > 50_000, evictions]
+  }
+  expect(receive(10_000, 60)).toEqual([true, false, 0])
+  expect(receive(60, 1350)).toEqual([true, true, 0])
+  expect(receive(60, 1350)).toEqual([false, true, 1])
 })
 
 it.scoped("a Network that knows only the four kinds of release 0.5 is never given QUIC", () =>

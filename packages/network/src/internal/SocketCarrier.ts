@@ -78,7 +78,7 @@ export const carrySocket = (
   socket: Duplex,
   peer: PeerAddress,
   certificate: PeerCertificate | undefined
-): void => {
+): StreamConnection => {
   const connection = home.accept(socketCarrier, socket, peer, certificate)
   const carrying = socket as CarryingSocket
   carrying[connectionOf] = connection
@@ -89,4 +89,5 @@ export const carrySocket = (
   // A gate before this one may have left it paused; the protocol may have paused it just now.
   if (connection.pauseBits === 0) carrying.resume()
   else carrying.pause()
+  return connection
 }

@@ -3,6 +3,7 @@ import type { CloseReason, Connection, ConnectionAcceptor, ConnectionHandler } f
 
 export class Peer implements ConnectionHandler {
   readonly chunks: Array<Buffer> = []
+  receivedBytes = 0
   drains = 0
   idles = 0
   shutdowns = 0
@@ -17,6 +18,7 @@ export class Peer implements ConnectionHandler {
   onData(chunk: Buffer): void {
     if (this.closes > 0) throw new Error("data after the end")
     this.chunks.push(chunk)
+    this.receivedBytes += chunk.length
     this.onChunk(chunk)
   }
   onDrain(): void {

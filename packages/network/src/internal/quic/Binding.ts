@@ -45,6 +45,7 @@ export interface QuicheConnection {
   peerError(): ConnectionError | null
   /** DER, the peer's own first. */
   peerCertChain(): ReadonlyArray<Uint8Array> | null
+  pathStats(): ReadonlyArray<{ readonly cwnd: number }>
   pathEventNext(): { readonly type: string } | null
   retiredScidNext(): Uint8Array | null
   sourceCidsLeft(): number

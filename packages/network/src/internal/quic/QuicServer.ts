@@ -19,12 +19,12 @@ import type { PortServer } from "../ListenerServer.js"
 import { carrySocket } from "../SocketCarrier.js"
 import { describeCertificate } from "../TlsStage.js"
 import type { Config, Header, Host } from "./Binding.js"
-import { connectionIdBytes, datagramBytesMax, loadQuiche, pingAfterMs, serverConfig } from "./Quiche.js"
+import { connectionIdBytes, datagramBytesMax, isLongHeader, loadQuiche, pingAfterMs, serverConfig } from "./Quiche.js"
+import { QuicMemory } from "./QuicMemory.js"
 import { QuicStream } from "./QuicStream.js"
 import { refusalPacket } from "./refusalPacket.js"
 import { RetryTokens } from "./RetryTokens.js"
 
-const longHeader = 0x80
 /** The system lowers it to `net.core.rmem_max`. */
 const socketBufferBytes = 8 * 1024 * 1024
 /** A client needs an unused id to move to another network on purpose. */
@@ -116,7 +116,7 @@ export class QuicServer implements PortServer {
   }
 
   private onDatagram(datagram: Buffer, from: Host): void {
-    const isLong = ((datagram[0] ?? 0) & longHeader) !== 0
+    const isLong = isLongHeader(datagram)
     const idAt = isLong ? 6 : 1
     const known = this.streamsById.get(datagram.toString("latin1", idAt, idAt + connectionIdBytes))
     if (known !== undefined) known.receive(datagram, from)
@@ -179,7 +179,10 @@ export class QuicServer implements PortServer {
         return
       }
       this.gate.arrived(arrival)
-      carrySocket(this.home, stream, arrival, leaf && describeCertificate(new X509Certificate(leaf)))
+      const { budget } = carrySocket(this.home, stream, arrival, leaf && describeCertificate(new X509Certificate(leaf)))
+      stream.memory = new QuicMemory(budget, this.home.memoryBudgets, () =>
+        Math.max(0, ...stream.quic.pathStats().map(({ cwnd }) => cwnd))
+      )
       return
     }
     const failure = stream.failure()

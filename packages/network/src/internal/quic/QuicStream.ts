@@ -1,14 +1,16 @@
 /**
  * One QUIC connection with its one stream, as the `Duplex` that the gates and the socket carrier expect.
  *
- * Packets only go into quiche. Everything else happens once per turn of the event loop, in `settle`: reading, writing, sending, the timer.
+ * Packets only go into quiche. Everything else happens once per turn of the event loop, in `readTurn` and `sendTurn`: see `QuicTurns`.
  * A paused stream is not read, so QUIC's flow control stops the peer.
  */
 import { Buffer } from "node:buffer"
 import type { Socket as UdpSocket } from "node:dgram"
 import { Duplex } from "node:stream"
 import type { Host, QuicheConnection } from "./Binding.js"
-import { datagramBytesMax } from "./Quiche.js"
+import { datagramBytesMax, isLongHeader } from "./Quiche.js"
+import type { QuicMemory } from "./QuicMemory.js"
+import { acknowledgeLater, takeTurn, type TurnTaker } from "./QuicTurns.js"
 
 const streamId = 0
 const noBytes = Buffer.alloc(0)
@@ -24,11 +26,17 @@ export interface QuicStreamOwner {
   onProgress(stream: QuicStream): void
 }
 
-export class QuicStream extends Duplex {
+export class QuicStream extends Duplex implements TurnTaker {
   readonly remoteAddress: string
   readonly remotePort: number
   readonly localPort: number
+  /** Set once a protocol has the connection. */
+  memory: QuicMemory | undefined = undefined
   private wasHeard = false
+  /** Since packets were last sent. */
+  private datagrams = 0
+  /** There is more to send than an acknowledgement. */
+  private mustSend = false
   private isScheduled = false
   private wantsData = true
   private hasReadAll = false
@@ -54,13 +62,16 @@ export class QuicStream extends Duplex {
   }
 
   receive(datagram: Buffer, from: Host): void {
+    if (this.memory?.admits(datagram, !this.wantsData) === false) return
     try {
       this.quic.recv(datagram, { from, to: this.local })
       this.wasHeard = true
     } catch {
       // quiche has dropped the packet, or has begun to close the connection: `failure` tells.
     }
-    this.schedule()
+    // RFC 9000, 13.2.2: every second packet is acknowledged at once.
+    if (++this.datagrams > 1 || isLongHeader(datagram)) this.mustSend = true
+    this.awaitTurn()
   }
 
   /** Why the connection has failed, if it has. */
@@ -86,9 +97,18 @@ export class QuicStream extends Duplex {
   }
 
   schedule(): void {
+    this.mustSend = true
+    this.awaitTurn()
+  }
+
+  acknowledge(): void {
+    if (this.datagrams > 0) this.schedule()
+  }
+
+  private awaitTurn(): void {
     if (this.isScheduled) return
     this.isScheduled = true
-    setImmediate(() => this.settle())
+    takeTurn(this)
   }
 
   override _read(): void {
@@ -128,27 +148,49 @@ export class QuicStream extends Duplex {
     done(error)
   }
 
-  private settle(): void {
+  readTurn(): void {
     try {
       if (!this.destroyed) this.owner.onProgress(this)
       if (this.destroyed) return
       const isOver = this.quic.isDraining() || this.quic.isClosed()
       if (isOver && this.quic.peerError() === null) throw new Error(this.failure())
       this.isPeerGone = isOver
+      // Before more is written: with steady traffic only this moment shows that all was acknowledged.
+      if (this.memory !== undefined && this.memory.unacknowledgedBytes > datagramBytesMax)
+        this.memory.onDeadline(this.quic.timeout() ?? 0)
       this.readStream()
       this.writeStream()
-      if (this.ending === "wanted" && (isOver || this.offer(noBytes, true) !== null)) this.ending = "sent"
-      if (this.destroyed) return
-      this.sendPackets()
-      if (this.ending === "sent" && (isOver || this.isStreamComplete())) this.destroy()
-      else if (!isOver) this.armTimer()
     } catch (error) {
       this.destroy(error as Error)
-    } finally {
-      this.isScheduled = false
     }
-    // What the reader did meanwhile may have made room or ended the stream.
-    if (!this.destroyed && this.wantsData && !this.hasReadAll && this.quic.streamReadable(streamId)) this.schedule()
+  }
+
+  sendTurn(): void {
+    this.isScheduled = false
+    if (this.destroyed) return
+    const isOver = this.isPeerGone
+    try {
+      if (this.ending === "wanted" && (isOver || this.offer(noBytes, true) !== null)) {
+        this.ending = "sent"
+        this.mustSend = true
+      }
+      if (this.mustSend || this.ending === "sent") this.sendPackets()
+      else acknowledgeLater(this)
+      if (this.ending === "sent" && (isOver || this.isStreamComplete())) this.destroy()
+      else if (!isOver) this.armTimer()
+      if (this.destroyed) return
+      if (this.memory?.balance() === false) this.abandon()
+      // What the reader did meanwhile may have made room.
+      else if (this.wantsData && !this.hasReadAll && this.quic.streamReadable(streamId)) this.schedule()
+    } catch (error) {
+      this.destroy(error as Error)
+    }
+  }
+
+  /** After an eviction. The protocol has one turn to log it and tell the peer; a peer that does not answer must not keep the buffers. */
+  private abandon(): void {
+    this.memory = undefined
+    setImmediate(() => setImmediate(() => this.destroy()))
   }
 
   private readStream(): void {
@@ -156,6 +198,7 @@ export class QuicStream extends Duplex {
       const read = this.quic.streamReadable(streamId) ? this.quic.streamRecv(streamId, readBuffer) : null
       if (read === null && !this.isPeerGone) return
       const [length, isLast] = read ?? [0, true]
+      this.memory?.onRead(length)
       if (length > 0) this.wantsData = this.push(Buffer.from(readBuffer.subarray(0, length)))
       this.hasReadAll = isLast
       if (isLast) this.push(null)
@@ -176,6 +219,8 @@ export class QuicStream extends Duplex {
     const done = this.onWritten
     if (done === undefined) return
     const taken = this.isPeerGone ? this.unsent.length : (this.offer(this.unsent, false) ?? 0)
+    if (taken > 0) this.mustSend = true
+    this.memory?.onWritten(taken)
     if (taken < this.unsent.length) {
       this.unsent = this.unsent.subarray(taken)
       return
@@ -196,6 +241,8 @@ export class QuicStream extends Duplex {
   }
 
   private sendPackets(): void {
+    this.mustSend = false
+    this.datagrams = 0
     for (;;) {
       if (sendSlab.length < datagramBytesMax) sendSlab = Buffer.allocUnsafeSlow(64 * 1024)
       const sent = this.quic.send(sendSlab)
@@ -210,6 +257,7 @@ export class QuicStream extends Duplex {
   private armTimer(): void {
     const inMs = this.quic.timeout()
     if (inMs === null) return
+    this.memory?.onDeadline(inMs)
     const atMs = performance.now() + inMs
     if (atMs >= this.timerAtMs) return
     clearTimeout(this.timer)

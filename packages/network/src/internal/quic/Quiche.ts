@@ -20,9 +20,12 @@ export const pingAfterMs = 30_000
 const idleTimeoutMs = 120_000
 /** What a peer may send ahead of the reader, at first and at most. */
 const windowBytes = 256 * 1024
-const windowBytesMax = 1024 * 1024
+export const windowBytesMax = 1024 * 1024
 /** Of one client over the life of its connection: quiche keeps a path for each connection id that the peer may issue, and frees none. */
 const addressesMax = 128
+
+/** Packets of the handshake have one. */
+export const isLongHeader = (datagram: Uint8Array): boolean => ((datagram[0] ?? 0) & 0x80) !== 0
 
 /** @throws Error that names the package */
 export const loadQuiche = (): Quiche => {
