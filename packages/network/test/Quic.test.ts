@@ -16,6 +16,9 @@ import { randomBytes } from "node:crypto"
 import { MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
 import { QuicMemory } from "../src/internal/quic/QuicMemory.js"
 import { createSocket } from "node:dgram"
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
 import { RetryTokens } from "../src/internal/quic/RetryTokens.js"
 import { fixture } from "./support/Clients.js"
 import { serverTls } from "./support/Harness.js"
@@ -37,6 +40,7 @@ const start = (tls: Partial<TlsOptions> = {}, port = 0, prepare: (peer: Peer) =>
     const refused = () => meters.snapshot().get('effectmq_connections_refused_total{reason="tls-handshake"}') ?? 0
     return {
       peers,
+      listener,
       port: listener.port,
       connections: () => meters.snapshot().get("effectmq_connections"),
       echoes: (options?: QuicClientOptions) =>
@@ -99,6 +103,22 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
       })
     )
   }
+
+  live(
+    "reads its certificates again for new clients, and keeps its connections",
+    Effect.gen(function* () {
+      const folder = mkdtempSync(join(tmpdir(), "effectmq-quic-"))
+      yield* Effect.addFinalizer(() => Effect.sync(() => rmSync(folder, { recursive: true })))
+      const file = join(folder, "authorities.pem")
+      writeFileSync(file, fixture("authority.pem"))
+      const { echoes, listener, peers, refuses } = yield* start({ clientAuthorities: { file }, clientCertificate: "required" })
+      yield* echoes({ certificate: "client" })
+      writeFileSync(file, fixture("revoking-authority.pem"))
+      yield* listener.reloadCertificates
+      yield* refuses({ certificate: "client" })
+      expect(peers.map(({ closes }) => closes)).toEqual([0])
+    })
+  )
 
   live(
     "does not start with a revocation list, or on a port that is taken",

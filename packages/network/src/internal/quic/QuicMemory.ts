@@ -21,6 +21,8 @@ export interface QuicMemoryHolder {
 
 export class QuicMemory {
   unacknowledgedBytes = 0
+  /** Written since packets were last sent: no deadline covers them yet. */
+  private unsentBytes = 0
   private unreadBytes = 0
   private countedBytes = 0
   private checkAtBytes = windowCheckBytes
@@ -50,17 +52,22 @@ export class QuicMemory {
   }
 
   onWritten(bytes: number): void {
+    this.unsentBytes += bytes
     this.unacknowledgedBytes += bytes
     if (this.unacknowledgedBytes < this.checkAtBytes) return
     this.unacknowledgedBytes = Math.min(this.unacknowledgedBytes, this.congestionWindow())
     this.checkAtBytes = this.unacknowledgedBytes + windowCheckBytes
   }
 
+  onSent(): void {
+    this.unsentBytes = 0
+  }
+
   /** While anything is unacknowledged, quiche's next deadline is that of loss detection, long before the idle timeout. */
   onDeadline(inMs: number): void {
     this.idleMs = Math.max(this.idleMs, inMs)
     if (inMs < 0.9 * this.idleMs) return
-    this.unacknowledgedBytes = 0
+    this.unacknowledgedBytes = this.unsentBytes
     this.checkAtBytes = windowCheckBytes
   }
 

@@ -243,6 +243,7 @@ export class QuicStream extends Duplex implements TurnTaker {
   private sendPackets(): void {
     this.mustSend = false
     this.datagrams = 0
+    this.memory?.onSent()
     for (;;) {
       if (sendSlab.length < datagramBytesMax) sendSlab = Buffer.allocUnsafeSlow(64 * 1024)
       const sent = this.quic.send(sendSlab)
