@@ -141,6 +141,21 @@ it("begins anew where the volumes of a deleted cluster were still being deleted"
   expect(world.settle().conditionOf("Ready")?.status).toBe("True")
 })
 
+it("gives each node a load balancer for Kafka, and has it advertise that name", () => {
+  const externalKafka = {
+    type: "LoadBalancer",
+    host: "kafka-{id}.example.com",
+    firstNodePort: 30092,
+    annotations: { name: "k{id}" }
+  } as const
+  const world = running({ nodes: { replicas: 3 }, externalKafka })
+  expect(world.objects.get("Service/mq-2-kafka")).toMatchObject({
+    metadata: { annotations: { name: "k2" } },
+    spec: { type: "LoadBalancer", ports: [{ port: 9092 }], selector: { "effectmq.io/node": "2" } }
+  })
+  expect(JSON.stringify(world.objects.get("StatefulSet/mq-2"))).toMatch(/kafka\.\S*advertised\S*=kafka-2\.example\.com/)
+})
+
 const data = ["ConfigMap/mq-nodes", ...[1, 2, 3].map((id) => `PersistentVolumeClaim/mq-${id}`), "Secret/mq-secrets"]
 const left = (world: World) => [...world.objects.keys()].sort()
 const deleting = () => running({ nodes: { replicas: 3 }, deletionPolicy: "Delete" })

@@ -27,6 +27,8 @@ export class Kubelet {
   readonly pods = new Map<string, RunningPod>()
   /** Called after each round. */
   onRound: () => Promise<void> | void = () => {}
+  /** Whether a pod never starts. */
+  isStuck = (pod: Json): boolean => pod.spec.containers[0].image.endsWith(":missing")
   private isClosed = false
   private readonly loop: Promise<void>
 
@@ -62,7 +64,7 @@ export class Kubelet {
     const known = this.pods.get(uid)
     if (deletionTimestamp !== undefined) return this.stop(pod, known)
     if (pod.spec.nodeName === undefined) return this.schedule(pod)
-    if (pod.spec.containers[0].image.endsWith(":missing")) return
+    if (this.isStuck(pod)) return
     const running = known ?? { pod, ip: this.containers.nextIp(), isReady: false, isStopping: false, starts: 0 }
     this.pods.set(uid, running)
     if (running.exitCode === 0 && pod.spec.restartPolicy === "OnFailure")

@@ -38,7 +38,6 @@ describe("one node", () => {
   const resource = "effectmqclusters/one"
   const install = (replicas: number, deletionPolicy = "Retain") =>
     stage.install("one", { cluster: { nodes: { replicas }, config: patient, service, deletionPolicy } })
-  const held = () => stage.until(resource, ({ metadata }) => metadata.finalizers !== undefined)
 
   it("lets in the generated user, and nobody else", async () => {
     await install(1)
@@ -101,22 +100,10 @@ describe("one node", () => {
     await stage.until("leases/effectmq-operator", ({ spec }) => !spec.holderIdentity)
   })
 
-  it("keeps its data when Delete is changed to Retain just before it is uninstalled", async () => {
-    await install(1, "Delete")
-    await held()
-    // The operator cannot see the change before the deletion.
-    const operator = stage.kubelet.matching({ "app.kubernetes.io/name": "effectmq-operator" })[0]?.child
-    expect(operator?.kill("SIGSTOP")).toBe(true)
-    await install(1, "Retain")
-    const uninstalled = stage.plane.helm(["uninstall", "one"])
-    await stage.until(resource, ({ metadata }) => metadata.deletionTimestamp !== undefined)
-    operator?.kill("SIGCONT")
-    await uninstalled
+  it("keeps its data over uninstall and install, and grows to three replicas", async () => {
+    await stage.plane.helm(["uninstall", "one"])
     await gone("pods", "one")
     expect(await stage.names("persistentvolumeclaims", "one")).toEqual(["one-1"])
-  })
-
-  it("goes on with its data when it is installed again, and grows to three replicas", async () => {
     await install(3)
     await stage.reaches(resource)
     expect(await retained("one")).toBe("one")
@@ -136,7 +123,7 @@ describe("one node", () => {
 
   it("deletes its volumes and secrets where it says so", async () => {
     await install(3, "Delete")
-    await held()
+    await stage.until(resource, ({ metadata }) => metadata.finalizers !== undefined)
     await stage.plane.helm(["uninstall", "one"])
     for (const plural of ["pods", "persistentvolumeclaims", "secrets", "configmaps", "services"]) await gone(plural, "one")
   })

@@ -44,6 +44,13 @@ it("installs three nodes, one in each zone", async () => {
   const { status } = await stage.reaches(resource)
   expect(status.nodes.map(({ zone }: Json) => zone)).toEqual(["a", "b", "c"])
   expect(await stage.admin("mq", "/config/node.rack")).toMatchObject({ value: expect.stringMatching(/^[abc]$/) })
+  for (const { ip, pod } of stage.kubelet.matching(ofCluster)) {
+    const [{ livenessProbe, ports, startupProbe }] = pod.spec.containers
+    for (const { httpGet } of [startupProbe, livenessProbe]) {
+      const { containerPort } = ports.find(({ name }: Json) => name === httpGet.port)
+      expect((await fetch(`http://${ip}:${containerPort}${httpGet.path}`)).status).toBe(200)
+    }
+  }
   await stage.until("poddisruptionbudgets/mq", ({ status }) => status.disruptionsAllowed === 1)
   const { amqp, kafka, mqtt } = await stage.ports("mq")
   load = new ClusterLoad(() => [{ port: mqtt, kafkaPort: kafka, amqpPort: amqp } as BrokerProcess])
