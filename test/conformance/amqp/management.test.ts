@@ -112,6 +112,26 @@ describe("the management API", () => {
     }
   })
 
+  it("suspends an operator's binding of amq.topic while it lacks the right, also after an import of the export", async () => {
+    const user = await userWith("binder", "effectmq-operator", all)
+    await admin("PUT", "queues/%2F/wages", { durable: true })
+    expect((await user("POST", "bindings/%2F/e/amq.topic/q/wages", { routing_key: "wages.#" })).status).toBe(201)
+    const isRouted = async () => (await admin("POST", "exchanges/%2F/amq.topic/publish", message("wages.a"))).body.routed
+    expect(await isRouted()).toBe(true)
+    const denial = await fetch(`${broker.adminUrl}/api/v1/acl/rules`, {
+      method: "POST",
+      headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+      body: JSON.stringify({ effect: "deny", action: "subscribe", filter: "wages/#", who: { user: "binder" }, position: 0 })
+    })
+    expect([denial.status, await isRouted()]).toEqual([201, false])
+    const { bindings } = (await admin("GET", "definitions/%2F")).body
+    expect((await user("POST", "definitions/%2F", { bindings })).status).toBe(401)
+    expect((await admin("POST", "definitions/%2F", { bindings })).status).toBe(204)
+    expect(await isRouted()).toBe(false)
+    await admin("POST", "bindings/%2F/e/amq.topic/q/wages", { routing_key: "wages.#" })
+    expect(await isRouted()).toBe(true)
+  })
+
   it("deletes a virtual host's own users with it", async () => {
     await admin("PUT", "vhosts/plant")
     await fetch(`${broker.adminUrl}/api/v1/users/device?tenant=plant`, {

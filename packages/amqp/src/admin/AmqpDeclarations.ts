@@ -6,6 +6,7 @@ import type { Field } from "../codec/FieldTable.js"
 import { tableFromJson } from "../codec/JsonTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { checkNotDefault, checkReserved } from "../connection/names.js"
+import { type Binding, bindingKey } from "../exchanges/Binding.js"
 import type { QueueDefinition } from "../exchanges/Definitions.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
 import { policyKeyProblem } from "../exchanges/Policies.js"
@@ -65,13 +66,20 @@ const checkEnds = (host: VirtualHost, { destination, destinationKind, source }: 
   else host.queueNamed(destination, nobody)
 }
 
-export const bind = (host: VirtualHost, given: AmqpBindingBody) =>
+/** `bindersOf` is given the equal binding that exists, if one does. */
+export const bind = (
+  host: VirtualHost,
+  given: AmqpBindingBody,
+  bindersOf: (known: Binding | undefined) => Binding["binders"] = () => undefined
+) =>
   Effect.flatMap(checkedTable(given.arguments, given.routingKey), (table) =>
     asked((done) => {
       checkEnds(host, given)
       checkNotDefault(given.source)
       checkNotDefault(given.destination)
-      host.bind({ ...given, arguments: table }, done)
+      const binding = { ...given, arguments: table }
+      const binders = bindersOf(host.exchangeNamed(given.source).bindingsByKey.get(bindingKey(binding)))
+      host.bind({ ...binding, binders }, done)
     })
   )
 

@@ -13,6 +13,7 @@ import { readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { tableToJson } from "../codec/JsonTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { expirationOf } from "../connection/Publishing.js"
+import { binderOf } from "../internal/Binders.js"
 import { as091 } from "../internal/Formats.js"
 import { denialOf, passOwn } from "../internal/ownPublish.js"
 import { divert, routeTraced } from "../internal/passMessage.js"
@@ -39,11 +40,12 @@ export const access = Effect.gen(function* () {
   if (operatorAccess === undefined || isDetached(host)) return yield* unavailable(`vhost '${host.name}' is down: try again later`)
   const { address = "", user } = yield* AdminCaller
   const common = { tenantId, host, user, context: operatorAccess.context }
-  if (user === undefined) return { ...common, rights: undefined }
+  if (user === undefined) return { ...common, rights: undefined, binder: undefined }
   const principal = yield* principalIn(tenantId)
   if (principal === undefined) return yield* refused(`access to vhost '${host.name}' refused for user '${user}'`)
   const permissions = operatorAccess.authorizer.permissions({ principal, clientId, address, virtualHost: host.name })
-  return { ...common, rights: nameRights(permissions, (topic) => host.rewritten(topic)) }
+  const binder = principal.superuser ? undefined : binderOf(user, clientId, principal.external)
+  return { ...common, binder, rights: nameRights(permissions, (topic) => host.rewritten(topic)) }
 })
 
 const messageOf = ({ exchange, payload, properties, routingKey }: typeof AmqpPublishBody.Type, nowMs: number) =>

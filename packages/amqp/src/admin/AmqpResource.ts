@@ -159,8 +159,8 @@ const listBindings = Effect.gen(function* () {
 
 const addBinding = Effect.gen(function* () {
   const binding = yield* body(AmqpBindingBody)
-  yield* checkMayBind(binding)
-  yield* bind(yield* host, binding)
+  const binder = yield* checkMayBind(binding)
+  yield* bind(yield* host, binding, () => binder && [binder])
   yield* audited(yield* tenant, "amqp-binding-put", `${binding.source} to ${binding.destination}`)
   return created(binding)
 })

@@ -5,16 +5,17 @@
 import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import * as Effect from "effect/Effect"
-import { mayWriteTopicOf } from "../exchanges/Route.js"
+import { mayWriteTopicOf, sharedExchange } from "../exchanges/Route.js"
 import { access, refused } from "./AmqpMessagesResource.js"
 
 const isExempt = Effect.map(AdminCaller, (caller) => mayAs(caller, "administrator"))
 
+/** Answers on whose rights the binding depends from now on, if on anybody's. */
 export const checkMayBind = ({ destination, destinationKind, routingKey, source }: AmqpBindingBody) =>
   Effect.gen(function* () {
-    if (yield* isExempt) return
-    const { host, rights, user } = yield* access
-    if (rights === undefined) return
+    if (yield* isExempt) return undefined
+    const { binder, host, rights, user } = yield* access
+    if (rights === undefined) return undefined
     const refusal = (what: string) => refused(`${what} in vhost '${host.name}' refused for user '${user}'`)
     const queue = destinationKind === "queue" ? host.topology.queue(destination) : undefined
     if (!rights.write(destination) || (queue !== undefined && !mayWriteTopicOf(queue, rights)))
@@ -23,6 +24,7 @@ export const checkMayBind = ({ destination, destinationKind, routingKey, source 
     const isTopic = host.topology.exchange(source)?.declaration.type === "topic"
     if (isTopic && (!rights.readTopic(source, routingKey) || rights.readKey?.(source, routingKey) === false))
       return yield* refusal(`read access to topic '${routingKey}' in exchange '${source}'`)
+    return source === sharedExchange ? binder : undefined
   })
 
 /** `target`: the dead-letter exchange of a queue, or the alternate exchange of an exchange, as its arguments have it. */

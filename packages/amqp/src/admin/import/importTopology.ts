@@ -100,7 +100,8 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
       ({ destination }) => destination,
       ({ destination_type: destinationKind, routing_key: routingKey, vhost, ...binding }) =>
         make("bindings", `${binding.source} to ${binding.destination}`, vhost, (host) =>
-          bind(host, { ...binding, destinationKind, routingKey })
+          // An export lists suspended bindings too. Importing it again must not free them of their binders.
+          bind(host, { ...binding, destinationKind, routingKey }, (known) => known?.binders)
         )
     )
   })
