@@ -62,6 +62,7 @@ export const install = (suite) => {
       run("micromamba", "create", "-y", "-q", "-p", folder, "--override-channels", "-c", "conda-forge", ...pins.conda)
     mkdirSync(folder, { recursive: true })
     if (pins.debian) unpackDebian(folder, pins.debian)
+    if (pins.go) run("sh", "-ec", 'cd "$0"; go mod init peers; go get "$@"', folder, ...pins.go)
     if (pins.maven) installJars(folder, pins.maven)
     if (pins.pip) run("python3", "-m", "pip", "install", "-q", "--target", join(folder, "python"), ...pins.pip)
     if (pins.npm) run("npm", "install", "--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", ...pins.npm)

@@ -113,6 +113,20 @@ it("lists connections, channels and consumers as RabbitMQ does, and has the fiel
   expect(wrong).toEqual([])
 }, 60_000)
 
+it("gives Terraform's client library what RabbitMQ gives it", async () => {
+  await ours("PUT", "users/guest", { password: "guest", tags: "administrator" })
+  const program = join(broker.dataDir, "terraform")
+  const run = promisify(execFile)
+  await run("go", ["build", "-o", program, fileURLToPath(new URL("terraform.go", import.meta.url))], {
+    cwd: installed("rabbit-hole")
+  })
+  const steps = async (at: number) => (await run(program, [`http://127.0.0.1:${at}`, "guest", "guest"])).stdout.split("\n")
+  const expected = await steps(rabbit.httpPort)
+  expect(expected.filter((line) => / (error|status (?!404))/.test(line))).toEqual([])
+  expect(expected).toContain('binding [[true,"tf/prod","queue","#",{}]]')
+  expect(await steps(port)).toEqual(expected)
+}, 240_000)
+
 const python = async (args: ReadonlyArray<string>, env = {}) =>
   (await promisify(execFile)("python3", args, { env: { PATH: process.env.PATH, HOME: broker.dataDir, ...env } })).stdout
 
