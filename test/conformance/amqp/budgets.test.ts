@@ -6,6 +6,7 @@ import { connect } from "amqplib"
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { frameOf, headerFrame, methodFrame, publishFrames, RawAmqpClient } from "./RawAmqpClient.js"
+import { Wire } from "../amqp10/Wire.js"
 import { connectAsync } from "mqtt"
 
 const mebibyte = 1024 * 1024
@@ -86,6 +87,13 @@ it.each([
   channel.sendToQueue(queue, Buffer.alloc(16 * mebibyte), { persistent: true })
   expect(await channel.get(queue)).toHaveProperty("content.length", 16 * mebibyte)
   await connection.close()
+})
+
+it("links of AMQP 1.0 draw on the memory budget", async () => {
+  const wire = await Wire.open(broker.amqpPort)
+  onTestFinished(() => void wire.socket.destroy())
+  wire.socket.write(times(2000, (handle) => Wire.frame("attach", { name: `${handle}`.padEnd(900), handle, role: false })))
+  await expect(wire.next("attach", ({ handle }) => handle === 1999)).rejects.toThrow("no memory is left")
 })
 
 it("a message passes a chain of 10,000 exchanges, which go with the last binding", async () => {

@@ -21,8 +21,9 @@ import { SentDeliveries } from "./SentDeliveries.js"
 import { TransferWriter } from "./TransferWriter.js"
 
 const outgoingWindow = 0x7fffffff
-/** A link keeps parts of its attach, such as its name and filters. One that is larger draws on the memory budget. */
-const usualAttachBytesMax = 1024
+/** What a link draws on the memory budget. It keeps parts of its attach, such as its name and filters, so a larger one costs more. */
+const linkBytes = 1024
+const usualAttachBytes = 256
 const decodedFactor = 32
 
 export interface SessionPeer extends Peer {
@@ -79,10 +80,9 @@ export class Session implements LinkSession {
       const why = `the limit of ${limits.linksPerConnectionMax} links on a connection is reached`
       throw new Amqp10Error("amqp:resource-limit-exceeded", why, "session")
     }
-    if (sizeBytes > usualAttachBytesMax) {
-      peer.takeMemory(decodedFactor * sizeBytes)
-      this.heldBytesByHandle.set(handle, decodedFactor * sizeBytes)
-    }
+    const heldBytes = linkBytes + decodedFactor * Math.max(0, sizeBytes - usualAttachBytes)
+    peer.takeMemory(heldBytes)
+    this.heldBytesByHandle.set(handle, heldBytes)
     linksByHandle.set(handle, undefined)
     peer.linkCount++
     peer.hold()
