@@ -2,7 +2,7 @@
  * A consumer of a queue in another shard group. The queue sends ahead as far as the credit goes, and what the consumer has no room for waits here.
  * After an outage it subscribes again; in a stream, behind what the consumer has had.
  */
-import { QueueOperation, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
+import { QueueOperation } from "@effectmq/schemas/rpc/QueueLink"
 import { Fifo } from "../core/Fifo.js"
 import type { ConsumeOptions, Consumer, Subscription } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
@@ -24,6 +24,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   private waiting = new Fifo<LinkedDelivery>()
   private takenCount = 0
   private takenBytes = 0
+  private toldCount = 0
   private countLimit = 0
   private bytesLimit = 0
   private isMarked = false
@@ -46,7 +47,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
       filter: filter && { ...filter, values: [...filter.values] }
     }
     this.session = session
-    this.takenCount = this.takenBytes = this.countLimit = this.bytesLimit = 0
+    this.takenCount = this.toldCount = this.takenBytes = this.countLimit = this.bytesLimit = 0
     session.consumers.set(this.number, this)
     session.call({ is: "consume", handle, consumer: this.number, options }, (answer) => {
       if (answer === undefined) return
@@ -133,7 +134,6 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.takenCount++
     this.takenBytes += message.sizeBytes
     if (delivery.offset >= 0) this.position = delivery.offset + 1
-    if (noAck) delivery.settle(QueueSettlement.ack)
     this.consumer.deliver(message, delivery.deliveryCount > 0, noAck ? undefined : delivery)
   }
 
@@ -143,7 +143,8 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     const share = Math.floor(aheadBytes.all / session.consumers.size)
     const countLimit = this.takenCount + Math.max(0, Math.min(aheadCountMax, this.consumer.creditLeft?.() ?? aheadCountMax))
     const bytesLimit = this.takenBytes + Math.min(aheadBytes.max, Math.max(aheadBytes.min, share))
-    if (countLimit === this.countLimit && bytesLimit <= this.bytesLimit) return
+    if (this.takenCount === this.toldCount && countLimit === this.countLimit && bytesLimit <= this.bytesLimit) return
+    this.toldCount = this.takenCount
     this.countLimit = countLimit
     this.bytesLimit = bytesLimit
     const writer = session.wire.begin(QueueOperation.credit)

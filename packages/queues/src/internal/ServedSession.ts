@@ -40,15 +40,16 @@ class ServedConsumer implements Consumer {
   subscription: Subscription | undefined
   countLimit = 0
   bytesLimit = 0
-  /** The ids of the last deliveries: those that the user has not said to have taken. */
-  readonly untaken = new Fifo<number>()
+  /** The last deliveries: those that the user has not said to have taken. By their ids, unless it acknowledges nothing. */
+  readonly untaken = new Fifo<number | Delivery>()
   private sentCount = 0
   private sentBytes = 0
 
   constructor(
     private readonly session: ServedSession,
     readonly number: number,
-    readonly queue: Queue
+    readonly queue: Queue,
+    private readonly noAck: boolean
   ) {}
 
   hasRoom(): boolean {
@@ -61,8 +62,8 @@ class ServedConsumer implements Consumer {
   deliver(message: QueueMessage, _: boolean, given: Delivery | undefined): void {
     const { wire } = this.session
     const delivery = given as Delivery
-    const id = this.session.hold({ queue: this.queue, delivery, consumer: this })
-    this.untaken.push(id)
+    const id = this.noAck ? 0 : this.session.hold({ queue: this.queue, delivery, consumer: this })
+    this.untaken.push(this.noAck ? delivery : id)
     this.sentCount++
     this.sentBytes += message.sizeBytes
     const writer = wire.begin(QueueOperation.deliver)
@@ -75,7 +76,10 @@ class ServedConsumer implements Consumer {
   }
 
   taken(count: number): void {
-    while (this.untaken.length > Math.max(0, this.sentCount - count)) this.untaken.shift()
+    while (this.untaken.length > Math.max(0, this.sentCount - count)) {
+      const one = this.untaken.shift()
+      if (typeof one === "object") this.queue.ack(one)
+    }
   }
 
   cancelled(reason: "deleted" | "timeout"): void {
@@ -184,7 +188,10 @@ export class ServedSession implements WireHandler<Request>, Publisher {
 
   /** After a timeout the queue has taken back what it held. */
   consumerEnded(consumer: ServedConsumer, reason: "deleted" | "timeout"): void {
-    if (reason === "timeout") for (const [id, held] of this.held) if (held.consumer === consumer) this.held.delete(id)
+    if (reason === "timeout") {
+      consumer.untaken.filter(() => false)
+      for (const [id, held] of this.held) if (held.consumer === consumer) this.held.delete(id)
+    }
     this.wire.control({ is: "cancelled", consumer: consumer.number, reason })
   }
 
@@ -193,6 +200,12 @@ export class ServedSession implements WireHandler<Request>, Publisher {
     for (const { queue, subscription } of this.consumers.values()) {
       queue.spare?.(spareMs)
       subscription?.cancel()
+    }
+    for (const { queue, untaken } of this.consumers.values()) {
+      while (untaken.length > 0) {
+        const one = untaken.shift()
+        if (typeof one === "object") queue.release(one, false)
+      }
     }
     for (const { delivery, queue } of this.held.values()) queue.release(delivery, false)
     for (const routed of this.letters.values()) routed({ isAccepted: false, hasFailed: true, reached: [] })
@@ -232,7 +245,7 @@ export class ServedSession implements WireHandler<Request>, Publisher {
   }
 
   private consume({ call, consumer: number, handle, options }: Extract<Request, { readonly is: "consume" }>): void {
-    const consumer = new ServedConsumer(this, number, this.queueOf(handle))
+    const consumer = new ServedConsumer(this, number, this.queueOf(handle), options.noAck)
     const filter = options.filter && { ...options.filter, values: new Set(options.filter.values) }
     // What is sent ahead to a consumer that does not acknowledge is not held by its client.
     const timeoutMs = options.noAck ? Number.POSITIVE_INFINITY : options.timeoutMs
@@ -250,9 +263,9 @@ export class ServedSession implements WireHandler<Request>, Publisher {
     this.stalled.delete(consumer)
     subscription?.cancel()
     consumer.taken(takenCount)
-    for (let id = untaken.shift(); id !== undefined; id = untaken.shift()) {
-      const delivery = this.held.get(id)?.delivery
-      this.held.delete(id)
+    for (let one = untaken.shift(); one !== undefined; one = untaken.shift()) {
+      const delivery = typeof one === "object" ? one : this.held.get(one)?.delivery
+      if (typeof one === "number") this.held.delete(one)
       if (delivery !== undefined && queue.recall?.(delivery) !== true) queue.release(delivery, false)
     }
   }

@@ -11,6 +11,18 @@ import type { Link, Peer } from "./Peer.js"
 /** Payloads from this size on are not copied. */
 const sharedBytesMin = 32 * 1024
 
+let headBuffer: Buffer | undefined
+let headView: Uint8Array = new Uint8Array(0)
+
+/** Heads mostly have one size, so the last view fits. `copyBytes` would make one for each, and forget the source of the payloads. */
+const viewOfHead = ({ buffer, position }: ByteWriter): Uint8Array => {
+  if (buffer !== headBuffer || position !== headView.length) {
+    headBuffer = buffer
+    headView = buffer.subarray(0, position)
+  }
+  return headView
+}
+
 interface Unfinished {
   readonly link: Link
   readonly deliveryId: number
@@ -69,13 +81,8 @@ export class TransferWriter {
     output.reserve(transferHeadBytes + sizeBytes)
     const { buffer, length } = output
     putTransferHead(buffer, length, this.channel, link.handle, deliveryId, settled, false, sizeBytes)
-    output.length = copyBytes(
-      buffer,
-      copyBytes(buffer, length + transferHeadBytes, head.buffer, 0, head.position),
-      bytes,
-      start,
-      end
-    )
+    buffer.set(viewOfHead(head), length + transferHeadBytes)
+    output.length = copyBytes(buffer, length + transferHeadBytes + head.position, bytes, start, end)
     this.count()
     return deliveryId
   }
