@@ -40,6 +40,11 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
   counter("published", "Messages from clients", () => counters.published)
   counter("published_bytes", "Bodies of messages from clients, bytes", () => counters.publishedBytes)
   counter("unroutable", "Messages that no queue took", () => counters.unroutable)
+  counter(
+    "forwards_refused",
+    "Times that a sealed or schema-bound destination refused a message that the broker passed on",
+    () => counters.forwardsRefused
+  )
   counter("confirmed", "Confirms to publishers; one may stand for many messages", () => counters.confirmed)
   counter("delivered", "Messages to clients", () => counters.delivered)
   counter("acknowledged", "Deliveries that clients settled", () => counters.acknowledged)

@@ -18,7 +18,7 @@ import type { AmqpMessage } from "./AmqpMessage.js"
 import { decodeDelayed, encodeDelayed } from "./DelayedMessage.js"
 import type { Binding } from "./exchanges/Binding.js"
 import type { Exchange } from "./exchanges/Exchange.js"
-import { findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
+import { type Admission, findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
 import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
 import { type KeepFor, QueueHandover } from "./internal/QueueHandover.js"
@@ -163,10 +163,10 @@ class Joined implements SharedTopics {
     routes.watcher?.subscribed(filter, true, change)
   }
 
-  take(message: Message, pending: Pending): void {
+  take(message: Message, given: Pending): void {
     const { host } = this
     if (host === undefined || message === this.last || message.publisher === self) {
-      pending?.done(undefined)
+      given?.done(undefined)
       return
     }
     this.last = message
@@ -175,7 +175,9 @@ class Joined implements SharedTopics {
     this.pressure?.takeHigh()
     try {
       const taken = fromTopicMessage(message, this.space.time.nowMs())
-      const route = routeOfTopic(host, message.topic, taken)
+      const forwarding = host.router.forwarding(taken, message)
+      const route = routeOfTopic(host, message.topic, taken, forwarding)
+      const pending = forwarding === undefined ? given : forwarding.finish(given)
       if (message.origin?.startsWith(delayedPrefix) === true) this.deliverDelayed(message, taken, route, pending)
       else if (pending?.isAccepted === true) this.handOver(taken, route, pending)
       else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
@@ -314,10 +316,14 @@ const routeOfDue = (
  * The right to a binding was checked on its filter. Its key matches more than that: `a.b.#` the topic `a/b.c`, and `#` those below `$`.
  * For such topics only the bindings count whose filter matches too.
  */
-const routeOfTopic = (host: VirtualHost, topic: string, message: AmqpMessage): Route => {
+const routeOfTopic = (host: VirtualHost, topic: string, message: AmqpMessage, admission: Admission | undefined): Route => {
   const exchange = host.exchangeNamed(sharedExchange)
-  if (!topic.includes(".") && !topic.startsWith("$")) return host.route(exchange, message, message.routingKey)
-  return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), { counts: countsFor(topic) })
+  const isPlain = !topic.includes(".") && !topic.startsWith("$")
+  if (isPlain && admission === undefined) return host.route(exchange, message, message.routingKey)
+  return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), {
+    admission,
+    counts: isPlain ? undefined : countsFor(topic)
+  })
 }
 
 export const countsFor =

@@ -55,8 +55,9 @@ export interface VirtualHostsParts {
   readonly topics: (tenant: string) => Effect.Effect<SharedTopics>
   /** Says which topics dead letters may reach, and which bindings of `amq.topic` hold; all where it is not given. */
   readonly authorizer?: AuthorizerService
-  /** For dead letters. */
+  /** For dead letters, and for what the broker passes on. */
   readonly pipeline?: Pipeline
+  readonly countRefusal?: () => void
   /** For a kind of its own. */
   readonly makeHost?: MakeHost<VirtualHost> | undefined
 }
@@ -169,7 +170,7 @@ export class VirtualHosts {
     make: MakeHost<Host>,
     queues = this.parts.queues
   ): Host {
-    const { authorizer, definitions, defaultTenant, pipeline, random, run } = this.parts
+    const { authorizer, countRefusal, definitions, defaultTenant, pipeline, random, run } = this.parts
     /** A queue stays declared although the node has lost the engine that it names. */
     const declared: QueuesService["declaration"] = (definition, policy) => {
       try {
@@ -233,6 +234,7 @@ export class VirtualHosts {
           (...letter) => host.router.deadLetter(...letter),
           (message, key) => reachOf(host, message, key)
         ),
+      forwarding: pipeline && { pipeline, tenant, countRefusal },
       rewritten: (topic) => topics.rewritten?.(topic),
       anybody: authorizer && nameRights(authorizer.permissions(unknownPublisher(tenant)), (topic) => host.rewritten(topic)),
       mayBind: authorizer && mayBind(authorizer, tenant),

@@ -73,11 +73,11 @@ export class DestinationIndex<A> {
   }
 
   private ofAmqp(message: MessageView): ReadonlyArray<A> {
-    const { exchanges = [], topics = [] } = message.reach() ?? {}
+    const { exchanges = [], skipsSubscribers = false, topics = [] } = message.reach() ?? {}
     const found = new Set([
       ...exchanges.flatMap((name) => this.byExchange.get(name) ?? []),
       ...topics.flatMap((name) => this.byTopic.get(name) ?? []),
-      ...(exchanges.includes(sharedExchange) ? this.ofMqttTopic(message.topic) : [])
+      ...(!skipsSubscribers && exchanges.includes(sharedExchange) ? this.ofMqttTopic(message.topic) : [])
     ])
     return [...found]
   }

@@ -20,6 +20,8 @@ export interface MessageSource {
   /** Empty for a dead letter. */
   readonly clientId: string
   readonly user: string | undefined
+  /** The broker itself passes on a message that has entered before. Only interceptors with `guardsDestinations` see it. */
+  readonly isForwarded?: boolean | undefined
 }
 
 export interface MessageChange {
@@ -35,6 +37,8 @@ export interface MessageReach {
   readonly exchanges: ReadonlyArray<string>
   /** The topics of the streams among its queues. */
   readonly topics: ReadonlyArray<string>
+  /** It comes from the shared topics, so `amq.topic` does not give it to their subscribers again. */
+  readonly skipsSubscribers?: boolean | undefined
 }
 
 /** One message, decoded as far as it is asked. It shows the changes so far. Its bytes are lent for the call, and must not be written to. */
@@ -74,6 +78,8 @@ export interface Interceptor {
   readonly name: string
   /** Lower ones run first; default 0. Schemas are checked at 100. */
   readonly order?: number
+  /** It also sees forwarded messages, once for each exchange and topic that they are about to enter. It must not change those. */
+  readonly guardsDestinations?: boolean
   /** While all answer false, messages skip the pipeline. Asked for every message. Absent: true. */
   isActive?(): boolean
   /** Asked for each batch before anything is decoded. Absent: it sees all. */

@@ -20,7 +20,7 @@ import type { Draft, Refusal } from "./pipeline/Draft.js"
 import { PublishTrace } from "./pipeline/MessageTrace.js"
 
 type Interceptors = ReadonlyArray<Interceptor.Interceptor>
-type Log = (level: "info" | "error", message: string, fields: Readonly<Record<string, unknown>>) => void
+type Log = (level: "info" | "warning" | "error", message: string, fields: Readonly<Record<string, unknown>>) => void
 
 export interface Passage {
   readonly refusal: Refusal | undefined
@@ -37,7 +37,9 @@ const call = (interceptor: Interceptor.Interceptor, batch: Interceptor.MessageBa
 }
 
 const wants = (one: Interceptor.Interceptor, source: Interceptor.MessageSource): boolean =>
-  one.isActive?.() !== false && one.appliesTo?.(source) !== false
+  (source.isForwarded !== true || one.guardsDestinations === true) &&
+  one.isActive?.() !== false &&
+  one.appliesTo?.(source) !== false
 
 const isStopped = ({ refusal }: Draft): boolean => refusal !== undefined
 const isRefused = ({ refusal }: Draft): boolean => refusal !== undefined && refusal.divert === undefined
@@ -91,8 +93,9 @@ export class Pipeline {
       for (const one of this.interceptors) {
         interceptor = one.name
         if (!wants(one, now)) continue
-        const { cause, clientId, destination, protocol, tenant, user } = now
-        call(one, { tenant, protocol, cause, destination, clientId, user, messages: passing })
+        const { cause, clientId, destination, isForwarded, protocol, tenant, user } = now
+        const batch = { tenant, protocol, cause, destination, clientId, user, messages: passing }
+        call(one, isForwarded === true ? { ...batch, isForwarded } : batch)
         if (passing.some(isStopped)) {
           const refusal = passing.find(isRefused)?.refusal
           if (refusal !== undefined) return this.refused(source, refusal, { interceptor }, context)
@@ -128,11 +131,14 @@ export class Pipeline {
   }
 
   private refused(source: Interceptor.MessageSource, refusal: Refusal, more: object, context: SpanContext | undefined): Refusal {
-    const count = this.lines.take(`${source.cause} ${refusal.code}`, source.clientId || source.destination)
+    const { cause, clientId, destination, isForwarded } = source
+    const count = this.lines.take(`${isForwarded === true ? "forwarded" : cause} ${refusal.code}`, clientId || destination)
     if (count === 0) return refusal
     const fields = { ...source, ...refusal, ...more, ...(count > 1 && { count }) }
     const traced = context && { traceId: context.traceId, spanId: context.spanId }
-    this.log(refusal === failed ? "error" : "info", "a message is refused in the pipeline", { ...fields, ...traced })
+    // The publisher of a forwarded message may have been acknowledged already.
+    const level = refusal === failed ? "error" : isForwarded === true ? "warning" : "info"
+    this.log(level, "a message is refused in the pipeline", { ...fields, ...traced })
     return refusal
   }
 }
@@ -140,7 +146,7 @@ export class Pipeline {
 /** With the interceptors and the `Spans` that were provided. */
 export const makePipeline: Effect.Effect<Pipeline> = Effect.gen(function* () {
   const run = Runtime.runFork(yield* Effect.runtime<never>())
-  const log: Log = (level, message, fields) =>
-    void run(Effect.annotateLogs(level === "error" ? Effect.logError(message) : Effect.logInfo(message), fields))
+  const lineOf = { info: Effect.logInfo, warning: Effect.logWarning, error: Effect.logError }
+  const log: Log = (level, message, fields) => void run(Effect.annotateLogs(lineOf[level](message), fields))
   return new Pipeline(yield* Interceptor.all, yield* Spans, log)
 })

@@ -24,6 +24,8 @@ export interface Acknowledger {
    * not mind: they get it at once.
    */
   deliverLater?(token: number, deliver: () => void): void
+  /** Told before, where an exchange or a stream behind `amq.topic` does not accept the payload. */
+  refused?(token: number, reason: string): void
 }
 
 export class PendingPublish implements LogEntry {
@@ -42,6 +44,10 @@ export class PendingPublish implements LogEntry {
     private acknowledger: Acknowledger | undefined,
     readonly token: number
   ) {}
+
+  refused(reason: string): void {
+    this.acknowledger?.refused?.(this.token, reason)
+  }
 
   /** One append is done; tells the publisher when it was the last. */
   done(error: StorageError | undefined): void {

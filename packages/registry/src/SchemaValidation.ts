@@ -151,6 +151,7 @@ const make = Effect.gen(function* () {
     interceptor: {
       name: "schemas",
       order: 100,
+      guardsDestinations: true,
       isActive: () => byTenant.size > 0,
       appliesTo: (source) => boundsOf(source) !== undefined,
       intercept: (batch) => {

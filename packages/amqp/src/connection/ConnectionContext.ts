@@ -2,6 +2,7 @@
  * What a connection needs of the server around it; small enough to be made by hand in a test.
  */
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
+import type { AuditService } from "@effectmq/security/Audit"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import type { RelayService } from "@effectmq/network/Relay"
@@ -120,6 +121,7 @@ export class AmqpCounters {
   delivered = 0
   acknowledged = 0
   unroutable = 0
+  forwardsRefused = 0
   confirmed = 0
   protocolErrors = 0
   missedHeartbeats = 0
@@ -148,6 +150,7 @@ export interface ConnectionContext {
   readonly repliesByName: Map<string, ReplyTaker>
   /** Bytes on their way to the disk. */
   readonly pressure: WritePressure
+  readonly audit?: AuditService | undefined
   /** Why publishers have to wait; undefined: they need not. */
   blockedBy(): string | undefined
   log(level: "debug" | "info" | "warn", message: string, fields: Readonly<Record<string, string | number>>): void

@@ -36,17 +36,29 @@ export const mayWriteTopicOf = ({ foreignTopic, ownTopic }: Queue, rights: Topic
     ? ownTopic === undefined || rights?.writeOwnStream?.(ownTopic) !== false
     : rights?.writeStream?.(foreignTopic) !== false
 
+/** Decides, for one message that the broker passes on, whether an exchange or the topic of a stream accepts it. */
+export interface Admission {
+  admits(kind: "exchange" | "topic", name: string): boolean
+}
+
+export const admitsQueue = (admission: Admission | undefined, { foreignTopic, ownTopic }: Queue): boolean => {
+  const topic = foreignTopic ?? ownTopic
+  return topic === undefined || admission?.admits("topic", topic) !== false
+}
+
 export interface RouteOptions {
+  /** What refuses the message is left out, with all that is reached only through it. */
+  readonly admission?: Admission | undefined
   /** The message under its other keys. Every key counts at every exchange. */
   readonly copies?: ReadonlyArray<Routed>
   /** `amq.topic` goes only by the keys that these allow. */
   readonly rights?: TopicRights | undefined
   /** Which of the bindings of `amq.topic` count. */
-  readonly counts?: (binding: Binding) => boolean
+  readonly counts?: ((binding: Binding) => boolean) | undefined
 }
 
 export const findRoute = (topology: Topology, from: Exchange, routed: Routed, options: RouteOptions = {}): Route => {
-  const { copies = [], counts, rights } = options
+  const { admission, copies = [], counts, rights } = options
   const queues = new Set<Queue>()
   const reached = new Set([from])
   let isKept = true
@@ -62,11 +74,11 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
     if (!matcher.byKeyOnly) isKept = false
     const isAllowed = ({ routingKey }: Routed) => name !== sharedExchange || rights?.writeTopic(name, routingKey) !== false
     // Readers see the first key, whichever led the message to them.
-    if (!isAllowed(routed)) return
+    if (!isAllowed(routed) || admission?.admits("exchange", name) === false) return
     if (name === sharedExchange) isShared = true
     let isTaken = false
     const enter = (queue: Queue | undefined): void => {
-      if (queue === undefined) return
+      if (queue === undefined || !admitsQueue(admission, queue)) return
       queues.add(queue)
       if ((queue.foreignTopic ?? queue.ownTopic) !== undefined) hasForeignTopic = true
       isTaken = true

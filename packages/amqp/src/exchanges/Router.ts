@@ -8,10 +8,12 @@ import { watchQueue, watchTopics } from "../queue/Progress.js"
 import type { DeadLetter, Progress, Publisher, Queue } from "../queue/Queue.js"
 import type { Exchange } from "./Exchange.js"
 import { Gathering } from "./Gathering.js"
-import { findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
+import { admitsQueue, findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
 import { RoutedMessage } from "./RoutedMessage.js"
 import { work, workUnits } from "../internal/Work.js"
 import { systemTime } from "@effectmq/messaging/Time"
+import type { Message } from "@effectmq/messaging/Message"
+import { Forwarding, type ForwardingPorts } from "../internal/Forwarding.js"
 import { PacedTasks } from "../internal/PacedTasks.js"
 
 export interface PublisherRights extends TopicRights {
@@ -33,6 +35,8 @@ export interface RouterPorts {
   ) => void
   /** For messages whose publisher is no longer known. Absent: all is allowed. */
   readonly anybody?: TopicRights | undefined
+  /** Absent: messages that the broker passes on are not checked. */
+  readonly forwarding?: ForwardingPorts | undefined
 }
 
 /** About 8 bytes each: what the kept routes of a virtual host may weigh before all are forgotten. */
@@ -154,11 +158,28 @@ export class Router {
     return this.deliverAs(rights, message, route, publisher, tag)
   }
 
+  /** As `Forwarding.of`. */
+  forwarding(message: AmqpMessage, origin?: Message): Forwarding | undefined {
+    const { forwarding } = this.ports
+    return forwarding && Forwarding.of(forwarding, message, origin)
+  }
+
   /** A message that an exchange has remembered goes to one that is bound to it now. */
   replay(exchange: Exchange, message: AmqpMessage): void {
-    this.replays.run(() =>
-      this.deliver(message, this.forAnybody(this.allowedRoute(exchange, message, [], this.ports.anybody)), undefined, 0)
-    )
+    this.replays.run(() => {
+      const admission = this.forwarding(message)
+      const options = { admission, rights: this.ports.anybody }
+      const route = findRoute(this.topology, exchange, new RoutedMessage(message, message.routingKey), options)
+      admission?.finish()
+      this.deliver(message, this.forAnybody(route), undefined, 0)
+    })
+  }
+
+  /** The same for a queue, at once. */
+  replayTo(queue: Queue, message: AmqpMessage): void {
+    const admission = this.forwarding(message)
+    if (admitsQueue(admission, queue)) queue.publish(message, undefined, 0)
+    admission?.finish()
   }
 
   /** Calls back when all that was given to `replay` is routed. */

@@ -396,7 +396,7 @@ export class VirtualHost implements QueueHost {
     const queue = destinationKind === "queue" ? this.topology.queue(destination) : undefined
     for (const message of recent) {
       if (exchange !== undefined) this.router.replay(exchange, message)
-      else queue?.publish(message, undefined, 0)
+      else if (queue !== undefined) this.router.replayTo(queue, message)
     }
   }
 

@@ -7,14 +7,15 @@
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { MessageLog } from "../MessageLog.js"
-import { PendingPublish } from "../Publish.js"
+import { type Acknowledger, PendingPublish } from "../Publish.js"
 import type { Retained } from "../Retained.js"
 import type { Streams } from "../Streams.js"
 import { WaitingOrder } from "../WaitingOrder.js"
 
 /** A part of a publish that is waited for by itself. It is open until its first `done`. */
-const partOf = ({ matched, message, route }: PendingPublish, done: (error: StorageError | undefined) => void): PendingPublish => {
-  const part = new PendingPublish(message, route, matched, { acknowledged: (_, error) => done(error) }, 0)
+const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) => void): PendingPublish => {
+  const acknowledger: Acknowledger = { acknowledged: (_, error) => done(error), refused: (_, reason) => whole.refused(reason) }
+  const part = new PendingPublish(whole.message, whole.route, whole.matched, acknowledger, 0)
   part.waiting = 1
   return part
 }

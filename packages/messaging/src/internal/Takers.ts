@@ -22,6 +22,10 @@ class AllTaken implements PendingTake {
     return this.pending.isOnlyCopy === true
   }
 
+  refused(reason: string): void {
+    this.pending.refused?.(reason)
+  }
+
   done(error: StorageError | undefined): void {
     this.error ??= error
     if (--this.openCount === 0) this.pending.done(this.error)

@@ -18,6 +18,7 @@ export interface PublisherConnection {
   readonly version: ProtocolVersion
   readonly state: string
   readonly packetSizeMax?: number
+  readonly problemInformation?: boolean
   /** Whose publishes they are, also when the connection has left it. */
   readonly owner: Session | undefined
   end(reasonCode: number, reasonString: string): void
@@ -31,6 +32,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
   private onRoom: (() => void) | undefined = undefined
   private roomAt = 0
   private reasonsByToken: Map<number, string> | undefined = undefined
+  private refusedTokens: Set<number> | undefined = undefined
 
   constructor(private readonly publisher: PublisherConnection) {}
 
@@ -95,10 +97,19 @@ export class PublishAnswers implements Acknowledger, AckSender {
 
   acknowledged(token: number, error: StorageError | undefined, matched: number, source: number): void {
     // Nobody subscribed is a success that version 5 can tell [MQTT5 3.4.2.1].
-    const reasonCode =
-      error !== undefined ? failure(error) : matched === 0 ? ReasonCode.noMatchingSubscribers : ReasonCode.success
+    const passed = matched === 0 ? ReasonCode.noMatchingSubscribers : ReasonCode.success
+    const isRefused = this.refusedTokens?.delete(token) === true
+    const reasonCode = error !== undefined ? failure(error) : isRefused ? ReasonCode.payloadFormatInvalid : passed
     if (this.queue.kind(token) === "pubrec") this.received(this.queue.packetId(token), token, reasonCode, source >= 0)
     else this.answer(token, reasonCode)
+  }
+
+  /** Older clients have no way to hear of it. */
+  refused(token: number, reason: string): void {
+    if (this.publisher.version !== 5) return
+    this.refusedTokens ??= new Set()
+    this.refusedTokens.add(token)
+    if (this.publisher.problemInformation === true) this.explain(token, reason)
   }
 
   deliverLater(token: number, deliver: () => void): void {
