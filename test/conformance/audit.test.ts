@@ -17,6 +17,7 @@ import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { admin } from "../support/KnownSecrets.js"
 import { until } from "../support/Until.js"
 import { openRhea } from "./amqp10/Rhea.js"
+import { Wire } from "./amqp10/Wire.js"
 
 const password = "a password that must stay out"
 
@@ -61,8 +62,13 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
   const rhea = await openRhea({ port: broker.amqpPort, username: "root", password })
   expect(await rhea.send("/queue/invoices", { body: "one" })).toBe("accepted")
   await rhea.close()
+  const wire = await Wire.open(broker.amqpPort, { login: `root:${password}` })
+  await wire.manage("DELETE", "/queues/invoices/messages")
+  await wire.close()
   const amqp = await connect({ hostname: "127.0.0.1", port: broker.amqpPort, username: "root", password })
-  await (await amqp.createChannel()).assertExchange("billing", "fanout")
+  const channel = await amqp.createChannel()
+  await channel.assertExchange("billing", "fanout")
+  await channel.purgeQueue("invoices")
   await amqp.close()
   await admin(broker, "PUT", "sealed/topic/orders")
   const setMode = async (user: string) => {
@@ -97,6 +103,8 @@ it("has logins, denials and the changes of all protocols, goes on after kill -9,
       { action: "CreateTopic", target: "orders", by: "Kafka, user root", clientId: "tool" },
       { action: "PutAmqp", target: "exchange/billing", by: "AMQP, user root" },
       { action: "PutAmqp", target: "queue/invoices", by: "AMQP, user root" },
+      { action: "amqp-queue-purge", target: "invoices", by: "AMQP, user root", detail: "messages: 1" },
+      { action: "amqp-queue-purge", target: "invoices", by: "AMQP, user root", detail: "messages: 0" },
       { action: "group-delete", target: "billing", by: "Kafka, user root" },
       { action: "records-delete", target: "orders", detail: "partition 0 before offset 1" },
       { action: "PutDefinition", target: "sealed/topic/orders" },

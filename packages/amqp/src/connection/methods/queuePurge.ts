@@ -1,5 +1,6 @@
 /** queue.purge: drops what is ready and answers how many there were. Rights: read. */
 import { AmqpError } from "../../codec/ReplyCode.js"
+import { auditPurge } from "../../internal/auditPurge.js"
 import type { Handler } from "../../internal/Handler.js"
 import { queueNameOf } from "../names.js"
 import { purgeQueue } from "@effectmq/queues/Queue"
@@ -16,8 +17,9 @@ export const queuePurge: Handler<"queue.purge"> = (channel, { nowait, queue: giv
     channel.wait(
       (done) =>
         purgeQueue(queue, (messageCount) => {
-          if (messageCount === undefined) done(channel.unavailable(queue))
-          else done(undefined, () => nowait || channel.send("queue.purge-ok", { messageCount }))
+          if (messageCount === undefined) return done(channel.unavailable(queue))
+          auditPurge(channel, name, messageCount)
+          done(undefined, () => nowait || channel.send("queue.purge-ok", { messageCount }))
         }),
       "queue.purge"
     )

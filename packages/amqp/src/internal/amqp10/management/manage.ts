@@ -11,6 +11,7 @@ import type { QueueDefinition } from "../../../exchanges/Definitions.js"
 import { typeOf } from "../../../exchanges/Equivalence.js"
 import type { HostedQueue } from "../../../exchanges/Topology.js"
 import type { Done } from "../../../exchanges/VirtualHost.js"
+import { auditPurge } from "../../auditPurge.js"
 import { purgeQueue, type Queue } from "../../../queue/Queue.js"
 import {
   bindingToMake,
@@ -228,8 +229,11 @@ class Managing {
     if (!client.rights.read(name)) throw peer.refused("read", `queue '${name}'`)
     const { queue } = client.host.queueNamed(name, peer)
     if (queue.kind === "stream") throw new BadRequest(`the stream '${name}' cannot be purged`)
-    const answer = (count: number | undefined) =>
-      this.done(count === undefined ? { status: 503, body: string(`queue '${name}' is not available`) } : countResponse(count))
+    const answer = (count: number | undefined): void => {
+      if (count === undefined) return this.done({ status: 503, body: string(`queue '${name}' is not available`) })
+      auditPurge(client, name, count)
+      this.done(countResponse(count))
+    }
     this.whenCurrent(queue, () => (queue.fault === undefined ? purgeQueue(queue, answer) : answer(undefined)))
   }
 
