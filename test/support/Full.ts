@@ -32,6 +32,7 @@ export const longest = [
   "test/clients/logins/cluster.test.ts",
   "test/clients/s3.test.ts",
   "test/conformance/amqp/large.test.ts",
+  "test/conformance/amqp/outages.test.ts",
   "test/conformance/amqp/spread.test.ts",
   "test/conformance/audit.test.ts",
   "test/conformance/encryption.test.ts",

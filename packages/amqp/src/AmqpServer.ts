@@ -19,6 +19,7 @@ import type { ListenOptions } from "@effectmq/network/ListenOptions"
 import { Network } from "@effectmq/network/Network"
 import { Relay } from "@effectmq/network/Relay"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { Audit } from "@effectmq/security/Audit"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import { Authorizer, type AuthorizerService } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
@@ -109,9 +110,17 @@ const make = (given: AmqpServerOptions) =>
     const counters = new AmqpCounters()
     const connections = new Set<ServedConnection>()
 
+    const blockedBy = (): string | undefined => {
+      for (const { name } of alarms?.active() ?? []) {
+        const reason = Object.hasOwn(blockingAlarms, name) ? blockingAlarms[name] : undefined
+        if (reason !== undefined) return reason
+      }
+      return undefined
+    }
     const queues = yield* Queues
     const pipeline = yield* makePipeline
-    const common = { pipeline, defaultTenant, run: runFork, random: Math.random, authorizer: yield* Authorizer }
+    const countRefusal = () => void counters.forwardsRefused++
+    const common = { pipeline, countRefusal, defaultTenant, run: runFork, random: Math.random, authorizer: yield* Authorizer }
     const repliesByName: ConnectionContext["repliesByName"] = new Map()
     const leave = (left: ReadonlySet<VirtualHost>): void => {
       for (const connection of connections)
@@ -119,6 +128,10 @@ const make = (given: AmqpServerOptions) =>
     }
     const hosts = yield* NodeHosts.make(common, {
       leave,
+      followAlarm: (listener) => {
+        listener(blockedBy())
+        return alarms?.onChange(() => listener(blockedBy())) ?? (() => {})
+      },
       locator: () => options.current.queueLocator ?? "balanced",
       reply: (host, message) => replyTakerOf({ repliesByName }, host, message.routingKey)?.reply(message)
     })
@@ -143,13 +156,6 @@ const make = (given: AmqpServerOptions) =>
       runtime
     )
 
-    const blockedBy = (): string | undefined => {
-      for (const { name } of alarms?.active() ?? []) {
-        const reason = Object.hasOwn(blockingAlarms, name) ? blockingAlarms[name] : undefined
-        if (reason !== undefined) return reason
-      }
-      return undefined
-    }
     const clientLines = new ClientLines(() => performance.now())
     const authenticator = yield* Authenticator
     const context: Amqp10Context = {
@@ -169,6 +175,7 @@ const make = (given: AmqpServerOptions) =>
       relay,
       repliesByName,
       pressure: queues.pressure,
+      audit: Option.getOrUndefined(yield* Effect.serviceOption(Audit)),
       blockedBy,
       log: (level, message, fields) => {
         // What clients cause every day is told at level info, and bounded.

@@ -38,6 +38,8 @@ export interface QueuesService {
   foreignTopic?(tenant: string, queue: string): ForeignTopic | undefined
   /** Run before a new durable queue is declared, so that it gets nothing of a deleted one of its name. */
   prepare?(tenant: string, queue: string): Effect.Effect<void, StorageError>
+  /** Removes what a deleted queue of that name has left. An open queue is not touched. */
+  discard?(tenant: string, queue: string): Effect.Effect<void, StorageError>
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError>
 }
 
@@ -99,6 +101,7 @@ const ofGroup = (
     return {
       pressure: queues.pressure,
       prepare: (tenant, queue) => queues.prepare(tenant, queue),
+      discard: (tenant, queue) => queues.discard(tenant, queue),
       declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),
       check: (tenant, { kind, name, settings }) => {
         if (kind === "stream") streams?.check(tenant, name, settings)

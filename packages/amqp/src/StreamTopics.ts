@@ -54,6 +54,19 @@ export interface OpenStream {
 const failed = (error: MetadataError): StorageError =>
   new StorageError({ reason: "closed", message: `the topic of a stream: ${error.message}`, cause: error })
 
+/** Several nodes may ask for it, under one id: it is done once, and never to a topic that has taken its name since. */
+export const deleteTopicOfStream = (
+  controller: ControllerService,
+  { name, tenant, topicId }: Topic
+): Effect.Effect<void, StorageError> =>
+  Effect.flatMap(stamp, ({ atMs }) =>
+    controller.submit({ _tag: "DeleteTopic", commandId: `stream-${topicId}`, atMs, tenant, name })
+  ).pipe(
+    Effect.asVoid,
+    Effect.catchTag("UnknownTopic", () => Effect.void),
+    Effect.mapError(failed)
+  )
+
 const retentionOf = ({ ageMaxMs, lengthBytesMax }: QueueSettings) => ({
   // Earlier releases stored an age of 0, which no topic can have.
   retentionMs: ageMaxMs || undefined,
@@ -129,6 +142,14 @@ export class StreamTopics {
     if (!has(image, this.nodeOfHost(tenant), topic, 0)) throw refused("is on another node than the virtual host")
   }
 
+  /** The other shard group that has the stream's topic: somebody created that after the stream was placed. */
+  groupElsewhere(tenant: string, queue: string): number | undefined {
+    const topic = this.topicOf(tenant, queue)
+    const image = this.metadata.image()
+    const owner = topic !== undefined && sharesPartitions(image) ? ownerOf(image, topic, 0) : undefined
+    return owner === this.nodeId ? undefined : owner
+  }
+
   /** `ended`: told when the topic was deleted. */
   open(
     tenant: string,
@@ -139,6 +160,12 @@ export class StreamTopics {
   ): Effect.Effect<OpenStream, StorageError> {
     return Effect.gen(this, function* () {
       const topic = this.topicOf(tenant, queue) ?? (yield* this.create(tenant, queue, settings, engine))
+      const elsewhere = this.groupElsewhere(tenant, queue)
+      // A shard here would be a second partition 0, which only AMQP clients see.
+      if (elsewhere !== undefined) {
+        const message = `the topic ${topic.name} is in shard group ${elsewhere}, and the stream is not: delete the stream and declare it again`
+        return yield* new StorageError({ reason: "closed", message })
+      }
       const id = { tenant, topic: topic.name, partition: 0 }
       const shardEngine = yield* this.engines.engine(topic.engine)
       const shard = yield* shardEngine.open(id, shardOptionsOf(topic))
@@ -207,18 +234,11 @@ export class StreamTopics {
     )
   }
 
-  /** Every node that had the stream wishes this, under one id: it is done once, and never to a topic that has taken its name since. */
   private remove(topic: Topic, queue: string): Effect.Effect<void, StorageError> {
     const { engine, name, tenant, topicId } = topic
     return Effect.gen(this, function* () {
       if (!isMadeFor(topic, queue)) return
-      if (topicOf(this.metadata.image(), tenant, name)?.topicId === topicId) {
-        const { atMs } = yield* stamp
-        yield* this.controller.submit({ _tag: "DeleteTopic", commandId: `stream-${topicId}`, atMs, tenant, name }).pipe(
-          Effect.catchTag("UnknownTopic", () => Effect.void),
-          Effect.mapError(failed)
-        )
-      }
+      if (topicOf(this.metadata.image(), tenant, name)?.topicId === topicId) yield* deleteTopicOfStream(this.controller, topic)
       if (topicOf(this.metadata.image(), tenant, name) !== undefined) return
       yield* (yield* this.engines.engine(engine)).remove({ tenant, topic: name, partition: 0 })
     })

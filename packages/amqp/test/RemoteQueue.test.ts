@@ -244,6 +244,41 @@ it("removes a queue by its id, or when a newer one takes its name", async () => 
   expect([world.removed, world.server.kept().length]).toEqual([["q with 1"], 1])
 })
 
+it("tells those who publish to it of its node's alarm, for as long as that and the link last", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote()
+  const alarmAfterPublish = async () => {
+    await world.settle(1000)
+    queue.publish(messageOf(1), undefined, 0)
+    return world.pressure.takeAlarmed()?.alarm
+  }
+  world.server.setAlarm("low on disk")
+  expect(await alarmAfterPublish()).toBe("low on disk")
+  world.cut()
+  expect(world.pressure.alarm).toBeUndefined()
+  expect(await alarmAfterPublish()).toBe("low on disk")
+  world.server.setAlarm(undefined)
+  expect(await alarmAfterPublish()).toBeUndefined()
+})
+
+it("settles what a consumer without acknowledgements has taken, and keeps the rest", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote()
+  const consumer = Object.assign(new TestConsumer(), { room: 2 })
+  const counts = () => world.server.queue("one")?.counts()
+  const subscription = queue.consume(consumer, { ...plainConsume, noAck: true })
+  for (let id = 0; id < 5; id++) queue.publish(messageOf(id), undefined, 0)
+  await world.settle()
+  expect(counts()).toMatchObject({ ready: 0, unacknowledged: 3 })
+  world.cut()
+  expect(counts()).toMatchObject({ ready: 3, unacknowledged: 0 })
+  consumer.room = 1
+  await world.settle(1000)
+  subscription.cancel()
+  await world.settle()
+  expect([consumer.ids, counts()]).toMatchObject([[0, 1, 2], { ready: 2, unacknowledged: 0 }])
+})
+
 it("asks again for a queue's preparation if the link ends first", async () => {
   const world = new LinkedWorld()
   const answers: Array<boolean | undefined> = []

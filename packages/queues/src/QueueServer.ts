@@ -68,6 +68,7 @@ export class QueueServer implements SessionServer {
   private readonly tasksByKey = new Map<string, Array<(done: () => void) => void>>()
   private readonly sessionsByName = new Map<string, ServedSession>()
   private readonly epochsByGroup = new Map<number, number>()
+  private alarm: string | undefined
   private isStopped = false
 
   constructor(private readonly ports: QueueServerPorts) {}
@@ -102,6 +103,13 @@ export class QueueServer implements SessionServer {
         done()
       })
     )
+  }
+
+  /** Why those who publish to its queues have to wait; undefined: they need not. */
+  setAlarm(reason: string | undefined): void {
+    if (reason === this.alarm) return
+    this.alarm = reason
+    for (const { wire } of this.sessionsByName.values()) wire.control({ is: "alarm", reason })
   }
 
   /** Its group leaves the node: what others hold is ready again before the queues are stored. */
@@ -161,6 +169,7 @@ export class QueueServer implements SessionServer {
     this.epochsByGroup.set(group, epoch)
     this.sessionsByName.get(`${group}/${name}`)?.wire.close("a newer link replaces it")
     this.sessionsByName.set(`${group}/${name}`, session)
+    if (this.alarm !== undefined) session.wire.control({ is: "alarm", reason: this.alarm })
   }
 
   private open(session: ServedSession, request: Attach, { declaration, tenant }: NonNullable<Attach["open"]>): void {

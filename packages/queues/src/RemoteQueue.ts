@@ -35,6 +35,8 @@ export interface QueueManager {
   readonly tenant: string
   readonly host: QueueHost
   queueNamed(name: string): Queue | undefined
+  /** Run after a removal that the queue's group may have missed. */
+  readonly whenLeftOver?: Effect.Effect<void> | undefined
 }
 
 export type StreamFacts = Pick<Queue, "foreignTopic" | "ownTopic" | "mqttFilter">
@@ -223,9 +225,14 @@ export class RemoteQueue implements Queue, LinkedQueue {
   /** Without a manager the queue is gone already, and only this stand-in ends. */
   remove(): ReturnType<Queue["remove"]> {
     const { ready } = this.state.counts
+    const { isAttached, manager } = this
     this.close("deleted")
-    const removed = Effect.async<void>((resume) => this.link.call({ is: "remove", id: this.id }, 0, () => resume(Effect.void)))
-    return { ready, done: this.manager === undefined ? Effect.void : removed }
+    const removed = Effect.async<void>((resume) =>
+      this.link.call({ is: "remove", id: this.id }, 0, (answer) =>
+        resume(isAttached && answer !== undefined ? Effect.void : (manager?.whenLeftOver ?? Effect.void))
+      )
+    )
+    return { ready, done: manager === undefined ? Effect.void : removed }
   }
 
   /** `closed`: the queue goes on, but not for this user. */

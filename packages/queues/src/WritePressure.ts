@@ -10,6 +10,8 @@ import { Fifo } from "./core/Fifo.js"
 const appendingBytesMax = 24 * 1024 * 1024
 
 export class WritePressure {
+  /** Of the branch for a link: why the node at its other end wants publishers to wait. */
+  alarm: string | undefined = undefined
   private bytes = 0
   private waiting: Array<() => void> = []
   private appendingBytes = 0
@@ -17,6 +19,7 @@ export class WritePressure {
   private root: WritePressure = this
   private readonly branches = new Set<WritePressure>()
   private highBranch: WritePressure | undefined
+  private alarmedBranch: WritePressure | undefined
 
   constructor(readonly bytesMax = 16 * 1024 * 1024) {}
 
@@ -46,6 +49,14 @@ export class WritePressure {
   /** A message was published to this store. */
   touch(): void {
     if (this.isHigh) this.root.highBranch = this
+    if (this.alarm !== undefined) this.root.alarmedBranch = this
+  }
+
+  /** A branch with an alarm that was published to since the last call. */
+  takeAlarmed(): WritePressure | undefined {
+    const { alarmedBranch } = this
+    this.alarmedBranch = undefined
+    return alarmedBranch
   }
 
   /** What those have to wait for who published since the last call. */

@@ -10,6 +10,8 @@
  * | receipts  | server | first publish, count, `QueueReceipt`                                       |
  * | deliver   | server | consumer, delivery, delivery count, failures, stream offset or -1, message |
  *
+ * For a consumer that acknowledges nothing, taking a delivery settles it.
+ *
  * A message is u8 `messageFlag`s plus 16 times its format; unless `sameHead`, its priority, expiration, exchange and key, the last two
  * with their size; the sizes of its properties and body; and both, with their frames if it is `framed`.
  */
@@ -103,6 +105,8 @@ export type QueueNotice =
   | ({ readonly is: "answer"; readonly call: number } & QueueAnswer)
   | { readonly is: "cancelled"; readonly consumer: number; readonly reason: "deleted" | "timeout" }
   | { readonly is: "ended"; readonly handle: number }
+  /** The server's node is short of memory or disk; without `reason`, no longer. */
+  | { readonly is: "alarm"; readonly reason?: string | undefined }
   /** With its message. */
   | {
       readonly is: "letter"

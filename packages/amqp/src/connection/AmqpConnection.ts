@@ -288,7 +288,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
 
   /** While memory or disk are short a connection goes on until it publishes. So consumers can still acknowledge. */
   followAlarm(): void {
-    this.alarm = this.context.blockedBy()
+    this.alarm = this.intake.blockedBy()
     if (this.alarm !== undefined || !this.isBlocked) return
     this.isBlocked = false
     if (this.can("connection.blocked") && !this.isClosing) this.send(0, "connection.unblocked", {})

@@ -8,12 +8,15 @@ import type { Connection } from "@effectmq/network/Connection"
 import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import type { FrameSplitter } from "../codec/Frames.js"
 import type { ConnectionContext, OpenedHost } from "../connection/ConnectionContext.js"
+import type { WritePressure } from "../queue/WritePressure.js"
 
 /** One bit each. */
 export const waitsFor = { answer: 1, alarm: 2, pressure: 4, rate: 8, topics: 16, turn: 32, drain: 64 } as const
 
 /** How often a waiting publisher checks whether storage has caught up. */
 const storageWaitMs = 10
+/** The same for the alarm of another node. */
+const alarmWaitMs = 100
 
 interface IntakeOwner {
   readonly output: Connection
@@ -22,11 +25,14 @@ interface IntakeOwner {
   readonly opened: OpenedHost | undefined
   readonly isClosed: boolean
   receivedAtMs: number
+  followAlarm(): void
 }
 
 export class Intake {
   private reasons = 0
   private isStopped = false
+  /** The link to a node with an alarm, which it has published to. */
+  private alarmed: WritePressure | undefined = undefined
 
   constructor(
     private readonly owner: IntakeOwner,
@@ -44,6 +50,7 @@ export class Intake {
     owner.receivedAtMs = owner.context.nowMs()
     load?.takeCongested?.()
     pressure.takeHigh()
+    pressure.takeAlarmed()
     try {
       if (chunk === undefined) splitter.resume()
       else splitter.feed(chunk)
@@ -57,9 +64,16 @@ export class Intake {
     // Consumers go on: their acknowledgements make room.
     if (counters.published === published) return
     this.limitRate(counters.published - published, counters.publishedBytes - publishedBytes)
+    const alarmed = pressure.takeAlarmed()
+    if (alarmed !== undefined && this.alarmed === undefined) this.waitForAlarm(alarmed)
     if (high === undefined) return
     this.pause(waitsFor.pressure)
     high.wait(() => owner.budget.yield(() => this.resume(waitsFor.pressure)))
+  }
+
+  /** Why it may not publish: an alarm of this node, or of one that has its queues. */
+  blockedBy(): string | undefined {
+    return this.owner.context.blockedBy() ?? this.alarmed?.alarm
   }
 
   /** Called after each frame with the work that it caused. */
@@ -96,6 +110,14 @@ export class Intake {
     }
     // Only now: the frames that waited may have paused it again, and the peer's end must not overtake them.
     this.owner.output.resume(reason & ~this.reasons)
+  }
+
+  private waitForAlarm(link: WritePressure): void {
+    const { owner } = this
+    if (owner.isClosed) return
+    this.alarmed = link.alarm === undefined ? undefined : link
+    if (this.alarmed !== undefined) owner.context.after(alarmWaitMs, () => this.waitForAlarm(link))
+    owner.followAlarm()
   }
 
   /** What it published went to the tenant's topics, whose storage is behind. */

@@ -107,9 +107,10 @@ export class NodeHosts extends VirtualHosts {
       const prepare: GroupHosts["prepare"] = (to, tenant, name, waitMs, done) => {
         const hosts = groups.get(to) ?? groups.all()[0]
         if (hosts instanceof GroupHosts) hosts.prepare(to, tenant, name, waitMs, done)
-        else done(true)
+        else done(false)
       }
-      const placing = metadata && controller && { metadata, controller, prepare, run: common.run, locator: spread.locator }
+      const placing = metadata &&
+        controller && { metadata, controller, prepare, run: common.run, locator: spread.locator, isDetached: true }
       const makeHost: VirtualHostsParts["makeHost"] = placing && ((...given) => new PlacingHost(...given, placing))
       return new NodeHosts({ ...(yield* partsOf(common)), makeHost }, groups, metadata, nodeId, spread)
     })

@@ -77,9 +77,24 @@ export class NodeQueues {
   /** The queue with what it held when the process ended, or a new one. A durable queue outlasts an outage of its store. */
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError> {
     const { durable, kind, name } = declaration
+    if (!durable) return this.openOnce(tenant, declaration, host)
+    if (kind !== "stream" || host.isRestoring === true) return this.openPatiently(tenant, declaration, host)
+    // The topic of a new stream may be refused, which its client has to hear. One whose topic is elsewhere stays, so that it can be deleted.
+    return Effect.catchIf(
+      this.openOnce(tenant, declaration, host),
+      () => this.options.streams?.groupElsewhere(tenant, name) !== undefined,
+      () => this.openPatiently(tenant, declaration, host)
+    )
+  }
+
+  /** As `StoredQueues.discard`. */
+  discard(tenant: string, name: string): Effect.Effect<void, StorageError> {
+    return this.stored.discard(tenant, name)
+  }
+
+  private openPatiently(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue> {
+    const { kind, name } = declaration
     const open = (its: QueueHost) => this.openOnce(tenant, declaration, its)
-    // The topic of a new stream may be refused, which its client has to hear.
-    if (!durable || (kind === "stream" && host.isRestoring !== true)) return open(host)
     const foreignTopic = kind === "stream" ? this.options.streams?.foreignTopic(tenant, name)?.name : undefined
     const ownTopic = kind === "stream" && foreignTopic === undefined ? streamTopicOf(name) : undefined
     return this.opener.open(

@@ -98,6 +98,7 @@ export class LinkSession implements WireHandler<QueueNotice> {
       if (notice.hasMore !== true) this.calls.delete(notice.call)
       answered?.(notice, message)
     } else if (notice.is === "cancelled") this.consumers.get(notice.consumer)?.cancelled(notice.reason)
+    else if (notice.is === "alarm") this.pressure.alarm = notice.reason
     else this.owner.notice(notice, message)
   }
 
@@ -112,6 +113,7 @@ export class LinkSession implements WireHandler<QueueNotice> {
   }
 
   closed(reason: string): void {
+    this.pressure.alarm = undefined
     this.owner.closed(reason)
     this.receipts(this.firstSent, this.sent.length, QueueReceipt.failed)
     for (const answered of this.calls.values()) answered(undefined)

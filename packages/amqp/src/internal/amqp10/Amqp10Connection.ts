@@ -43,7 +43,7 @@ const closingMs = 2000
 /** How often `tick` is called. */
 const tickMs = 1000
 
-const noMemory = () => new AmqpError("resourceError", "no memory is left for unfinished messages and transactions")
+const noMemory = () => new AmqpError("resourceError", "no memory is left for links, unfinished messages and transactions")
 const connectionError = (condition: Amqp10Error["condition"], why: string) => new Amqp10Error(condition, why, "connection")
 
 export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, SessionPeer, OpeningPeer {
@@ -303,7 +303,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
   /** During an alarm publishers get no credit. Consumers, transactions and management go on. */
   followAlarm(): void {
     const wasAlarmed = this.isAlarmed
-    this.isAlarmed = this.context.blockedBy() !== undefined
+    this.isAlarmed = this.intake.blockedBy() !== undefined
     if (this.isAlarmed || !wasAlarmed) return
     this.alarmBytes = 0
     for (const session of this.sessionsByChannel.values()) for (const link of session.links) link.resume()

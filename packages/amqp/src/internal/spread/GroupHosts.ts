@@ -16,6 +16,7 @@ import type { AmqpMessage } from "../../AmqpMessage.js"
 import type { VirtualHost } from "../../exchanges/VirtualHost.js"
 import { VirtualHosts, type VirtualHostsParts } from "../../VirtualHosts.js"
 import { GroupQueues } from "./GroupQueues.js"
+import { removeLeftovers } from "./Leftovers.js"
 import { HomeHost } from "./HomeHost.js"
 import { MirrorHost } from "./MirrorHost.js"
 import { MirrorSession } from "./MirrorSession.js"
@@ -27,6 +28,8 @@ export interface SpreadPorts {
   readonly reply: (host: VirtualHost, message: AmqpMessage) => void
   /** Ends the connections of these virtual hosts. */
   readonly leave: (hosts: ReadonlySet<VirtualHost>) => void
+  /** Tells why this node's alarms block publishers, at once and after each change. Returns how to stop that. */
+  readonly followAlarm: (listener: (reason: string | undefined) => void) => () => void
 }
 
 /** A client whose mirror is not ready by then is relayed. */
@@ -54,6 +57,9 @@ export class GroupHosts extends VirtualHosts {
       const [transport, controller] = services.value
       const group = yield* GroupQueues.make(active, metadata, transport)
       const { run, time } = group
+      const stopAlarm = spread.followAlarm((reason) => group.server.setAlarm(reason))
+      yield* Effect.addFinalizer(() => Effect.sync(stopAlarm))
+      yield* removeLeftovers(active.groupId, metadata, controller, parts.queues)
       const placing: PlacingPorts = {
         metadata,
         controller,

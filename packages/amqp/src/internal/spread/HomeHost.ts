@@ -20,6 +20,7 @@ import { declarationOf } from "../../queue/QueueArguments.js"
 import { streamTopicOf } from "../../StreamTopics.js"
 import { canSpread } from "./canSpread.js"
 import type { GroupQueues } from "./GroupQueues.js"
+import { deleteStreamTopic, recordLeftover } from "./Leftovers.js"
 import { PlacingHost, type PlacingPorts } from "./PlacingHost.js"
 import { guarded } from "./sentDefinitions.js"
 
@@ -35,7 +36,13 @@ export interface Mirror {
 const refreshMs = 1000
 
 const openingElsewhere =
-  (ports: HostPorts, tenant: string, group: GroupQueues, used: Set<number>): HostPorts["openQueue"] =>
+  (
+    ports: HostPorts,
+    tenant: string,
+    { controller }: PlacingPorts,
+    group: GroupQueues,
+    used: Set<number>
+  ): HostPorts["openQueue"] =>
   (definition, policy, host, done) => {
     const { name, placement } = definition
     if (placement === undefined) return ports.openQueue(definition, policy, host, done)
@@ -43,7 +50,12 @@ const openingElsewhere =
     const isStream = declaration.kind === "stream"
     const foreignTopic = isStream ? ports.foreignTopic?.(name)?.name : undefined
     const ownTopic = isStream && foreignTopic === undefined ? streamTopicOf(name) : undefined
-    const manager = { tenant, host, queueNamed: (other: string) => (host as HomeHost).topology.queue(other) }
+    const whenLeftOver = isStream
+      ? deleteStreamTopic(group.metadata, controller, tenant, name)
+      : definition.durable
+        ? recordLeftover(controller, tenant, name, placement)
+        : undefined
+    const manager = { tenant, host, whenLeftOver, queueNamed: (other: string) => (host as HomeHost).topology.queue(other) }
     const facts = group.streamFacts(tenant, name, { foreignTopic, ownTopic })
     const queue = new RemoteQueue(declaration, placement.id, group.link(placement.group), facts, manager)
     used.add(placement.group)
@@ -72,7 +84,7 @@ export class HomeHost extends PlacingHost {
     /** The groups that have had queues of it. */
     private readonly used = new Set<number>()
   ) {
-    super(name, { ...ports, openQueue: openingElsewhere(ports, tenant, group, used) }, tenant, placing)
+    super(name, { ...ports, openQueue: openingElsewhere(ports, tenant, placing, group, used) }, tenant, placing)
     this.topology.watcher = (change, hosted) => this.tell(change, hosted)
   }
 

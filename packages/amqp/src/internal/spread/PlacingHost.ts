@@ -2,6 +2,8 @@
  * A virtual host in a cluster: it gives each new queue a shard group.
  */
 import { randomUUID } from "node:crypto"
+import { groupOf, isOffline } from "@effectmq/metadata/core/Groups"
+import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import * as Effect from "effect/Effect"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { QueueDefinition } from "../../exchanges/Definitions.js"
@@ -13,8 +15,10 @@ import { guarded } from "./sentDefinitions.js"
 
 export interface PlacingPorts extends PlacerPorts {
   readonly run: (effect: Effect.Effect<void>) => void
+  /** It stands in for a virtual host of another node, as for an import. */
+  readonly isDetached?: boolean
   /** Has that group set aside what an earlier queue of the name has left. False: it has not answered. */
-  prepare?(group: number, tenant: string, name: string, waitMs: number, done: (isDone: boolean) => void): void
+  prepare(group: number, tenant: string, name: string, waitMs: number, done: (isDone: boolean) => void): void
 }
 
 /** Stands for a connection that a mirror serves. */
@@ -77,17 +81,24 @@ export class PlacingHost extends VirtualHost {
     this.placing.run(Effect.match(prepared, { onFailure: finish, onSuccess: declare }))
   }
 
+  /** Answers the queue's group, once that has set aside what an earlier queue of the name has left. */
   private prepare(name: string, { group, isRequired }: Choice): Effect.Effect<number | undefined, AmqpError> {
     const { placing, tenant } = this
-    if (group === undefined || placing.prepare === undefined) return Effect.succeed(group)
-    return Effect.async((resume) =>
-      placing.prepare?.(group, tenant, name, isRequired ? prepareMs.required : prepareMs.chosen, (isDone) => {
-        if (isDone || !isRequired) resume(Effect.succeed(isDone ? group : undefined))
-        else
-          resume(
-            Effect.fail(new AmqpError("resourceError", `shard group ${group}, which is to have queue '${name}', does not answer`))
-          )
-      })
-    )
+    const unanswered = (silent: number) =>
+      new AmqpError("resourceError", `shard group ${silent}, which is to have queue '${name}', does not answer`)
+    const ask = (asked: number, waitMs: number) =>
+      Effect.async<boolean>((resume) => placing.prepare(asked, tenant, name, waitMs, (isDone) => resume(Effect.succeed(isDone))))
+    return Effect.gen(function* () {
+      if (group !== undefined) {
+        if (yield* ask(group, isRequired ? prepareMs.required : prepareMs.chosen)) return group
+        if (isRequired) return yield* Effect.fail(unanswered(group))
+      }
+      // The home prepares its own queues as it stores their definitions.
+      const image = placing.metadata.image()
+      const home = placing.isDetached === true ? groupOf(image, hostGroupOf(image, tenant)) : undefined
+      if (home === undefined) return undefined
+      const isDone = !isOffline(image, home) && (yield* ask(home.groupId, prepareMs.required))
+      return isDone ? undefined : yield* Effect.fail(unanswered(home.groupId))
+    })
   }
 }
