@@ -11,7 +11,7 @@ import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished } from "vitest"
 import { LocalLink } from "../../packages/cluster/src/internal/LocalLink.js"
-import { suite } from "../../packages/storage/test/EngineSuite.js"
+import { suite } from "@effectmq/testing/EngineSuite"
 import { batchOf, readAll, start } from "../../packages/storage/test/Support.js"
 
 const run = <A, E>(effect: Effect.Effect<A, E>) =>

@@ -143,43 +143,11 @@ test("a lamp says that it is on", async () => {
     }
   )
 
-  it.runIf(isFull)("the libraries compose the broker of docs/composing.md, and a wrong version of effect is named", async () => {
+  it.runIf(isFull)("a wrong version of effect is named", async () => {
     const files = readdirSync(tarballs).map((file) => join(tarballs, file))
     await expect(project.install(...files, "effect@3.10.0")).rejects.toThrow(
       /peer effect@"\^3[\s\S]*effect@"3\.10\.0"|effect@3\.10\.0[\s\S]*peer effect@/
     )
-
-    const page = readFileSync(join(root, "docs", "composing.md"), "utf8")
-    const [broker = "", main = ""] = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, code = ""]) => code)
-    const [packages = ""] = /npm install \S+\.tgz (.*)/.exec(page)?.slice(1) ?? []
-    await project.install(...files, ...packages.split(" "))
-    const port = await freePort()
-    project.write("broker.ts", broker)
-    project.write(
-      "main.ts",
-      `import * as Layer from "effect/Layer"\nimport { broker } from "./broker.js"\n${main.replace("1883", String(port))}`
-    )
-    const types = join(root, "node_modules", "@types")
-    const compilerOptions = {
-      strict: true,
-      module: "nodenext",
-      target: "es2022",
-      skipLibCheck: true,
-      types: ["node"],
-      typeRoots: [types]
-    }
-    project.write("tsconfig.json", JSON.stringify({ compilerOptions }))
-    await Tool.run(execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-p", project.folder])
-
-    const running = new Tool(execPath, [join(project.folder, "main.js")])
-    try {
-      await expect
-        .poll(() => project.delivers(port, "--user", "me", "--password", "sesame").catch(String), { timeout: 30_000 })
-        .toBe("hello")
-    } finally {
-      running.kill()
-      await running.exited
-    }
   })
 
   // npm clones the repository and installs all of its tools, to pack what is committed.

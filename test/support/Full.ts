@@ -38,6 +38,7 @@ export const longest = [
   "test/conformance/encryption.test.ts",
   "test/conformance/kafka/copy.test.ts",
   "test/conformance/kafka/transactionEngines.test.ts",
+  "test/install/examples.test.ts",
   "test/scale/floods.test.ts",
   "test/scale/storms.test.ts",
   "test/sim/Mutants.test.ts",

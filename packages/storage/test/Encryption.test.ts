@@ -25,7 +25,7 @@ import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { afterAll, describe, expect, it } from "vitest"
-import { suite } from "./EngineSuite.js"
+import { suite } from "@effectmq/testing/EngineSuite"
 import { engineOver, keysOf } from "./ObjectSupport.js"
 import { append, appendBatch, fileLayer, idOf, plainOptions, readAll, run, seeded, start } from "./Support.js"
 

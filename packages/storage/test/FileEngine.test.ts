@@ -14,7 +14,7 @@ import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { afterEach, describe, expect, it } from "vitest"
-import { suite } from "./EngineSuite.js"
+import { suite } from "@effectmq/testing/EngineSuite"
 import {
   append,
   appendBatch,

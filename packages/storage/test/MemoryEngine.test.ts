@@ -1,6 +1,6 @@
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { afterEach, expect, it } from "vitest"
-import { suite } from "./EngineSuite.js"
+import { suite } from "@effectmq/testing/EngineSuite"
 import { append, plainOptions, type Running, start } from "./Support.js"
 
 suite("memory engine", () => ({

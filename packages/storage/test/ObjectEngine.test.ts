@@ -7,7 +7,7 @@ import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import { reopenWaitMs } from "../src/internal/objects/reopenWait.js"
-import { suite } from "./EngineSuite.js"
+import { suite } from "@effectmq/testing/EngineSuite"
 import { engineOver, faultyStore, keysOf, type StoreFault, storeFaults } from "./ObjectSupport.js"
 import { append, idOf, readAll, type Running, run, seeded, start, until } from "./Support.js"
 

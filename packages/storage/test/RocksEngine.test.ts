@@ -10,7 +10,7 @@ import { encodeShard, shardKey, shardKeys } from "../src/internal/rocks/RocksKey
 import { loadShards } from "../src/internal/rocks/RocksLoad.js"
 import { RocksLog } from "../src/internal/rocks/RocksLog.js"
 import type { RocksShard } from "../src/internal/rocks/RocksShard.js"
-import { suite } from "./EngineSuite.js"
+import { suite } from "@effectmq/testing/EngineSuite"
 import { append, plainOptions, readAll, type Running, run, start } from "./Support.js"
 
 const folders: Array<string> = []

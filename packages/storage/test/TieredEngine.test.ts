@@ -10,7 +10,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import { afterEach, beforeEach, expect, it } from "vitest"
-import { suite } from "./EngineSuite.js"
+import { suite } from "@effectmq/testing/EngineSuite"
 import { append, fileLayer, idOf, plainOptions, readAll, type Running, run, seeded, start } from "./Support.js"
 
 /** Small objects, of which little stays on the disk. */

@@ -84,7 +84,7 @@ const tracing = (live: Live<Settings>) =>
   )
 
 /** 0 is no limit. */
-const connectionLimits = (protocols: ReadonlyArray<ServerProtocol>) => (settings: Settings) => ({
+export const connectionLimits = (protocols: ReadonlyArray<Protocols.AnyProtocol>) => (settings: Settings) => ({
   memoryBytesMax: Protocols.memoryBytesMax(protocols, settings),
   connectionsMax: settings["limits.connectionsMax"],
   connectionsPerAddressMax: settings["limits.connectionsPerAddressMax"] || Number.MAX_SAFE_INTEGER

@@ -11,6 +11,8 @@ import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Encryption from "./Encryption.js"
 import * as HdfsStorage from "./HdfsStorage.js"
@@ -44,8 +46,21 @@ const file = (live: Live<Settings>): Layer.Layer<ShardEngine, StorageError> =>
     }))
   ).pipe(Layer.provide(Machine.disk))
 
+/** Engines of the user's own. They are encrypted like the others. */
+export class ExtraEngines extends Context.Reference<ExtraEngines>()("@effectmq/server/ExtraEngines", {
+  defaultValue: (): ReadonlyArray<EngineLayer> => []
+}) {}
+
 export const layer = (live: Live<Settings>, shared: SharedStores) =>
-  ShardEngines.layer({
-    memory: live.map((now) => ({ bytesMax: now["storage.memory.bytesMax"] })),
-    others: [Encryption.engine(live.current, withTier(file(live), live.current)), ...others(live, shared)]
-  })
+  Layer.unwrapEffect(
+    Effect.map(ExtraEngines, (extra) =>
+      ShardEngines.layer({
+        memory: live.map((now) => ({ bytesMax: now["storage.memory.bytesMax"] })),
+        others: [
+          Encryption.engine(live.current, withTier(file(live), live.current)),
+          ...others(live, shared),
+          ...extra.map((engine) => Encryption.engine(live.current, engine))
+        ]
+      })
+    )
+  )

@@ -1,5 +1,5 @@
 /**
- * The example of docs/composing.md is what stands in composing.example.ts; it compiles and runs; a forgotten part does not compile.
+ * Brokers wired by hand from the parts that docs/composing.md names: they compile and run, and a forgotten part does not compile.
  */
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
@@ -53,24 +53,18 @@ const withSocket = <A>(port: number, use: (socket: Socket) => Promise<A>) =>
     (socket) => Effect.sync(() => socket.destroy())
   )
 
-describe("the example of docs/composing.md", () => {
-  it("is this file", async () => {
-    const [page, example] = await Promise.all(
-      ["../../../docs/composing.md", "composing.example.ts"].map((path) => readFile(new URL(path, import.meta.url), "utf8"))
-    )
-    expect(page).toContain(`\`\`\`ts\n${(example ?? "").trimEnd()}\n\`\`\``)
-  })
-
+describe("a broker wired by hand", () => {
   it("has further code that compiles: each row of the table, and each piece of more than one line", async () => {
     const paths = ["../../../docs/composing.md", "composing.parts.ts", "composing.interceptor.ts"]
     const [page, ...sources] = await Promise.all(paths.map((path) => readFile(new URL(path, import.meta.url), "utf8")))
     const source = sources.join("\n")
     const plain = (text = "") => text.replace(/export /g, "").replace(/\s+/g, " ")
-    const rows = [...(page ?? "").matchAll(/^\| (?!for |---).* \| (.*) \|$/gm)].map(([, cell = ""]) => cell)
+    const byHand = (page ?? "").slice(page?.indexOf("## Wiring by hand"))
+    const rows = [...byHand.matchAll(/^\| (?!for |---).* \| (.*) \|$/gm)].map(([, cell = ""]) => cell)
     expect(rows.length).toBeGreaterThan(8)
     const inRows = rows.flatMap((cell) => [...cell.matchAll(/(``?)(.+?)\1/g)].map(([, , code = ""]) => code))
-    const pieces = [...(page ?? "").matchAll(/```ts\n([\s\S]*?)```/g)].slice(2).map(([, code = ""]) => code.trim())
-    expect(pieces).toHaveLength(3)
+    const pieces = [...byHand.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, code = ""]) => code.trim())
+    expect(pieces).toHaveLength(2)
     const missing = [...inRows.filter((code) => code.includes("(") || code.includes("{")), ...pieces].filter(
       (code) => !plain(source).includes(plain(code))
     )

@@ -1,6 +1,9 @@
 /**
  * What docs/composing.md names beside its example: each row of its table, and its further pieces of code, as they stand there.
  */
+import * as AmqpServer from "@effectmq/amqp/AmqpServer"
+import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
+import * as Queues from "@effectmq/amqp/Queues"
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
 import * as MovingGroups from "@effectmq/cluster/MovingGroups"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
@@ -36,7 +39,7 @@ export const cell = new LiveCell({ receiveMaximum: 100 })
 
 /** A broker with all rows of the table at once, its files below `data`. */
 export const everything = (data: string) =>
-  Layer.merge(
+  Layer.mergeAll(
     MqttServer.layer({
       mqtt: cell,
       listeners: [
@@ -44,7 +47,10 @@ export const everything = (data: string) =>
         { kind: "ws", host: "127.0.0.1", port: 0 }
       ]
     }).pipe(Layer.provide(SessionStore.layer())),
-    KafkaServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] })
+    KafkaServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }),
+    AmqpServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }).pipe(
+      Layer.provide([MetadataDefinitions.layer, Queues.layer()])
+    )
   ).pipe(
     Layer.provide(Messaging.layer()),
     Layer.provide(

@@ -1,6 +1,7 @@
 /**
- * What every storage engine does. Run over each of them.
+ * The contract of a storage engine as a vitest suite. The built-in engines pass it, and one of your own should: see docs/composing.md.
  */
+import process from "node:process"
 import { batchIsControl } from "@effectmq/schemas/record/RecordBatch"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
@@ -8,7 +9,7 @@ import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
-import * as fc from "fast-check"
+import * as fc from "effect/FastCheck"
 import { afterEach, describe, expect, it } from "vitest"
 import {
   append,
@@ -23,9 +24,10 @@ import {
   start,
   type StoredRecord,
   until
-} from "./Support.js"
+} from "./EngineHarness.js"
 
 export interface Store {
+  /** An empty engine that refuses batches over 4,096 bytes. If it has segments, they are a few KiB. */
   readonly layer: Layer.Layer<ShardEngine, StorageError>
   /** True where a second start of the same layer has what the first stored. */
   readonly survives: boolean
@@ -37,8 +39,18 @@ export interface Store {
 
 const failure = <A, E>(effect: Effect.Effect<A, E>): Promise<E> => Effect.runPromise(Effect.flip(effect))
 
-export const suite = (name: string, makeStore: () => Store) =>
+export interface SuiteOptions {
+  /** False for an engine without compaction: it must then refuse such topics, by `unsupported`. */
+  readonly compaction?: boolean
+  /** Of the property test. */
+  readonly seed?: number
+}
+
+const usualSeed = () => (process.env["EFFECTMQ_TEST_FULL"] === "1" ? Date.now() : 1)
+
+export const suite = (name: string, makeStore: () => Store, { compaction = true, seed = usualSeed() }: SuiteOptions = {}) =>
   describe(name, () => {
+    const ifCompacting = (title: string, test: () => Promise<void>) => compaction && it(title, test)
     const open: Array<Running> = []
     const run = async () => {
       const running = await start(makeStore().layer)
@@ -200,7 +212,7 @@ export const suite = (name: string, makeStore: () => Store) =>
       expect(fresh.startOffset()).toBe(0)
     })
 
-    it("compacts by key: the newest stay at their offsets, removed keys go", async () => {
+    ifCompacting("compacts by key: the newest stay at their offsets, removed keys go", async () => {
       const { engine, open: openShard } = await run()
       const shard = await openShard("a", { durability: "fsync", cleanup: "compact", tombstoneRetentionMs: 0 })
       const newest = new Map<string, StoredRecord>()
@@ -221,53 +233,56 @@ export const suite = (name: string, makeStore: () => Store) =>
       expect((await readAll(shard, { fromOffset: 299 })).at(-1)?.value).toBe("last")
     })
 
-    it("compacts what producers write: compressed batches, transactions by how they ended, the last batch of each", async () => {
-      const { engine, open: openShard } = await run()
-      const shard = await openShard("a", { durability: "fsync", cleanup: "compact" })
-      const put = (options: FinishOptions, ...records: ReadonlyArray<readonly [key: string | Uint8Array, value: string]>) => {
-        const builder = new RecordBatchBuilder()
-        for (const [key, value] of records) builder.append(1_000_000, key, Buffer.from(value))
-        return appendBatch(shard, builder.finish(options))
-      }
-      const transactional = 0x10
-      const end = (producerId: number, isCommit: boolean) =>
-        put({ producerId, producerEpoch: 0, attributes: 0x30 }, [Buffer.from([0, 0, 0, isCommit ? 1 : 0]), "end"])
-      await put({ producerId: 1, producerEpoch: 0, baseSequence: 0 }, ["a", "replaced, and the last of producer 1"])
-      await put({}, ["a", "committed"], ["b", "plain"], ["c", "replaced"])
-      await appendBatch(
-        shard,
-        gzipped([
-          ["c", "compressed"],
-          ["d", "replaced, compressed"]
-        ])
-      )
-      await put({ producerId: 2, producerEpoch: 0, attributes: transactional }, ["b", "aborted"])
-      await put({}, ["d", "newest"])
-      await end(2, false)
-      await put({ producerId: 3, producerEpoch: 0, attributes: transactional }, ["d", "committed"])
-      await end(3, true)
-      await Effect.runPromise(engine.clean)
-      const left = async () => {
-        const records: Array<StoredRecord> = []
-        for (let offset = shard.startOffset(); offset < shard.committedOffset(); ) {
-          const { batches, nextOffset } = await Effect.runPromise(shard.read(offset, { bytesMax: 1_000_000 }))
-          records.push(...recordsOf(batches.filter((batch) => !batchIsControl(batch)).map((batch) => decompressBatch(batch))))
-          offset = nextOffset
+    ifCompacting(
+      "compacts what producers write: compressed batches, transactions by how they ended, the last batch of each",
+      async () => {
+        const { engine, open: openShard } = await run()
+        const shard = await openShard("a", { durability: "fsync", cleanup: "compact" })
+        const put = (options: FinishOptions, ...records: ReadonlyArray<readonly [key: string | Uint8Array, value: string]>) => {
+          const builder = new RecordBatchBuilder()
+          for (const [key, value] of records) builder.append(1_000_000, key, Buffer.from(value))
+          return appendBatch(shard, builder.finish(options))
         }
-        return records.map(({ key, value }) => `${key}: ${value?.trim()}`)
+        const transactional = 0x10
+        const end = (producerId: number, isCommit: boolean) =>
+          put({ producerId, producerEpoch: 0, attributes: 0x30 }, [Buffer.from([0, 0, 0, isCommit ? 1 : 0]), "end"])
+        await put({ producerId: 1, producerEpoch: 0, baseSequence: 0 }, ["a", "replaced, and the last of producer 1"])
+        await put({}, ["a", "committed"], ["b", "plain"], ["c", "replaced"])
+        await appendBatch(
+          shard,
+          gzipped([
+            ["c", "compressed"],
+            ["d", "replaced, compressed"]
+          ])
+        )
+        await put({ producerId: 2, producerEpoch: 0, attributes: transactional }, ["b", "aborted"])
+        await put({}, ["d", "newest"])
+        await end(2, false)
+        await put({ producerId: 3, producerEpoch: 0, attributes: transactional }, ["d", "committed"])
+        await end(3, true)
+        await Effect.runPromise(engine.clean)
+        const left = async () => {
+          const records: Array<StoredRecord> = []
+          for (let offset = shard.startOffset(); offset < shard.committedOffset(); ) {
+            const { batches, nextOffset } = await Effect.runPromise(shard.read(offset, { bytesMax: 1_000_000 }))
+            records.push(...recordsOf(batches.filter((batch) => !batchIsControl(batch)).map((batch) => decompressBatch(batch))))
+            offset = nextOffset
+          }
+          return records.map(({ key, value }) => `${key}: ${value?.trim()}`)
+        }
+        const settled = ["a: committed", "b: plain", "c: compressed", "d: committed"]
+        expect(await left()).toEqual(settled)
+        // What a transaction that goes on will come to is not known.
+        await put({ producerId: 4, producerEpoch: 0, attributes: transactional }, ["a", "open".padEnd(1000)])
+        await Effect.runPromise(engine.clean)
+        expect(await left()).toEqual([...settled, "a: open"])
+        await end(4, true)
+        await Effect.runPromise(engine.clean)
+        expect(await left()).toEqual([...settled.slice(1), "a: open"])
       }
-      const settled = ["a: committed", "b: plain", "c: compressed", "d: committed"]
-      expect(await left()).toEqual(settled)
-      // What a transaction that goes on will come to is not known.
-      await put({ producerId: 4, producerEpoch: 0, attributes: transactional }, ["a", "open".padEnd(1000)])
-      await Effect.runPromise(engine.clean)
-      expect(await left()).toEqual([...settled, "a: open"])
-      await end(4, true)
-      await Effect.runPromise(engine.clean)
-      expect(await left()).toEqual([...settled.slice(1), "a: open"])
-    })
+    )
 
-    it("keeps tombstones and young records for as long as the topic says", async () => {
+    ifCompacting("keeps tombstones and young records for as long as the topic says", async () => {
       const { engine, open: openShard } = await run()
       const compacted = { ...plainOptions, cleanup: "compact" } as const
       const removing = await openShard("removing", { ...compacted, tombstoneRetentionMs: 3_600_000 })
@@ -296,7 +311,7 @@ export const suite = (name: string, makeStore: () => Store) =>
       expect(await readAll(shard)).toMatchObject([{ offset: 2, value: "2" }])
     })
 
-    it("compacts by key and cuts by size, where both are asked for", async () => {
+    ifCompacting("compacts by key and cuts by size, where both are asked for", async () => {
       const { engine, open: openShard } = await run()
       const shard = await openShard("a", { durability: "fsync", cleanup: "compact,delete", retentionBytes: 4_000 })
       for (let index = 0; index < 200; index++) {
@@ -310,6 +325,16 @@ export const suite = (name: string, makeStore: () => Store) =>
       expect(left.length).toBeLessThan(60)
       expect(new Set(left.map((one) => one.key)).size).toBe(left.length)
     })
+
+    if (!compaction) {
+      it("refuses compacted topics", async () => {
+        const { engine } = await run()
+        expect(engine.unsupported?.(plainOptions)).toBeUndefined()
+        for (const cleanup of ["compact", "compact,delete"] as const) {
+          expect(engine.unsupported?.({ ...plainOptions, cleanup })).toEqual(expect.any(String))
+        }
+      })
+    }
 
     it("leaves out what a key filter does not pass", async () => {
       const { engine, open: openShard } = await run()
@@ -359,7 +384,7 @@ export const suite = (name: string, makeStore: () => Store) =>
       await fc.assert(
         fc.asyncProperty(
           fc.array(command, { maxLength: 60, size: "max" }),
-          fc.constantFrom("fsync", "interval", "os" as const),
+          fc.constantFrom(...(["fsync", "interval", "os"] as const)),
           async (commands, durability) => {
             const store = makeStore()
             const options = { ...plainOptions, durability }
@@ -405,7 +430,7 @@ export const suite = (name: string, makeStore: () => Store) =>
             }
           }
         ),
-        { numRuns: makeStore().runs ?? 60 }
+        { numRuns: makeStore().runs ?? 60, seed }
       )
     })
   })

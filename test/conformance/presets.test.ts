@@ -1,0 +1,120 @@
+/**
+ * The presets of docs/composing.md with real clients, and what must not compile. test/install/examples.test.ts runs the examples themselves.
+ */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import * as Amqp from "@effectmq/amqp/AmqpProtocol"
+import { AmqpServer } from "@effectmq/amqp/AmqpServer"
+import * as Kafka from "@effectmq/kafka/KafkaProtocol"
+import { KafkaServer } from "@effectmq/kafka/KafkaServer"
+import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
+import type { Authenticator } from "@effectmq/security/Authenticator"
+import type { Authorizer } from "@effectmq/security/Authorizer"
+import type { Bans } from "@effectmq/security/Bans"
+import type { FlappingDetector } from "@effectmq/security/FlappingDetector"
+import * as Presets from "@effectmq/server/Presets"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as LogLevel from "effect/LogLevel"
+import { expect, expectTypeOf, it, onTestFinished } from "vitest"
+import { everything } from "../../services/server/test/composing.parts.js"
+import { byAmqp, byEveryProtocol, byKafka, byMqtt, type Ports } from "../support/EveryProtocol.js"
+
+const alice = { username: "alice", password: "sesame" }
+const protocols = Presets.protocols(Mqtt.protocol, Kafka.protocol, Amqp.protocol)
+const login = Presets.passwords(async (user, password) => {
+  if (user === "broken") throw new Error("the directory is down")
+  return user === alice.username && password === alice.password
+})
+const free = {
+  "mqtt.ws.enabled": false,
+  ...Object.fromEntries(
+    ["mqtt", "kafka", "amqp"].flatMap((name) => [
+      [`${name}.tcp.host`, "127.0.0.1"],
+      [`${name}.tcp.port`, 0]
+    ])
+  )
+}
+const quietly = <A, E>(effect: Effect.Effect<A, E>) => Effect.runPromise(Logger.withMinimumLogLevel(effect, LogLevel.Error))
+
+type Storage = Layer.Layer<Layer.Layer.Success<ReturnType<typeof Presets.inMemory>>, unknown>
+
+const serving = <A>(storage: Storage, use: (ports: Ports) => Promise<A>) =>
+  Effect.flatMap(Presets.listeners, (listeners) => {
+    const portOf = (protocol: string) => listeners.find(({ name }) => name === `${protocol}.tcp`)?.port ?? 0
+    return Effect.promise(() => use({ mqtt: portOf("mqtt"), kafka: portOf("kafka"), amqp: portOf("amqp") }))
+  }).pipe(Effect.provide(protocols.pipe(Layer.provide([login, Presets.allowAll]), Layer.provideMerge(storage))), quietly)
+
+const temporaryFolder = () => {
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-presets-"))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+it("one password check serves MQTT, Kafka and AMQP", () =>
+  serving(Presets.inMemory(free), async (ports) => {
+    expect(await byEveryProtocol(ports, alice)).toEqual(["hello", 0, 1])
+    const wrong = { ...alice, password: "simsim" }
+    await expect(byMqtt(ports.mqtt, wrong)).rejects.toMatchObject({ code: 4 })
+    await expect(byMqtt(ports.mqtt)).rejects.toThrow(/refused/)
+    await expect(byKafka(ports.kafka, wrong)).rejects.toThrow(/authentication failed/i)
+    await expect(byAmqp(ports.amqp, wrong)).rejects.toThrow(/403/)
+    await expect(byMqtt(ports.mqtt, { ...alice, username: "broken" })).rejects.toMatchObject({ code: 3 })
+  }))
+
+it("onDisk keeps records and queues over a restart, and locks its directory", async () => {
+  const folder = temporaryFolder()
+  const send = (ports: Ports) => byEveryProtocol(ports, alice)
+  expect(await serving(Presets.onDisk(folder, free), send)).toEqual(["hello", 0, 1])
+  await serving(Presets.onDisk(folder, free), async (ports) => {
+    expect(await send(ports)).toEqual(["hello", 1, 2])
+    await expect(serving(Presets.onDisk(folder, free), send)).rejects.toThrow(folder)
+  })
+})
+
+it("the Kafka and AMQP rows of the table of parts serve clients", () =>
+  Effect.gen(function* () {
+    const context = yield* Layer.build(everything(temporaryFolder()))
+    const [kafka, amqp] = [Context.get(context, KafkaServer), Context.get(context, AmqpServer)].map(
+      (one) => one.listeners[0].port
+    )
+    const guest = { username: "guest", password: "guest" }
+    expect(yield* Effect.promise(() => Promise.all([byKafka(kafka, guest), byAmqp(amqp, guest)]))).toEqual([0, 1])
+  }).pipe(Effect.scoped, quietly))
+
+it("a value out of range is refused with its key", async () => {
+  await expect(quietly(Presets.server({ settings: { "mqtt.tcp.port": 70_000 } }))).rejects.toThrow(/mqtt\.tcp\.port/)
+})
+
+it("a missing or wrong part does not compile", () => {
+  type Needs<L> = L extends Layer.Layer<never, unknown, infer R> ? R : never
+  const noLogin = protocols.pipe(Layer.provide(Presets.allowAll), Layer.provide(Presets.inMemory()))
+  const noRules = protocols.pipe(Layer.provide(login), Layer.provide(Presets.inMemory()))
+  const noStorage = protocols.pipe(Layer.provide([login, Presets.allowAll]))
+  expectTypeOf<Needs<typeof noLogin>>().toEqualTypeOf<Authenticator>()
+  expectTypeOf<Needs<typeof noRules>>().toEqualTypeOf<Authorizer | Bans | FlappingDetector>()
+  const launch = (layer: Layer.Layer<never, unknown>) => Layer.launch(layer)
+  launch(Layer.provide(noStorage, Presets.inMemory()))
+  // @ts-expect-error: no Authenticator
+  launch(noLogin)
+  // @ts-expect-error: no Authorizer
+  launch(noRules)
+  // @ts-expect-error: no storage
+  launch(noStorage)
+  // @ts-expect-error: that Layer provides no Authenticator, so the built-in one would stay
+  Presets.server({ authenticator: Presets.allowAll })
+  // @ts-expect-error: no such key
+  Presets.server({ settings: { "mqtt.port": 1883 } })
+  // @ts-expect-error: only the whole server reads it
+  Presets.onDisk("data", { "auth.required": true })
+})
+
+it.each(["three-protocols.ts", "in-memory.ts", "ListEngine.test.ts"])("docs/composing.md shows %s, in under 20 lines", (name) => {
+  const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
+  const example = read(`examples/${name}`)
+  expect(read("docs/composing.md")).toContain(`\`\`\`ts\n${example}\`\`\``)
+  expect(example.split("\n").length).toBeLessThan(20)
+})
