@@ -70,7 +70,9 @@ const removeDeleted = (groupId: number, notedByName: ReadonlyMap<string, Noted>)
 const make = (groupId: number, engineName: string) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
-    const engine = yield* (yield* ShardEngines).engine(engineName)
+    const engines = yield* ShardEngines
+    // A composition may have no disk.
+    const engine = yield* engines.engine(engines.all.length === 1 && engines.all[0]?.name === "memory" ? "memory" : engineName)
     const shard = yield* engine.open(
       { tenant: "default", topic: "__topics", partition: 0 },
       { durability: "interval", cleanup: "compact" }
