@@ -1,6 +1,7 @@
 /**
  * Flags of V8 for a process that is a broker and nothing else. A flag that Node was started with stays as it is.
  */
+import { availableParallelism } from "node:os"
 import process from "node:process"
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import * as Effect from "effect/Effect"
@@ -8,8 +9,10 @@ import type * as Scope from "effect/Scope"
 
 const smallHeapBytes = 80 * 1024 * 1024
 
+const isGiven = (name: string): boolean => process.execArgv.some((given) => given.replaceAll("_", "-").startsWith(name))
+
 const setFlag = (name: string, value: number): void => {
-  if (!process.execArgv.some((given) => given.replaceAll("_", "-").startsWith(name))) setFlagsFromString(`${name}=${value}`)
+  if (!isGiven(name)) setFlagsFromString(`${name}=${value}`)
 }
 
 /**
@@ -27,5 +30,7 @@ const leaveRoomForBuffers = Effect.gen(function* () {
 export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
   // The way of a message is a chain of small functions. Inlined whole (the default is 920 bytes), it takes a tenth to a fifth less time.
   setFlag("--max-inlined-bytecode-size-cumulative", 2000)
+  // On one core the helper threads of a young collection cannot run beside the main thread, which then waits for each to be scheduled.
+  if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) setFlagsFromString("--no-parallel-scavenge")
   yield* Effect.forkScoped(leaveRoomForBuffers)
 })
