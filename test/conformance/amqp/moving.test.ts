@@ -21,7 +21,7 @@ describe.skipIf(isStandIn)("a definitions file of RabbitMQ", () => {
 
   it("brings users with their passwords, virtual hosts, permissions, queues and policies, but not the guest that everybody knows", async () => {
     const body = await readFile(new URL("rabbitmq-definitions.json", import.meta.url))
-    const imported = { vhosts: 2, users: 2, permissions: 12, policies: 1, queues: 2 }
+    const imported = { vhosts: 2, users: 1, permissions: 2, policies: 1, queues: 2 }
     const skipped = ["users guest: everybody knows its password; add a user of your own"]
     const send = () => api("amqp/definitions", { method: "POST", body, headers: { "content-type": "application/json" } })
     expect(await send()).toEqual({ imported, skipped })

@@ -19,11 +19,17 @@ export class Report {
 
   /** Counts what works, and lists what does not. Answers whether it worked. */
   try<A, R>(kind: string, name: string, effect: Effect.Effect<A, AdminError, R>): Effect.Effect<boolean, never, R> {
+    return Effect.tap(this.tryPart(kind, name, effect), (isDone) => isDone && this.count(kind))
+  }
+
+  count(kind: string): void {
+    this.imported[kind] = (this.imported[kind] ?? 0) + 1
+  }
+
+  /** The same for one of several steps of an entry of the file: the caller counts the entry. */
+  tryPart<A, R>(kind: string, name: string, effect: Effect.Effect<A, AdminError, R>): Effect.Effect<boolean, never, R> {
     return Effect.match(effect, {
-      onSuccess: () => {
-        this.imported[kind] = (this.imported[kind] ?? 0) + 1
-        return true
-      },
+      onSuccess: () => true,
       onFailure: (error) => {
         this.list(kind, name, error.message)
         return false

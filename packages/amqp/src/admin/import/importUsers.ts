@@ -42,11 +42,11 @@ export const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit
     const stale = new Set(earlier.map(({ id }) => id))
     let isLimited = true
     for (const rule of rules) {
-      const isStored = yield* report.try("permissions", nameIn(rule.id, tenant), submit({ _tag: "PutAcl", tenant, ...rule }))
+      const isStored = yield* report.tryPart("permissions", nameIn(rule.id, tenant), submit({ _tag: "PutAcl", tenant, ...rule }))
       if (isStored || rule.effect === "deny") stale.delete(rule.id)
       if (!isStored && rule.effect === "deny") isLimited = false
     }
-    for (const id of stale) yield* report.try("permissions", nameIn(id, tenant), submit({ _tag: "DeleteAcl", tenant, id }))
+    for (const id of stale) yield* report.tryPart("permissions", nameIn(id, tenant), submit({ _tag: "DeleteAcl", tenant, id }))
     return isLimited
   })
 
@@ -73,7 +73,8 @@ const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: T
         const remedy = `effectmq acl default deny --tenant ${tenant}`
         report.list("permissions", `in ${vhost}`, `wider here: topics that begin with $ are open to all users until '${remedy}'`)
       }
-      if (!(yield* putRules(tenant, user, rules, report))) unlimited.add(nameKey(tenant, user))
+      if (yield* putRules(tenant, user, rules, report)) report.count("permissions")
+      else unlimited.add(nameKey(tenant, user))
     }
     for (const { user, vhost } of unused) {
       report.list("topic_permissions", nameIn(user, vhost), "the file has no permissions of the user on that virtual host")
@@ -125,9 +126,11 @@ export const importUsers = (file: RabbitDefinitions, report: Report, tenantOf: T
         list("wider here: an administrator without permissions is a superuser of the virtual host /")
       }
       if (tenants.size === 0) list("it has permissions on no virtual host")
+      let isImported = false
       for (const tenant of tenants) {
         if (unlimited.has(nameKey(tenant, user.name))) list(`its rules in the tenant ${tenant} could not be stored`)
-        else yield* report.try("users", user.name, putUser(tenant, user))
+        else if (yield* report.tryPart("users", user.name, putUser(tenant, user))) isImported = true
       }
+      if (isImported) report.count("users")
     }
   })
