@@ -55,7 +55,7 @@ const withSocket = <A>(port: number, use: (socket: Socket) => Promise<A>) =>
 
 describe("a broker wired by hand", () => {
   it("has further code that compiles: each row of the table, and each piece of more than one line", async () => {
-    const paths = ["../../../docs/composing.md", "composing.parts.ts", "composing.interceptor.ts"]
+    const paths = ["../../../docs/composing.md", "composing.example.ts", "composing.parts.ts", "composing.interceptor.ts"]
     const [page, ...sources] = await Promise.all(paths.map((path) => readFile(new URL(path, import.meta.url), "utf8")))
     const source = sources.join("\n")
     const plain = (text = "") => text.replace(/export /g, "").replace(/\s+/g, " ")
@@ -64,7 +64,7 @@ describe("a broker wired by hand", () => {
     expect(rows.length).toBeGreaterThan(8)
     const inRows = rows.flatMap((cell) => [...cell.matchAll(/(``?)(.+?)\1/g)].map(([, , code = ""]) => code))
     const pieces = [...byHand.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, code = ""]) => code.trim())
-    expect(pieces).toHaveLength(2)
+    expect(pieces).toHaveLength(3)
     const missing = [...inRows.filter((code) => code.includes("(") || code.includes("{")), ...pieces].filter(
       (code) => !plain(source).includes(plain(code))
     )
