@@ -21,8 +21,8 @@ export const chainProblem = (
   offset: number,
   previous: string | undefined
 ): string | undefined => {
-  if (hash !== hashOf(content)) return `record ${offset} was altered: it does not have its hash`
-  if (content["offset"] !== offset) return `record ${content["offset"]} stands at offset ${offset}: records were removed or moved`
+  if (hash !== hashOf(content)) return `record ${offset} was altered: its hash does not match`
+  if (content["offset"] !== offset) return `record ${content["offset"]} is at offset ${offset}: records were removed or moved`
   if (previous !== undefined && content["previous"] !== previous) return `record ${offset} does not follow the one before it`
   return undefined
 }

@@ -119,7 +119,7 @@ describe("errors", () => {
 
   it("want a secret between nodes that is long enough, and say how one is made", () => {
     expect(problemsOf({ flags: ["cluster.secret=15 characters.."] }).message).toBe(
-      `cluster.secret = "${mask}" (flag --set cluster.secret): expected at least 16 characters that nobody guesses, as from openssl rand -hex 16`
+      `cluster.secret = "${mask}" (flag --set cluster.secret): expected at least 16 random characters, such as from openssl rand -hex 16`
     )
     expect(Either.isRight(resolve({ flags: ["cluster.secret=16 characters..."] }))).toBe(true)
     const beyond = { flags: ["cluster.rpc.host=0.0.0.0"] }

@@ -117,7 +117,7 @@ describe("what is no event of a known version", () => {
     ["a later version of what has several", '{"_tag":"NodeRegistered","_version":4,"nodeId":1}', "version 4 of NodeRegistered"],
     ["a version that is none", '{"_tag":"TenantDeleted","_version":0.5,"tenant":"a"}', "version 0.5 of TenantDeleted"],
     ["without a tag", '{"_tag":{"toString":0},"_version":1}', "without a tag"],
-    ["with a version that is no number", '{"_tag":"UserPut","_version":{"toString":0}}', 'version {"toString":0} of UserPut'],
+    ["with a version that is not a number", '{"_tag":"UserPut","_version":{"toString":0}}', 'version {"toString":0} of UserPut'],
     ["an unknown kind", '{"_tag":"TenantRenamed","_version":1,"tenant":"a"}', "TenantRenamed"],
     ["a field that is missing", '{"_tag":"TenantDeleted","_version":1}', "tenant"],
     ["a field of another kind", '{"_tag":"TenantDeleted","_version":1,"tenant":1}', "tenant"]

@@ -70,11 +70,14 @@ describe.runIf(SmallDisk.isPermitted("full disk of one node of a cluster"))("a f
         code: 0,
         stdout: expect.stringMatching(/^2 +node-2 .* no space .*^node 2: waits for space/ms)
       })
-      expect(nodes.node(full).output).toContain("the raft log has no space left")
+      expect(nodes.node(full).output).toContain("the raft log is out of space")
       expect((await fetch(`http://127.0.0.1:${nodes.node(full).adminPort}/health/ready`)).status).toBe(503)
       // Through it nothing is changed, which it says at once, and what it shows may be old.
       const refused = await nodes.call(full, "PUT", "bans/clientId/refused", { reason: "none" })
-      expect(refused).toMatchObject({ status: 503, body: { message: expect.stringContaining("this node can take no changes") } })
+      expect(refused).toMatchObject({
+        status: 503,
+        body: { message: expect.stringContaining("this node cannot accept changes") }
+      })
       expect(await nodes.call(full, "GET", "bans")).toMatchObject({ status: 200, stale: true })
     }
     const hasCaughtUp = () =>

@@ -106,7 +106,7 @@ it("a dead node is replaced while clients work, and stays out", { timeout: 240_0
 
   // A number that is in use replaces nobody.
   const taken = await nodes.node(first).command("cluster", "replace", String(dead), String(second), address)
-  expect(taken).toMatchObject({ code: 1, stderr: expect.stringContaining(`node ${second} is a member already`) })
+  expect(taken).toMatchObject({ code: 1, stderr: expect.stringContaining(`node ${second} is already a member`) })
   expect((await nodes.status(first))?.nodes.map(({ nodeId, part }) => [nodeId, part])).toContainEqual([dead, "voter"])
 
   await told(first, "cluster", "replace", String(dead), "4", address)
@@ -132,7 +132,7 @@ it("a dead node is replaced while clients work, and stays out", { timeout: 240_0
   )
 
   // The dead one comes back with what it had.
-  const outside = "it was taken out of the cluster, whose members are"
+  const outside = "it was removed from the cluster, whose members are"
   const returning = nodes
     .node(dead)
     .start()

@@ -334,6 +334,6 @@ it("a rule stays within its tenant and its user's rights", async () => {
   expect(errors.map(({ message }) => message)).toEqual([
     "there is no user eve",
     'user eve may not read "secret/#"',
-    "mqtt secret/out: no right to publish to secret/out"
+    "mqtt secret/out: not authorized to publish to secret/out"
   ])
 })

@@ -176,7 +176,7 @@ describe("spans", () => {
       await mqtt.publishAsync("again", "", { qos: 1 })
       return collector.spans.some(({ name }) => name === "publish again")
     }, "spans arrive again")
-    expect(cluster.node(1).output).toContain("spans are dropped")
+    expect(cluster.node(1).output).toContain("dropping spans")
   })
 
   it("another collector is not sent the headers of the first", async () => {

@@ -98,7 +98,8 @@ const setDefault = Effect.gen(function* () {
 const tryAction = Effect.gen(function* () {
   const tenantId = yield* tenant
   const asked = yield* body(TryAclBody)
-  if (asked.key !== undefined && asked.action === "configure") return yield* badRequest("a key goes with publish or subscribe")
+  if (asked.key !== undefined && asked.action === "configure")
+    return yield* badRequest("a key needs the action publish or subscribe")
   const { default: defaultEffect, rules } = yield* show(tenantId)
   const image = (yield* Metadata).image()
   const user = asked.user === undefined ? undefined : userOf(image, tenantId, asked.user)

@@ -118,7 +118,7 @@ const allowed = ({ router, routes }: Api) =>
       const { route } = yield* HttpRouter.RouteContext
       const wanted = routes[`${route.method} ${route.path.replace(prefix, "")}`]?.role ?? "administrator"
       if (wanted !== "anybody" && !mayAs(yield* AdminCaller, wanted)) {
-        const message = `that takes the role ${wanted} in the admin API`
+        const message = `this requires the role ${wanted} in the admin API`
         return yield* Effect.fail(new AdminError({ status: 403, error: "Forbidden", message }))
       }
       return yield* handler

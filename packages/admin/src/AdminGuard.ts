@@ -57,7 +57,8 @@ export const unauthorized = (message: string) => new AdminError({ status: 401, e
 export const noRole = new AdminError({
   status: 403,
   error: "NoRole",
-  message: "this user has no role in the admin API: an administrator gives one with effectmq user role, or effectmq role grant"
+  message:
+    "this user has no role in the admin API: an administrator can grant one with effectmq user role, or effectmq role grant"
 })
 
 type Request = HttpServerRequest.HttpServerRequest
@@ -83,7 +84,7 @@ export const tooManyGuesses = (waitMs: number) =>
   new AdminError({
     status: 429,
     error: "TooManyGuesses",
-    message: `too many wrong guesses from this address: try again in ${Math.ceil(waitMs / 1000)} seconds`
+    message: `too many failed logins from this address: try again in ${Math.ceil(waitMs / 1000)} seconds`
   })
 
 const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<AdminCallerService, AdminError> => {
@@ -91,7 +92,7 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
   const tokens = isPrivate(request, gate) ? gate.tokens : undefined
   // After a restart every open page brings its old token. That is no guess at an admin token of another form.
   if (isSignInToken(given) && !isSignInToken(token ?? ""))
-    return Effect.fail(unauthorized("the sign-in has ended: sign in again"))
+    return Effect.fail(unauthorized("the session has expired: sign in again"))
   const address = addressOf(request)
   // A signature cannot be guessed, and expired tokens must not shut out others behind the same address.
   if (tokens !== undefined && isJwt(given) && !isJwt(token ?? "")) return tokens.callerOf(given, address)
@@ -122,21 +123,21 @@ const byMachine = (request: Request, gate: Gate): Effect.Effect<AdminCallerServi
   if (!isLoopback(addressOf(request))) {
     return Effect.fail(
       isPrivate(request, gate)
-        ? unauthorized("sign in first: from other machines that takes a user with a role, or admin.token")
+        ? unauthorized("sign in first: access from other machines requires a user with a role, or admin.token")
         : forbidden("without admin.token the admin API answers only on the broker's own machine")
     )
   }
   // The dashboard's own requests name the address that they go to.
   const ownOrigin = `${isOverTls(request) ? "https" : "http"}://${host}`
   return !isLoopback(hostName(host)) || (origin !== undefined && origin !== ownOrigin)
-    ? Effect.fail(forbidden("without admin.token the admin API does not answer web pages but its own"))
+    ? Effect.fail(forbidden("without admin.token the admin API refuses cross-origin requests"))
     : Effect.succeed(administrator)
 }
 
 export const guard = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Request> =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
     if ((request.method === "POST" && request.url === signInPath) || request.url === signOnPath) {
-      if (isForeignPage(request)) return Effect.fail(forbidden("people sign in on the broker's own page only"))
+      if (isForeignPage(request)) return Effect.fail(forbidden("sign-in is allowed only from the broker's own dashboard"))
       return isPrivate(request, gate)
         ? Effect.succeed(nobody)
         : Effect.fail(

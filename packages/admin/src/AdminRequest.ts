@@ -68,7 +68,7 @@ const parseErrorToString = (error: ParseResult.ParseError): string => {
       .join("; ")
   } catch {
     // What was given is told too, and may be nested deeper than the stack is.
-    return "it is not what was expected"
+    return "invalid value"
   }
 }
 
@@ -100,7 +100,7 @@ export const body = <A, I>(
     )
     const content = yield* Effect.try({
       try: (): unknown => (text.trim() === "" ? {} : JSON.parse(text)),
-      catch: () => badRequest("the body is no JSON")
+      catch: () => badRequest("the body is not valid JSON")
     })
     return yield* decoded(schema, content, ignoresOthers)
   })

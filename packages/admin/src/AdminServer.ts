@@ -95,7 +95,7 @@ export class AdminServer extends Context.Tag("@effectmq/server/AdminServer")<Adm
 const apiPrefix = "/api/v1/"
 const connectionsMax = 512
 
-const notServing = new AdminError({ status: 503, error: "NotServing", message: "the node does not serve yet, or no more" })
+const notServing = new AdminError({ status: 503, error: "NotServing", message: "the node is starting or stopping" })
 
 /** Every failure as JSON; a defect is logged and told as no more than that. */
 export const withErrors = <R>(app: HttpApp.Default<AdminError | RouteNotFound, R>) =>

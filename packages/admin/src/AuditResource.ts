@@ -55,7 +55,7 @@ const unreadable = (offset: number) => ({ atMs: 0, nodeId: 0, kind: "unreadable"
 const search = Effect.gen(function* () {
   const wanted = yield* query(AuditQuery)
   const chain = yield* pathPart("chain")
-  if (!Schema.is(AuditChainName)(chain)) return yield* Effect.fail(notFound(`the chains are changes and access, not ${chain}`))
+  if (!Schema.is(AuditChainName)(chain)) return yield* Effect.fail(notFound(`unknown chain ${chain}: expected changes or access`))
   const reader = Option.getOrUndefined(yield* Effect.serviceOption(AuditReader))
   if (reader === undefined) {
     const message = "this node keeps no audit topic: start all nodes with audit.enabled"

@@ -15,7 +15,7 @@ import { audited, badRequest, body, done, ofMetadata, ok, pathPart, tenant } fro
 const ban = Effect.gen(function* () {
   const given = yield* pathPart("kind")
   const kind = yield* Effect.mapError(Schema.decodeUnknown(BanKind)(given), () =>
-    badRequest(`a ban is of a user, clientId, address or pattern, not of a ${given}`)
+    badRequest(`invalid ban kind ${given}: expected user, clientId, address or pattern`)
   )
   return { tenant: yield* tenant, kind, value: yield* pathPart("value") }
 })

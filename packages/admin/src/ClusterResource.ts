@@ -52,7 +52,7 @@ const addNode = Effect.gen(function* () {
 })
 
 const namedNode = Effect.flatMap(pathPart("nodeId"), (part) =>
-  /^\d{1,10}$/.test(part) ? Effect.succeed(Number(part)) : Effect.fail(badRequest(`${part} is no number of a node`))
+  /^\d{1,10}$/.test(part) ? Effect.succeed(Number(part)) : Effect.fail(badRequest(`invalid node id: ${part}`))
 )
 
 const groups = Effect.gen(function* () {

@@ -22,7 +22,7 @@ const entryOf = (name: string) => Effect.map(entries, (all) => all.find((each) =
 const showKey = Effect.gen(function* () {
   const name = yield* pathPart("key")
   const entry = yield* entryOf(name)
-  return entry === undefined ? yield* Effect.fail(notFound(`there is no configuration key ${name}`)) : ok(entry)
+  return entry === undefined ? yield* Effect.fail(notFound(`unknown configuration key ${name}`)) : ok(entry)
 })
 
 /** The value to keep; refused where it does not fit what this node was started with. */

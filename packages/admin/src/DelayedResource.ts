@@ -44,7 +44,7 @@ const named = Effect.gen(function* () {
   return found ?? (yield* Effect.fail(unknown(id)))
 })
 
-const unknown = (id: string) => notFound(`no delayed message is called ${id}`)
+const unknown = (id: string) => notFound(`delayed message ${id} not found`)
 
 const showDelayed = Effect.gen(function* () {
   const { entry, suffix } = yield* named

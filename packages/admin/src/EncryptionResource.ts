@@ -35,7 +35,7 @@ const rotate = Effect.gen(function* () {
 })
 
 export const routes: Routes = {
-  "GET /encryption": viewer("How far each node is with encrypting its data", { answer: EncryptionStatus }),
+  "GET /encryption": viewer("Encryption progress of each node", { answer: EncryptionStatus }),
   "POST /encryption/rotate": administrator("Makes all nodes rewrite their data with new keys", { answer: RotationBegun })
 }
 

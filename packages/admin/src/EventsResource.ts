@@ -41,7 +41,7 @@ export const stillIn = Effect.gen(function* () {
 })
 
 const tooMany = () =>
-  new AdminError({ status: 503, error: "TooManyWatches", message: "too much is watched already: close some of the pages" })
+  new AdminError({ status: 503, error: "TooManyWatches", message: "too many event streams are open: close some dashboard pages" })
 
 const events = Effect.gen(function* () {
   const { watch } = yield* query(EventsQuery)

@@ -37,7 +37,7 @@ const addDevices = Effect.gen(function* () {
     Effect.gen(function* () {
       const known = userOf(metadata.image(), tenantId, name)
       if (outage !== undefined) return { name, reason: outage }
-      if (known !== undefined && !rotate) return { name, reason: "it exists already" }
+      if (known !== undefined && !rotate) return { name, reason: "it already exists" }
       if (known !== undefined && !isDeviceHash(known.passwordHash)) return { name, reason: "it is a user with a password" }
       const { passwordHash, secret } = deviceSecretOf(randomBytes(deviceRandomBytes))
       const kept = { superuser: known?.superuser ?? false, ...(known?.role && { role: known.role }) }

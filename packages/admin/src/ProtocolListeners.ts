@@ -21,8 +21,8 @@ export class OpenBeyondLoopback extends Data.TaggedError("OpenBeyondLoopback")<{
 }> {
   override get message(): string {
     return (
-      `${this.key} is ${this.host}, and nobody has configured who may connect: everybody who reaches that address could. ` +
-      `Start without it, add a user (effectmq user add NAME) and start again; or let everybody in with auth.allowAnonymous=true.`
+      `${this.key} is ${this.host}, but no authentication is configured, so anyone who can reach that address could connect. ` +
+      `Start without it, add a user (effectmq user add NAME) and restart; or accept anonymous clients with auth.allowAnonymous=true.`
     )
   }
 }

@@ -38,7 +38,7 @@ const listRetained = Effect.gen(function* () {
   const settings = (yield* ServerSettings).live.current
   const limits = { levelsMax: settings["mqtt.topicLevelsMax"], lengthMax: settings["mqtt.topicLengthMax"] }
   const problem = filterError(wished.filter, limits)
-  if (problem !== undefined) return yield* Effect.fail(badRequest(`${wished.filter} is no topic filter: ${problem}`))
+  if (problem !== undefined) return yield* Effect.fail(badRequest(`${wished.filter} is not a valid topic filter: ${problem}`))
   const space = yield* spaceOf(yield* Messaging, wished.tenant)
   const found = space.retained.match(wished.filter, wished.limit + 1)
   return ok({

@@ -61,32 +61,32 @@ export const administrator = by("administrator")
 const query = Queries.TenantQuery
 
 export const routes: Routes = {
-  "POST /sign-in": anybody("Signs somebody in; answers a bearer token", { body: SignIn.SignInBody, answer: SignIn.SignedIn }),
-  "GET /sign-in": viewer("Who asks, and what they may do", { answer: SignIn.Caller }),
-  "DELETE /sign-in": viewer("Signs out: the token that is brought ends"),
+  "POST /sign-in": anybody("Signs in; returns a bearer token", { body: SignIn.SignInBody, answer: SignIn.SignedIn }),
+  "GET /sign-in": viewer("The caller and their rights", { answer: SignIn.Caller }),
+  "DELETE /sign-in": viewer("Signs out and invalidates the token"),
   "GET /sign-in/oidc": anybody("Whether people can sign in at an identity provider", { answer: SignIn.SignOnOffer }),
   "POST /sign-in/oidc": anybody("Begins such a sign-in", { body: SignIn.BeginSignOnBody, answer: SignIn.SignOnBegun }),
   "GET /openapi.json": viewer("This description", { answer: Schema.Unknown }),
 
-  "GET /events": viewer("Answers of other paths as server-sent events, again whenever they have changed", {
+  "GET /events": viewer("Responses of other paths as server-sent events, sent again on each change", {
     query: Queries.EventsQuery,
     contentType: "text/event-stream"
   }),
 
-  "GET /trace": administrator("The packets of one client as they come and go, a line of JSON for each", {
+  "GET /trace": administrator("The packets of one client, live, as JSON Lines", {
     query: Queries.TraceQuery,
     contentType: "application/x-ndjson"
   }),
 
   "GET /status": viewer("The node: phase, listeners, memory, all meters", { answer: Status.Status }),
-  "GET /brokers": viewer("Each broker that answers, with its alarms", { answer: Schema.Array(Status.BrokerSummary) }),
-  "GET /history": viewer("Figures of the last half hour", { answer: History.History }),
-  "GET /alarms": viewer("Alarms that hold, and those that held", { answer: Alarms.AlarmList }),
-  "GET /changes": viewer("What was changed of late, and by whom", { query: Queries.ChangesQuery, answer: ChangeList }),
-  "GET /backlog": viewer("Where most messages wait", { query: Queries.BacklogQuery, answer: Backlog }),
+  "GET /brokers": viewer("Each reachable broker, with its alarms", { answer: Schema.Array(Status.BrokerSummary) }),
+  "GET /history": viewer("Metrics of the last half hour", { answer: History.History }),
+  "GET /alarms": viewer("Active and resolved alarms", { answer: Alarms.AlarmList }),
+  "GET /changes": viewer("Recent changes, and who made them", { query: Queries.ChangesQuery, answer: ChangeList }),
+  "GET /backlog": viewer("The largest backlogs", { query: Queries.BacklogQuery, answer: Backlog }),
   "GET /cluster": viewer("The nodes of the cluster", { answer: Cluster.ClusterStatus }),
-  "POST /cluster/nodes": administrator("Takes a node in", { body: Cluster.AddNodeBody }),
-  "DELETE /cluster/nodes/:nodeId": administrator("Takes a node out"),
+  "POST /cluster/nodes": administrator("Adds a node", { body: Cluster.AddNodeBody }),
+  "DELETE /cluster/nodes/:nodeId": administrator("Removes a node"),
   "GET /cluster/nodes/:nodeId/loss": viewer("What the removal of a node would lose", { answer: ShardGroups.RemovalLoss }),
   "GET /cluster/groups": viewer("The shard groups, with the lag of their replicas", {
     answer: Schema.Array(ShardGroups.GroupStatus)
@@ -103,7 +103,7 @@ export const routes: Routes = {
     body: ShardGroups.ReplicateBody,
     answer: ShardGroups.GroupMoves
   }),
-  "POST /cluster/leader": administrator("Lets another node lead", { body: Cluster.TransferBody }),
+  "POST /cluster/leader": administrator("Transfers leadership", { body: Cluster.TransferBody }),
   "POST /cluster/snapshot": administrator("Writes a snapshot of the metadata on this node", { answer: Cluster.SnapshotTaken }),
   "GET /cluster/export": administrator("The metadata as a file", { contentType: "application/octet-stream" }),
   "GET /backup": administrator("The whole node as a tar archive", {
@@ -116,11 +116,13 @@ export const routes: Routes = {
     body: Config.PutConfigBody,
     answer: Config.ConfigEntry
   }),
-  "DELETE /config/:key": administrator("Unsets it; answers what holds instead", { answer: Schema.NullOr(Config.ConfigEntry) }),
+  "DELETE /config/:key": administrator("Unsets it; returns the value that then applies", {
+    answer: Schema.NullOr(Config.ConfigEntry)
+  }),
 
   "GET /tenants": viewer("Tenants and their limits", { answer: Tenants.TenantList }),
   "GET /tenants/:name": viewer("One tenant", { answer: Tenants.TenantSummary }),
-  "PUT /tenants/:name": administrator("Makes or changes a tenant", {
+  "PUT /tenants/:name": administrator("Creates or changes a tenant", {
     body: Tenants.PutTenantBody,
     answer: Tenants.TenantSummary
   }),
@@ -128,9 +130,9 @@ export const routes: Routes = {
 
   "GET /users": viewer("Users, without their passwords", { query: Queries.NamesQuery, answer: Users.UserList }),
   "GET /users/:name": viewer("One user", { query, answer: Users.UserSummary }),
-  "PUT /users/:name": administrator("Makes or changes a user", { query, body: Users.PutUserBody, answer: Users.UserSummary }),
+  "PUT /users/:name": administrator("Creates or changes a user", { query, body: Users.PutUserBody, answer: Users.UserSummary }),
   "DELETE /users/:name": administrator("Deletes a user", { query }),
-  "POST /users/import": administrator("Takes users over from Mosquitto", {
+  "POST /users/import": administrator("Imports users from Mosquitto", {
     query,
     body: Users.ImportUsersBody,
     answer: Users.UserImportReport
@@ -155,48 +157,52 @@ export const routes: Routes = {
   "DELETE /roles/:name/grants/:kind/:grantee": administrator("Revokes it", { query }),
   "GET /acl": viewer("The rules in their order, and the default", { query, answer: Acl.AclView }),
   "POST /acl/rules": administrator("Adds a rule", { query, body: Acl.PutAclBody, answer: AclRule }),
-  "PUT /acl/rules/:id": administrator("Puts a rule in the place of another", { query, body: Acl.PutAclBody, answer: AclRule }),
+  "PUT /acl/rules/:id": administrator("Creates or replaces a rule", { query, body: Acl.PutAclBody, answer: AclRule }),
   "DELETE /acl/rules/:id": administrator("Deletes a rule", { query }),
-  "PUT /acl/default": administrator("What holds where no rule applies", {
+  "PUT /acl/default": administrator("Sets the default for when no rule matches", {
     query,
     body: Acl.PutAclDefaultBody,
     answer: Acl.AclView
   }),
-  "POST /acl/try": viewer("May somebody do something; changes nothing", { query, body: Acl.TryAclBody, answer: Acl.AclVerdict }),
-  "POST /acl/try/rule": viewer("Whom a rule would shut out; changes nothing", {
+  "POST /acl/try": viewer("Checks an action against the rules; changes nothing", {
+    query,
+    body: Acl.TryAclBody,
+    answer: Acl.AclVerdict
+  }),
+  "POST /acl/try/rule": viewer("Clients that a rule would affect; changes nothing", {
     query,
     body: Acl.TryRuleBody,
     answer: Acl.ShutOut
   }),
-  "GET /bans": viewer("Who may not connect", { query, answer: Bans.BanList }),
+  "GET /bans": viewer("Active bans", { query, answer: Bans.BanList }),
   "PUT /bans/:kind/:value": operator("Bans a user, clientId, address or pattern", { query, body: Bans.PutBanBody, answer: Ban }),
-  "DELETE /bans/:kind/:value": operator("Takes a ban away", { query }),
+  "DELETE /bans/:kind/:value": operator("Lifts a ban", { query }),
 
   "GET /connections": viewer("Connected clients, other than those of MQTT", {
     query: Queries.ConnectionsQuery,
     answer: ConnectionList
   }),
-  "DELETE /connections/:id": operator("Ends such a connection", { query }),
-  "GET /client-errors": viewer("What went wrong for clients of late", {
+  "DELETE /connections/:id": operator("Closes a connection", { query }),
+  "GET /client-errors": viewer("Recent client errors", {
     query: Queries.ClientErrorsQuery,
     answer: Sessions.ClientErrorList
   }),
   "GET /retained": viewer("Retained messages", { query: Queries.RetainedQuery, answer: Messages.RetainedList }),
-  "GET /retained/:topic": viewer("One with its payload", { query, answer: Messages.RetainedView }),
-  "DELETE /retained/:topic": operator("Forgets a retained message", { query }),
-  "GET /delayed": viewer("Messages that are published later", { query: Queries.DelayedQuery, answer: Messages.DelayedList }),
-  "GET /delayed/:id": viewer("One with its payload", { query, answer: Messages.DelayedView }),
+  "GET /retained/:topic": viewer("A retained message with its payload", { query, answer: Messages.RetainedView }),
+  "DELETE /retained/:topic": operator("Deletes a retained message", { query }),
+  "GET /delayed": viewer("Delayed messages", { query: Queries.DelayedQuery, answer: Messages.DelayedList }),
+  "GET /delayed/:id": viewer("A retained message with its payload", { query, answer: Messages.DelayedView }),
   "DELETE /delayed/:id": operator("Cancels one", { query }),
 
   "GET /topics": viewer("Stored topics", { query: Queries.NamesQuery, answer: Topics.TopicList }),
   "GET /topics/:name": viewer("One topic", { query, answer: Topic }),
-  "GET /topics/:name/partitions": viewer("Offsets and bytes of each", { query, answer: Topics.TopicPartitionList }),
-  "GET /topics/:name/records": viewer("What is stored", { query: Queries.RecordsQuery, answer: Topics.TopicRecords }),
+  "GET /topics/:name/partitions": viewer("Offsets and size of each partition", { query, answer: Topics.TopicPartitionList }),
+  "GET /topics/:name/records": viewer("Stored records", { query: Queries.RecordsQuery, answer: Topics.TopicRecords }),
   "PUT /topics/:name": operator("Makes a topic", { query, body: Topics.CreateTopicBody, answer: Topic }),
   "PATCH /topics/:name": operator("Changes a topic", { query, body: Topics.ConfigureTopicBody, answer: Topic }),
-  "DELETE /topics/:name": operator("Deletes a topic and what is stored in it", { query }),
+  "DELETE /topics/:name": operator("Deletes a topic and its data", { query }),
 
-  "POST /storage/open": administrator("Makes the topics that an object store or HDFS has and the cluster lacks", {
+  "POST /storage/open": administrator("Recovers topics that are in an object store or HDFS but not in the cluster", {
     answer: OpenedTopicList
   })
 }

@@ -46,12 +46,12 @@ const remove = Effect.gen(function* () {
 const query = TenantQuery
 
 export const routes: Routes = {
-  "GET /sealed": viewer("What takes only sealed payloads", { query, answer: Schema.Array(SealedDestination) }),
+  "GET /sealed": viewer("Destinations that require sealed payloads", { query, answer: Schema.Array(SealedDestination) }),
   "PUT /sealed/:target/:name": administrator("Makes a topic, filter or exchange refuse unsealed payloads", {
     query,
     answer: SealedDestination
   }),
-  "DELETE /sealed/:target/:name": administrator("Lets it take any payload again", { query })
+  "DELETE /sealed/:target/:name": administrator("Accepts any payload again", { query })
 }
 
 export const router = HttpRouter.empty.pipe(

@@ -13,7 +13,7 @@ import { AdminServer } from "./AdminServer.js"
 import { adminCredentials, principalCallers, refusalOf } from "./internal/principalCallers.js"
 
 const gate = Effect.flatMap(AdminServer, ({ gate }) =>
-  gate === undefined ? Effect.fail(notFound("nobody signs in here")) : Effect.succeed(gate)
+  gate === undefined ? Effect.fail(notFound("sign-in is not available here")) : Effect.succeed(gate)
 )
 
 const byPassword = (user: string, password: string, address: string) =>

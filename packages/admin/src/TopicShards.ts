@@ -27,7 +27,7 @@ const answerBytesMax = 4 * 1024 * 1024
 const refused = (error: StorageError) => new AdminError({ status: 503, error: error._tag, message: error.message })
 
 const trimmed = (offset: number) =>
-  new AdminError({ status: 409, error: "OffsetOutOfRange", message: `offset ${offset} was removed meanwhile` })
+  new AdminError({ status: 409, error: "OffsetOutOfRange", message: `offset ${offset} has been deleted` })
 
 const unpacked = (batch: Uint8Array) =>
   Effect.try({
@@ -36,7 +36,7 @@ const unpacked = (batch: Uint8Array) =>
       new AdminError({
         status: 422,
         error: "Unreadable",
-        message: `what a producer has compressed at offset ${batchBaseOffset(batch)} cannot be unpacked: ${String(cause)}`
+        message: `cannot decompress the batch at offset ${batchBaseOffset(batch)}: ${String(cause)}`
       })
   })
 

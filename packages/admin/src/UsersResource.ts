@@ -61,7 +61,7 @@ const show = (tenantId: string, name: string) =>
       : Effect.succeed(summaryOf(metadata.image(), user))
   })
 
-const isKnown = (name: string) => new AdminError({ status: 412, error: "UserExists", message: `user ${name} is known already` })
+const isKnown = (name: string) => new AdminError({ status: 412, error: "UserExists", message: `user ${name} already exists` })
 
 /** What of a user comes from its password. */
 export const secretsOf = (
@@ -118,7 +118,7 @@ const putUser = Effect.gen(function* () {
   if (mustBeNew && before !== undefined) return yield* Effect.fail(isKnown(name))
   if (before === undefined && password === undefined) return yield* Effect.fail(badRequest(`a new user needs a password`))
   if (password === undefined && scram === true && before?.scram === undefined) {
-    return yield* Effect.fail(badRequest("the keys of SCRAM are made of the password: give it too"))
+    return yield* Effect.fail(badRequest("SCRAM keys are derived from the password: provide it too"))
   }
   // Who had no keys gets none with a new password either.
   const withScram = scram ?? (before?.passwordHash === undefined || before.scram !== undefined)

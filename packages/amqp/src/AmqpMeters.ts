@@ -27,19 +27,19 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
   )
   gauge(
     "messages_ready",
-    "Messages that wait in queues",
+    "Ready messages in queues",
     sum(({ ready }) => ready)
   )
   gauge(
     "messages_unacknowledged",
-    "Messages that consumers hold",
+    "Unacknowledged messages",
     sum(({ unacknowledged }) => unacknowledged)
   )
-  counter("connections_opened", "Connections that were let in", () => counters.connectionsOpened)
-  counter("logins_refused", "Clients that were not let in", () => counters.loginsRefused)
+  counter("connections_opened", "Accepted connections", () => counters.connectionsOpened)
+  counter("logins_refused", "Refused clients", () => counters.loginsRefused)
   counter("published", "Messages from clients", () => counters.published)
   counter("published_bytes", "Bodies of messages from clients, bytes", () => counters.publishedBytes)
-  counter("unroutable", "Messages that no queue took", () => counters.unroutable)
+  counter("unroutable", "Unroutable messages", () => counters.unroutable)
   counter(
     "forwards_refused",
     "Times that a sealed or schema-bound destination refused a message that the broker passed on",

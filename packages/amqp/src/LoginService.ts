@@ -105,7 +105,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         return Effect.map(parts.mirror?.(tenant) ?? Effect.succeed(false), (is) =>
           is ? undefined : { home: home.target, principal }
         )
-      if (home.is === "lost") return later(`is on node ${home.nodeId}, which is lost`)
+      if (home.is === "lost") return later(`is on node ${home.nodeId}, which is offline`)
       if (waitedMs >= undecidedMsMax) return later("has no node yet")
       return Effect.delay(elsewhere(tenant, principal, waitedMs + againMs), againMs)
     })

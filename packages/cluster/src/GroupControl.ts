@@ -95,7 +95,7 @@ const change = (
       const reason =
         image.nodesById.size < 2
           ? "it is the only node: add others first"
-          : "it has not registered its shard group yet: try again when it serves"
+          : "it has not registered its shard group yet: try again when it is ready"
       return yield* new InvalidMembership({ nodeId: fixed.owner, reason })
     }
     const decided = decide(new Layout(image))

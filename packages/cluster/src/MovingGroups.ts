@@ -181,7 +181,7 @@ const make = (options: MovingGroupsOptions) =>
       })
     const persist = <A, R>(effect: Effect.Effect<A, { readonly message: string }, R>) =>
       Effect.retry(
-        Effect.tapError(effect, ({ message }) => Effect.logDebug(`shard groups wait: ${message}`)),
+        Effect.tapError(effect, ({ message }) => Effect.logDebug(`shard groups are waiting: ${message}`)),
         Schedule.spaced(4 * againMs)
       )
     const begin = Effect.sync(() => {

@@ -56,7 +56,7 @@ export class SharedStores implements Sharing {
     if (isMarker(id)) return Effect.void
     return this.metadata.sync.pipe(
       Effect.mapError(
-        (cause) => new StorageError({ reason: "io", message: `who has ${id.topic} is not known: ${cause.message}`, cause })
+        (cause) => new StorageError({ reason: "io", message: `the owner of ${id.topic} is unknown: ${cause.message}`, cause })
       ),
       Effect.flatMap((image) => {
         const isOwn = sharesPartitions(image)

@@ -118,7 +118,7 @@ export const layer = (groupId: number): Layer.Layer<never, never, Metadata | Sha
             yield* follow(keeper, known, yield* metadata.sync)
           }).pipe(
             Effect.tapError(({ message }) =>
-              Effect.logWarning("the definitions of topics cannot be kept beside their data for now").pipe(
+              Effect.logWarning("topic definitions cannot be stored beside their data now").pipe(
                 Effect.annotateLogs({ engine: keeper.engine, error: message })
               )
             ),

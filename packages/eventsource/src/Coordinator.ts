@@ -105,7 +105,7 @@ export const make = <State, Command, Event, Reply, Failure>(
         // What lies between the previous snapshot and this one stays, for readers that follow the log from behind.
         yield* store.cutBefore(previous + 1)
       }).pipe(
-        Effect.catchAllCause((cause) => Effect.logWarning("no snapshot was taken, the next turn tries again", cause)),
+        Effect.catchAllCause((cause) => Effect.logWarning("the snapshot failed and will be retried", cause)),
         Effect.ensuring(Effect.sync(() => (snapshotRunning = false)))
       )
 
@@ -124,7 +124,7 @@ export const make = <State, Command, Event, Reply, Failure>(
           problems.push(problem)
         }
       }
-      return problems.length === 0 ? Effect.void : Effect.logError("a listener threw, which none may", ...problems)
+      return problems.length === 0 ? Effect.void : Effect.logError("a listener threw an exception", ...problems)
     }
 
     const answerAll = (
@@ -137,7 +137,7 @@ export const make = <State, Command, Event, Reply, Failure>(
     const unavailable = (error: { readonly _tag: string; readonly message: string; readonly reason?: string }) => {
       const harmless = error.reason === "full" || error.reason === "locked"
       if (!harmless) {
-        const message = `no more changes are taken since one could not be stored, restart the node: ${error.message}`
+        const message = `changes are rejected after a storage failure, restart the node: ${error.message}`
         fence = new CoordinatorUnavailable({ reason: "fenced", message, cause: error })
       }
       return new CoordinatorUnavailable({ reason: error.reason === "full" ? "full" : "io", message: error.message, cause: error })
@@ -169,7 +169,7 @@ export const make = <State, Command, Event, Reply, Failure>(
       const commands = waiting.splice(0, options.commandsPerTurnMax)
       return Effect.catchAllDefect(serve(commands), (defect) =>
         Effect.sync(() => {
-          const message = `no more changes are taken because of a defect, restart the node: ${String(defect)}`
+          const message = `changes are rejected after an internal error, restart the node: ${String(defect)}`
           fence = new CoordinatorUnavailable({ reason: "fenced", message, cause: defect })
           answerAll(commands, Exit.die(defect))
         })
@@ -196,7 +196,7 @@ export const make = <State, Command, Event, Reply, Failure>(
       Effect.async<Reply, Failure | CoordinatorUnavailable>((resume) => {
         if (fence !== undefined) return resume(fence)
         if (waiting.length >= options.commandsWaitingMax) {
-          const message = `${waiting.length} changes wait already`
+          const message = `${waiting.length} changes are already waiting`
           return resume(new CoordinatorUnavailable({ reason: "overloaded", message }))
         }
         const entry = { command, answer: resume }

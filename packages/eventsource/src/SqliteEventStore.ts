@@ -69,7 +69,7 @@ const adviceByReason: { readonly [Reason in EventStoreErrorReason]: string } = {
   locked: "Another process has it open: stop that one, or use another data directory.",
   damaged:
     "Nothing was changed. Restore the file, with its -wal file where there is one, from a backup. Or move both away: the node " +
-    "then starts with nothing stored here, so that what was configured at run time must be made again.",
+    "then starts empty, and its run-time configuration must be created again.",
   newer: "Start the release that wrote it, or a later one."
 }
 

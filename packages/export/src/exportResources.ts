@@ -64,7 +64,7 @@ const rangesOf = (topic: Topic, { range, ...bounds }: typeof PlanQuery.Type) =>
     }
     if (given === undefined) return yield* exports.rangesOf(topic, bounds)
     if ((bounds.partition ?? bounds.from ?? bounds.to ?? bounds.sinceMs ?? bounds.untilMs) !== undefined) {
-      return yield* badRequest("a range goes without other bounds")
+      return yield* badRequest("a range cannot be combined with other bounds")
     }
     for (const { from, partition, to } of given) {
       if (from > to) return yield* badRequest(`the range of partition ${partition} ends before it begins`)

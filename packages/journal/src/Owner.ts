@@ -259,7 +259,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     }
     // Recovery may have to copy much before there is a quorum, and no client waits for it.
     if (!this.isOpen || this.pending.length === 0 || ++this.stalledTicks < stalledTicksMax) return
-    const message = `no majority of the replicas of shard group ${this.options.groupId} stores writes: whether this one was stored is not known`
+    const message = `no majority of the replicas of shard group ${this.options.groupId} accepts writes: the outcome of this one is unknown`
     this.fail(this.replica.fault ?? new StorageError({ reason: "io", message }))
   }
 

@@ -191,7 +191,7 @@ export class Replica {
   dissolve(): Promise<void> {
     return this.withoutWriter(async () => {
       if (this.state.lineage >= 0 && !this.isWhole)
-        this.options.warn("the group goes on from a replica that was not whole: it may lack records")
+        this.options.warn("the group continues from an incomplete replica: it may lack records")
       const entries = this.tail.slice(this.applied, this.synced, Number.POSITIVE_INFINITY)
       for (const { bytes } of entries) await this.shards.apply([bytes])
       await this.removeStore()

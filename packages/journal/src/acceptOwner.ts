@@ -87,7 +87,7 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     const replica = await host.replicaFor(hello.groupId, hello.epoch, nodeLink.peerNodeId)
     // It may not hear of that otherwise, and would go on serving what it has.
     if (replica === undefined && host.isPast(hello.groupId, hello.epoch)) return link.send({ is: "superseded" })
-    if (replica === undefined || link.isClosed) return link.close("this node is no replica of that epoch")
+    if (replica === undefined || link.isClosed) return link.close("this node is not a replica in that epoch")
     owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId))
     await replica.admit(owner)
     link.send({ is: "position", position: replica.position })

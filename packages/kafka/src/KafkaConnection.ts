@@ -39,7 +39,7 @@ const pausedForRequests = 1
 const pausedForAnswers = 2
 
 const noBytes = Buffer.alloc(0)
-const noMemory = "the memory budget of connections has no room for a request"
+const noMemory = "connection memory budget exhausted: no room for a request"
 
 const isProduce = (frame: Buffer): boolean => frame.length >= 2 && frame.readInt16BE(0) === produce.table.key
 
@@ -99,7 +99,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   onEvicted(): void {
-    this.log("warn", "a Kafka client is disconnected: it held the most of the memory budget of connections", {})
+    this.log("warn", "disconnected a Kafka client: it used the largest share of the connection memory budget", {})
   }
 
   /** Clients take a closed connection as a broker that goes away, and look for another. */
@@ -270,7 +270,7 @@ export class KafkaConnection implements ConnectionHandler {
     const { budget } = this.session
     budget.charge(writer.position >> 6)
     if (!budget.memory.take(sizeBytes)) {
-      this.log("warn", "the memory budget of connections has no room for an answer", { api: table.name, sizeBytes })
+      this.log("warn", "connection memory budget exhausted: no room for a response", { api: table.name, sizeBytes })
       connection.close("closed-by-broker")
       return
     }
@@ -304,14 +304,14 @@ export class KafkaConnection implements ConnectionHandler {
   /** The client asks for something without SASL: it may come in by its certificate, or where everybody may. */
   private login(): void {
     const { context, session } = this
-    if (session.sasl !== undefined) throw new BytesError("a request before SASL has come to its end")
+    if (session.sasl !== undefined) throw new BytesError("request received before SASL authentication completed")
     let isDone = false
     const stop = context.run(Effect.either(context.login.plain(session)), (result) => {
       isDone = true
       this.stopLogin = undefined
       if (result?._tag !== "Right") {
         const reason = result?._tag === "Left" ? result.left.message : "the login failed"
-        context.log("debug", "a Kafka client without SASL is not let in", { address: this.connection.remoteAddress, reason })
+        context.log("debug", "refused a Kafka client without SASL", { address: this.connection.remoteAddress, reason })
         this.close("closed-by-broker")
         return
       }
@@ -345,7 +345,7 @@ export class KafkaConnection implements ConnectionHandler {
 
   private broken(error: unknown): void {
     if (!(error instanceof BytesError)) throw error
-    this.log("info", "a Kafka client broke the protocol", { problem: error.message })
+    this.log("info", "protocol error from a Kafka client", { problem: error.message })
     this.close("protocol-error")
   }
 }

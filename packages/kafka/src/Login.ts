@@ -126,7 +126,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
       Effect.all([topics.of(tenant), groups.of(tenant)]).pipe(
         Effect.tapError((error) => Effect.logError("the topics or groups of a tenant cannot be opened", error)),
         Effect.mapError(
-          () => new LoginRefused({ reason: "unavailable", message: "the broker cannot let anybody in now", tenant })
+          () => new LoginRefused({ reason: "unavailable", message: "authentication is temporarily unavailable", tenant })
         )
       )
 

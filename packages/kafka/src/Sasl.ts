@@ -42,8 +42,9 @@ export const layer: Layer.Layer<Sasl, never, Login> = Layer.effect(
     const plain = (session: Session, token: Uint8Array) =>
       Effect.gen(function* () {
         const given = parsePlain(Buffer.from(token))
-        if (given === undefined) return yield* refused("PLAIN: a user name and a password, with zero bytes before them")
-        if (given.actsAs !== "" && given.actsAs !== given.username) return yield* refused("PLAIN: one may log in as oneself only")
+        if (given === undefined) return yield* refused("PLAIN: malformed message")
+        if (given.actsAs !== "" && given.actsAs !== given.username)
+          return yield* refused("PLAIN: the authorization id must match the user name")
         yield* login.password(session, given.username, given.password)
         return nothing
       })

@@ -114,7 +114,7 @@ describe("with a small memory budget", () => {
     const client = await open({ ...small, onLog: (line) => logged.push(line) })
     client.send("DescribeConfigs", 4, { resources: times(3000, () => ({ resourceType: 2, resourceName: "t" })) })
     await closed(client)
-    await until(() => logged.includes("an answer to a Kafka client is too large"))
+    await until(() => logged.includes("a response to a Kafka client is too large"))
   })
 })
 

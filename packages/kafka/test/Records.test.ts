@@ -72,7 +72,7 @@ it.each([
   batch.writeBigInt64BE(2n ** 60n, batchLayout[field])
   sealBatch(batch, 0, batch.length, 1)
   expect(await produce(batch, "any")).toBe(errorCode)
-  await until(() => logged.includes("records of a Kafka client are refused"))
+  await until(() => logged.includes("refused records from a Kafka client"))
 })
 
 it("records with acks=0 are stored although their producer has left before the partition was open", async () => {

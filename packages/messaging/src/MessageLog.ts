@@ -162,7 +162,7 @@ export class MessageLog {
       ),
       Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], shard.startOffset(), 0))),
       Effect.catchAll((error) =>
-        Effect.logError("a subscriber's backlog cannot be read; trying again").pipe(
+        Effect.logError("a subscriber's backlog cannot be read; retrying").pipe(
           Effect.annotateLogs({ shard: shard.id.topic, source, from, reason: error.reason, error: error.message }),
           Effect.andThen(
             Effect.sync(() => {

@@ -176,7 +176,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
         const madeWith = logShardCount(yield* engine.list, tenant)
         const sourceCount = madeWith ?? options.logShards
         if (sourceCount !== options.logShards) {
-          yield* Effect.logWarning("a log keeps the shards it was made with, and not those that are configured").pipe(
+          yield* Effect.logWarning("an existing log keeps its number of shards; the configured number is ignored").pipe(
             Effect.annotateLogs({ tenant, shards: sourceCount, configured: options.logShards })
           )
         }
@@ -238,7 +238,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
       }
     }).pipe(
       Effect.catchAll((error) =>
-        Effect.logError("durability and retention stay as they were").pipe(
+        Effect.logError("durability and retention are unchanged").pipe(
           Effect.annotateLogs({ reason: error.reason, error: error.message })
         )
       )
@@ -297,7 +297,7 @@ const make = ({ arrivals, feedQueues, live }: NodeShare, group: ActiveGroup, tim
       const openAgain = (tenant: string): Effect.Effect<void> =>
         Effect.suspend(() => service.space(tenant)).pipe(
           Effect.tapError((error) =>
-            Effect.logError("a tenant cannot be opened for other nodes; trying again").pipe(
+            Effect.logError("a tenant cannot be opened for other nodes; retrying").pipe(
               Effect.annotateLogs({ tenant, reason: error.reason, error: error.message })
             )
           ),
@@ -354,7 +354,7 @@ const tellOfRefusals = ({ retained, tenant }: TenantSpace): Effect.Effect<void> 
     const refused = retained.takeRefusals()
     if (refused === undefined) return Effect.void
     const { bytesMax, messagesMax, payloadBytesMax } = retained.limits
-    return Effect.logWarning("retained messages were refused at a bound").pipe(
+    return Effect.logWarning("retained messages were refused: limit reached").pipe(
       Effect.annotateLogs({ tenant, ...refused, messages: retained.count, bytes: retained.bytes }),
       Effect.annotateLogs({ messagesMax, bytesMax, payloadBytesMax })
     )
@@ -432,7 +432,7 @@ const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, Ten
   gauge("retained_bytes", "Bytes of retained messages now, with topics and properties", ({ retained }) =>
     group.isFirst() ? retained.bytes : 0
   )
-  counter("retained_refused", "Retained messages refused at a bound", ({ retained }) => retained.refusedCount)
+  counter("retained_refused", "Retained messages refused at a limit", ({ retained }) => retained.refusedCount)
   gauge("delayed_messages", "Delayed messages waiting now", ({ delayed }) => delayed.count)
   gauge("delayed_bytes", "Bytes of delayed messages now, with topics and properties", ({ delayed }) => delayed.bytes)
 }

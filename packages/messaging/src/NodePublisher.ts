@@ -48,7 +48,7 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
   const { headers, isDurable, payload = empty } = content
   const judge = (topic: string) => space.rules.judge(topic, sender, retain)
   const { dueMs, refusal, topic } = judge(destination)
-  if (refusal === "denied") return done({ code: refusal, reason: `no right to publish to ${topic}` })
+  if (refusal === "denied") return done({ code: refusal, reason: `not authorized to publish to ${topic}` })
   if (refusal !== undefined || dueMs !== undefined) return done({ code: "invalid", reason: `cannot publish to "${destination}"` })
   if (payload.length > payloadBytesMax) return done({ code: "invalid", reason: "the message is too large" })
   const properties = headers.length === 0 ? undefined : propertiesOfHeaders(headers, payload)

@@ -23,7 +23,10 @@ export class OpeningTopic {
   /** `publish.done` follows where one is given. */
   append(message: Message, publish: PendingPublish | undefined): void {
     if (this.waitingBytes > waitingBytesMax) {
-      this.error ??= new StorageError({ reason: "full", message: `too much waits for topic ${this.binding.topic} to open` })
+      this.error ??= new StorageError({
+        reason: "full",
+        message: `too many messages are waiting for topic ${this.binding.topic} to open`
+      })
     }
     if (this.error === undefined) {
       this.waiting.push([message.compact(), publish])

@@ -80,7 +80,7 @@ export class ShardFollower {
       })
     ),
     Effect.catchAll((error) =>
-      Effect.logError("what was appended to a shard cannot be read for its subscribers; trying again").pipe(
+      Effect.logError("what was appended to a shard cannot be read for its subscribers; retrying").pipe(
         Effect.annotateLogs({ shard: this.shard.id.topic, from: this.position, reason: error.reason, error: error.message }),
         Effect.andThen(Effect.sync(() => this.rest(retryMs)))
       )

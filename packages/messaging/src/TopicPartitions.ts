@@ -122,7 +122,7 @@ const make = Effect.gen(function* () {
       if (peers === undefined || owner === transport?.nodeId || !sharesPartitions(image))
         return Effect.mapError(use(served), failureOf)
       if (node?.rpcAddress === undefined || node.fencedAtMs !== undefined) {
-        return Effect.fail(away(`node ${owner ?? "none"}, which has partition ${partition} of ${name}, is not there`))
+        return Effect.fail(away(`node ${owner ?? "none"}, the owner of partition ${partition} of ${name}, is offline`))
       }
       return Effect.mapError(use(peers.at({ nodeId: node.nodeId, address: node.rpcAddress }).partitions1), failureOf)
     })

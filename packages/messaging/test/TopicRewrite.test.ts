@@ -76,7 +76,7 @@ describe("rewriting", () => {
 
 describe("a rule that cannot be right", () => {
   it.each([
-    ["a/#/b", "^a$", "b", "source is no topic filter: # stands alone in the last level"],
+    ["a/#/b", "^a$", "b", "source is not a valid topic filter: # must be the whole last level"],
     ["a", "(", "b", "regex: Invalid regular expression: /(/: Unterminated group"],
     ["a", "^(.+)/(.+)$", "b/$3", "dest has $3, and regex has 2 groups"],
     ["a", "^a$", "b/+", "dest has a wildcard, and nothing can be published to one"],
@@ -84,7 +84,7 @@ describe("a rule that cannot be right", () => {
     ["a", "^((a+)b)*$", "b", "regex: a repetition or an alternative in a repeated group can take too long"],
     ["a", "^(a|a)*$", "b", "regex: a repetition or an alternative in a repeated group can take too long"],
     ["a", "^(a?a?){2,20}$", "b", "regex: a repetition or an alternative in a repeated group can take too long"],
-    ["a", "^(.*)\\1$", "b", "regex: a reference back to a group can take too long"],
+    ["a", "^(.*)\\1$", "b", "regex: a backreference can take too long"],
     ["a", `^${"a".repeat(600)}$`, "b", "regex has more than 512 characters"]
   ])("is refused: %s %s %s", (source, regex, dest, message) => {
     expect(rewriteRuleError(rule(source, regex, dest))).toBe(message)

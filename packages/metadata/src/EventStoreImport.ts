@@ -85,15 +85,15 @@ export const importOnce = ({
     const imports = isSeedable(store.stored)
     if (imports && !isAlone) {
       const message =
-        `${filename} is of a release before there were clusters, and only a node alone can go on with it: start this node once with ` +
-        "itself alone in cluster.nodes and without cluster.join, and then add the others to it with effectmq cluster add. To begin " +
-        "without what it holds, use an empty data directory"
+        `${filename} is from a release without clustering, and only a single node can import it: start this node once with ` +
+        "only itself in cluster.nodes and without cluster.join, then add the others with effectmq cluster add. To start " +
+        "without its contents, use an empty data directory"
       return yield* Effect.fail(new ImportRefused({ message }))
     }
     if (imports) {
       const { image, hash } = yield* readOld(filename)
       yield* seed(store, image, hash, [member])
-      yield* Effect.logInfo(`the metadata of ${filename}, up to event ${image.version}, goes on in the raft store`)
+      yield* Effect.logInfo(`imported the metadata of ${filename}, up to event ${image.version}, into the raft store`)
     }
     yield* rename(disk, filename)
     return imports

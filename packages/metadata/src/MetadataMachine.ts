@@ -257,7 +257,7 @@ export class MetadataMachine implements StateMachine {
     else if (leading === undefined || leading.term !== term) offer.answer(this.elsewhere())
     else if (isOutrun(leading, offer)) offer.answer(leaderLost)
     else if (this.waiting.length >= this.options.commandsWaitingMax) {
-      offer.answer(unavailable("overloaded", `${this.waiting.length} changes wait already`))
+      offer.answer(unavailable("overloaded", `${this.waiting.length} changes are already waiting`))
     } else {
       this.waiting.push(offer)
       this.sweeps.needed()
@@ -271,7 +271,7 @@ export class MetadataMachine implements StateMachine {
 
   /** Takes part no more, loudly: something was found that must not be. */
   fail(problem: string): void {
-    this.complain(`this node takes no more part in the metadata of the cluster: ${problem}`)
+    this.complain(`this node has stopped participating in the cluster metadata: ${problem}`)
     this.stop("fenced", problem)
     this.raft?.fence(problem)
   }
@@ -388,23 +388,22 @@ export class MetadataMachine implements StateMachine {
     const late = this.waiting.filter((offer) => offer.deadlineMs <= now)
     if (late.length > 0) {
       this.waiting = this.waiting.filter((offer) => offer.deadlineMs > now)
-      for (const offer of late) offer.answer(unavailable("overloaded", "the change waited in line for too long and was not made"))
+      for (const offer of late) offer.answer(unavailable("overloaded", "the change timed out in the queue and was not applied"))
     }
-    const notTaken = "a majority of the nodes did not take the change in time; it may still be made"
+    const notTaken = "a majority did not accept the change in time; it may still be applied"
     for (const turn of this.leading?.turnsByIndex.values() ?? []) giveUpLate(turn, now, notTaken)
-    const notConfirmed =
-      "a majority of the nodes did not confirm in time that this one leads: what became of the change is not known"
+    const notConfirmed = "a majority did not confirm this leader in time: the outcome of the change is unknown"
     for (const turn of this.confirming) giveUpLate(turn, now, notConfirmed)
   }
 
   private show(change: Parameters<ImageView["show"]>[0]): void {
     const problems = this.view.show(change)
-    if (problems.length > 0) this.complain("a listener of metadata threw, which none may", ...problems)
+    if (problems.length > 0) this.complain("a metadata listener threw an exception", ...problems)
   }
 
   private stop(reason: "fenced" | "closed", message: string): void {
     if (this.stopped !== undefined) return
-    const text = reason === "fenced" ? `this node takes part no more, restart it when mended: ${message}` : message
+    const text = reason === "fenced" ? `this node has stopped participating; fix the cause and restart it: ${message}` : message
     this.stopped = new MetadataUnavailable({ reason, message: text })
     const ended = this.leading
     this.leading = undefined

@@ -101,7 +101,7 @@ const toldOutside =
 /** As the rest of a sentence about the node. */
 const faultOf = ({ kind, why }: Problem): string => {
   if (kind === "joining") return why
-  return kind === "noSpace" ? `can take no changes of the metadata: ${why}` : `takes no part in the metadata any more: ${why}`
+  return kind === "noSpace" ? `cannot accept metadata changes: ${why}` : `has stopped participating in the metadata: ${why}`
 }
 
 /** Raft itself bounds the time of a read. */
@@ -151,7 +151,7 @@ const keepAddress = (
     const member = raft.status().membership.members.find((one) => one.nodeId === nodeId)
     if (member === undefined || rpcAddress === undefined || member.address === rpcAddress) return Effect.void
     return Effect.catchAll(control.setAddress({ nodeId, address: rpcAddress }), (error) =>
-      Effect.logWarning(`the others call this node at ${member.address} and not at ${rpcAddress} yet: ${error.message}`)
+      Effect.logWarning(`other nodes still use the address ${member.address} for this node, not ${rpcAddress}: ${error.message}`)
     )
   })
 

@@ -114,11 +114,11 @@ export const make = (
       sources: members,
       complain,
       fail: (problem) => {
-        complain(`this node follows the metadata of the cluster no more: ${problem}`)
-        problemFound = `follows the metadata no more: ${problem}`
+        complain(`this node has stopped following the cluster metadata: ${problem}`)
+        problemFound = `has stopped following the metadata: ${problem}`
         fault = new MetadataUnavailable({
           reason: "fenced",
-          message: `this node takes part no more, restart it when mended: ${problem}`
+          message: `this node has stopped participating; fix the cause and restart it: ${problem}`
         })
         view.stop(fault)
       }

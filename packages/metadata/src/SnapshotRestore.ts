@@ -88,11 +88,11 @@ export const restore = (
   Effect.gen(function* () {
     const store = yield* RaftStore
     if (members.length > votersMax) {
-      const message = `a new cluster begins with at most ${votersMax} nodes that vote, not ${members.length}: add others as learners or observers`
+      const message = `a new cluster can have at most ${votersMax} voters, not ${members.length}: add the others as learners or observers`
       return yield* Effect.fail(new RestoreRefused({ reason: "members", message }))
     }
     if (!isSeedable(store.stored)) {
-      const message = "there is metadata in this data directory already: give an empty one"
+      const message = "this data directory already contains metadata: use an empty one"
       return yield* Effect.fail(new RestoreRefused({ reason: "not-empty", message }))
     }
     const { image, point } = yield* read(chunks)

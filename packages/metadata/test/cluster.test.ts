@@ -60,8 +60,8 @@ describe("three members", () => {
     expect(cut.raft.status().fenced).toBeUndefined()
     three.cutOff.delete(cut.nodeId)
     await until(() => cut.raft.status().fenced !== undefined)
-    expect(cut.raft.status().fenced).toMatch(/^it was taken out of the cluster/)
-    await until(() => three.logged.some((line) => line.startsWith("FATAL") && line.includes("taken out of the cluster")))
+    expect(cut.raft.status().fenced).toMatch(/^it was removed from the cluster/)
+    await until(() => three.logged.some((line) => line.startsWith("FATAL") && line.includes("removed from the cluster")))
     expect([leader, again].map(({ raft }) => raft.status().fenced)).toEqual([undefined, undefined])
     const { nodes: told } = await Effect.runPromise(cut.control.status)
     expect(told.find(({ nodeId }) => nodeId === cut.nodeId)?.report?.standing).toBe("takenOut")
@@ -77,13 +77,13 @@ describe("three members", () => {
     await Effect.runPromise(other.control.removeNode(nodeId))
     await until(() => out.metadata.fault() !== undefined)
     expect(out.metadata.fault()).toMatch(
-      /^takes no part in the metadata any more: it was taken out of the cluster, whose members are/
+      /^has stopped participating in the metadata: it was removed from the cluster, whose members are/
     )
     expect(out.metadata.isStale()).toBe(true)
     expect(await outcome(out, topic("t"))).toMatchObject({ left: { _tag: "MetadataUnavailable", reason: "fenced" } })
     const status = await Effect.runPromise(out.control.status)
     const own = status.nodes.find((node) => node.nodeId === nodeId)
-    expect([status.stale, own?.report?.fault]).toEqual([true, expect.stringMatching(/^it was taken out of the cluster/)])
+    expect([status.stale, own?.report?.fault]).toEqual([true, expect.stringMatching(/^it was removed from the cluster/)])
     const standings = status.nodes.map(({ nodeId, report }) => [nodeId, report?.standing])
     expect(standings).toEqual([1, 2, 3].map((id) => [id, id === nodeId ? "takenOut" : "alive"]))
     // It could still reach the leader.
@@ -229,8 +229,8 @@ describe("a member that joins", () => {
     expect(fourth.metadata.image().nodesById.has(String(leader.nodeId))).toBe(false)
     expect(await Effect.runPromise(Effect.flip(fourth.control.removeNode(leader.nodeId)))).toMatchObject({ _tag: "UnknownNode" })
     // Its readers are told why, until it is stopped.
-    await until(() => leader.metadata.fault()?.includes("it was taken out of the cluster, whose members are ") === true)
-    const stopIt = expect.stringContaining("it was taken out of the cluster")
+    await until(() => leader.metadata.fault()?.includes("it was removed from the cluster, whose members are ") === true)
+    const stopIt = expect.stringContaining("it was removed from the cluster")
     expect(await Effect.runPromise(Effect.flip(leader.metadata.sync))).toMatchObject({ reason: "fenced", message: stopIt })
     expect((await Effect.runPromise(leader.control.status)).nodes.map(({ report }) => report?.fault)).toContainEqual(stopIt)
     expect(fourth.metadata.fault()).toBeUndefined()
@@ -361,7 +361,7 @@ describe("a silent node", () => {
     expect(isFenced(leader)).toBe(true)
     three.cutOff.clear()
     await until(() => !isFenced(watching))
-    await until(() => three.logged.some((line) => line.includes("takes this node as alive again")))
+    await until(() => three.logged.some((line) => line.includes("this node is no longer fenced")))
     expect(three.logged.some((line) => line.includes("the cluster has fenced this node"))).toBe(true)
   })
 

@@ -30,7 +30,7 @@ it("a node that was taken out, and not off the list, is told as such", async () 
   expect(changes).toBe(1)
   expect(error).toMatchObject({
     reason: "unknown",
-    message: expect.stringMatching(/^node 2 takes part no more, but .* once more/)
+    message: expect.stringMatching(/^node 2 is no longer a member, but .* remove it again/)
   })
 })
 

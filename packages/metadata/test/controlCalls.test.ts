@@ -324,7 +324,7 @@ describe("a node that is taken out", () => {
     await passes(14_900)
     expect(await outcome()).toBe("waits")
     await passes(300)
-    expect(await outcome()).toMatchObject({ reason: "unknown", message: expect.stringMatching(/take it out once more/) })
+    expect(await outcome()).toMatchObject({ reason: "unknown", message: expect.stringMatching(/remove it again/) })
     expect(reports().length).toBeLessThan(310)
   })
 })

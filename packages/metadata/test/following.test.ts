@@ -146,7 +146,7 @@ describe("a replica takes", () => {
       throw new Error("a listener's own")
     })
     await sends(item(1, 1))
-    expect(complaints).toEqual(["a listener of metadata threw, which none may"])
+    expect(complaints).toEqual(["a metadata listener threw an exception"])
     expect(failed).toEqual([])
   })
 

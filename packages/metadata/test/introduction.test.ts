@@ -79,9 +79,9 @@ describe("a node with an empty store", () => {
     const out = { ...cluster, memberIds: [4, 5], isConfirmed: false }
     expect(await outcome({ 1: undefined, 2: out }, [], waitsFor)).toBe("waits")
     expect(what).toMatch(
-      /not there, or without a leader: 1 at node1:1; taken out of the cluster: 2 at node2:1; if these were taken/
+      /unreachable, or without a leader: 1 at node1:1; removed from the cluster: 2 at node2:1; if these were removed/
     )
-    expect(what).toMatch(/start this node again with cluster.nodes naming nodes that are in the cluster now$/)
+    expect(what).toMatch(/restart this node with cluster.nodes naming current members$/)
     expect(await outcome({ 1: cluster, 2: out }, [], waitsFor)).toBe("joins")
     expect(what).toBeUndefined()
   })

@@ -341,7 +341,7 @@ describe("a member", () => {
     machine.apply([newer, entryOf(3, 1, [topicCreated("a")])])
     expect(machine.view.image()).toBe(before)
     expect(raft.fencedWith).toContain("version 7 of TopicCreated is not known here, upgrade this node")
-    expect(complaints.join()).toContain("takes no more part")
+    expect(complaints.join()).toContain("has stopped participating")
     machine.apply([entryOf(4, 1, [topicCreated("a")])])
     expect(machine.view.image()).toBe(before)
     expect(offer({ machine }, topic("b")).answers).toMatchObject([{ _tag: "Unavailable", error: { reason: "fenced" } }])

@@ -203,7 +203,7 @@ describe("a change of the membership", () => {
   })
 
   it("is made where it is refused since another operator made it a moment before", async () => {
-    const invalid = new RaftUnavailable({ reason: "invalid", message: "node 5 is a member already", leaderId: 1 })
+    const invalid = new RaftUnavailable({ reason: "invalid", message: "node 5 is already a member", leaderId: 1 })
     const add: ChangeOfMembership = { _tag: "AddLearner", member: memberOf(5) }
     const withFive = { ...leading.membership, learners: [4, 5], members: [1, 2, 3, 4, 5].map(memberOf) }
     const outrun = memberWith({}, (becomes) => {
@@ -242,10 +242,10 @@ describe("a change of the membership", () => {
     expect(await outcomeWhen({ role: "follower", leaderId: 2 })).toMatchObject({ error: { reason: "no-leader" }, asked: 0 })
     const without = { ...leading.membership, learners: [] }
     const refused = (reason: string) => ({ error: { _tag: "InvalidMembership", reason }, asked: 0 })
-    expect(await outcomeWhen({ membership: without })).toMatchObject(refused("it is no learner"))
+    expect(await outcomeWhen({ membership: without })).toMatchObject(refused("it is not a learner"))
     // Another operator did it.
     const promoted = { ...without, voters: [...leading.membership.voters, ...leading.membership.learners] }
-    expect(await outcomeWhen({ membership: promoted })).toMatchObject(refused("it votes already"))
+    expect(await outcomeWhen({ membership: promoted })).toMatchObject(refused("it is already a voter"))
     expect(await outcomeWhen({ followers: [learner(1_000)] })).toEqual({ error: undefined, asked: 1 })
   })
 

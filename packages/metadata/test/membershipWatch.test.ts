@@ -90,6 +90,6 @@ it("where those it was told of were taken out, it finds the others through them,
   expect(waits[1]).toMatch(
     /^a node that knows who leads its cluster: none of 3 at node3:1, 4 at node4:1, 1 at node1:1, 2 at node2:1/
   )
-  expect(waits[1]).toMatch(/cluster.nodes naming nodes that are in the cluster now$/)
+  expect(waits[1]).toMatch(/cluster.nodes naming current members$/)
   expect(told.at(-1)).toEqual([3, 4, 5].map(memberOf))
 })

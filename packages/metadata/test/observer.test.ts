@@ -167,7 +167,7 @@ describe("an observer", () => {
     const { replica } = (one as RunningNode).machine
     const { point, image } = replica
     replica.replace({ image, point: { index: point.index, hash: new Uint8Array(32).fill(1) } })
-    await until(() => three.logged.some((line) => line.includes("follows the metadata of the cluster no more")))
+    await until(() => three.logged.some((line) => line.includes("has stopped following the cluster metadata")))
     expect(observer.metadata.isStale()).toBe(true)
     expect(await Effect.runPromise(Effect.flip(observer.controller.submit(topic("t"))))).toMatchObject({ reason: "fenced" })
     expect(await Effect.runPromise(Effect.flip(observer.metadata.sync))).toMatchObject({ reason: "fenced" })

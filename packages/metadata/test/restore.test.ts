@@ -94,7 +94,7 @@ describe("the form of a snapshot", () => {
       }),
       { numRuns: 300 }
     )
-    expect(readBack([bytes, Buffer.from("x\n")])).toMatchObject({ left: "something follows its end" })
+    expect(readBack([bytes, Buffer.from("x\n")])).toMatchObject({ left: "it has trailing data" })
     expect(readBack([bytes, Buffer.from("x")])).toMatchObject({ left: "it ends too early" })
   })
 

@@ -87,7 +87,7 @@ const fencedWith = async (...args: Parameters<typeof looked>) => (await looked(.
 
 describe("a member without a leader gives up its place", () => {
   it("where one says that a later membership is without it", async () => {
-    expect(await fencedWith([without, undefined])).toMatch(/members are 1, 2 since entry 7, as node 1 says/)
+    expect(await fencedWith([without, undefined])).toMatch(/members are 1, 2 since entry 7, according to node 1/)
   })
 
   it("not where that membership is none later than its own", async () => {
@@ -141,7 +141,7 @@ describe("a member that was taken out while it is there", () => {
     membershipState.look(status)
     expect(membershipState.reason).toBeUndefined()
     membershipState.look(out)
-    expect(membershipState.reason).toMatch(/^it was taken out of the cluster, whose members are 1, 2 since entry 7: /)
+    expect(membershipState.reason).toMatch(/^it was removed from the cluster, whose members are 1, 2 since entry 7: /)
     expect(membershipState.error).toMatchObject({ _tag: "MetadataUnavailable", reason: "fenced" })
     membershipState.look(status)
     expect([membershipState.reason, membershipState.error]).toEqual([undefined, undefined])
@@ -169,7 +169,10 @@ describe("a member that was taken out while it is there", () => {
 
   it("and one that never was one are told apart, whoever says it", () => {
     const membershipState = new MembershipState(3, stored, { image: () => emptyImage })
-    const joining = { kind: "joining", why: expect.stringMatching(/^is no member of the cluster, whose members are 1, 2 since /) }
+    const joining = {
+      kind: "joining",
+      why: expect.stringMatching(/^is not a member of the cluster, whose members are 1, 2 since /)
+    }
     expect(membershipState.look(out)).toEqual(joining)
     expect(membershipState.look({ ...out, noSpace: "/data is full" })).toEqual({ kind: "noSpace", why: "/data is full" })
     expect(membershipState.look(status)).toBeUndefined()

@@ -100,7 +100,7 @@ describe("the metadata of release 0.1", () => {
     const outcome = await Effect.runPromise(withDisk(Effect.either(Effect.scoped(Layer.build(store)))))
     expect(Either.isLeft(outcome) && outcome.left).toMatchObject({
       _tag: "ImportRefused",
-      message: expect.stringContaining("itself alone in cluster.nodes")
+      message: expect.stringContaining("only itself in cluster.nodes")
     })
     expect(readdirSync(directory)).toContain("metadata.sqlite")
     // Alone it goes on with it, also after the refusal; from then on its cluster may be any.

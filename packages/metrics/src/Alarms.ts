@@ -59,7 +59,7 @@ export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5
         if (names.has(name)) return
         if (names.size >= namesMax) throw new Error(`alarm ${name}: more than ${namesMax} names`)
         names.add(name)
-        meters.gauge("effectmq_alarm_active", "1 while the alarm holds", () => (activeByName.has(name) ? 1 : 0), { name })
+        meters.gauge("effectmq_alarm_active", "1 while the alarm is active", () => (activeByName.has(name) ? 1 : 0), { name })
       }
 
       const raise = (name: string, message: string) =>

@@ -29,7 +29,7 @@ const refusalOf = ({ message, reason, tenant }: LoginRefused): Refusal => ({ rea
 
 const unavailable: LoginAnswer = {
   kind: "refused",
-  refusal: { reasonCode: ReasonCode.serverUnavailable, message: "the server cannot let anybody in now" }
+  refusal: { reasonCode: ReasonCode.serverUnavailable, message: "authentication is temporarily unavailable" }
 }
 
 type Answering = Effect.Effect<LoginAnswer, LoginRefused | StorageError>

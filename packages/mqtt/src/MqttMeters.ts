@@ -28,8 +28,8 @@ export const registerMeters = (
   const received = (type: string, read: () => number) =>
     counter("packets_received", "Packets from clients by type", read, { type })
   gauge("connections", "Connections now", () => counters.connections)
-  counter("connects_accepted", "Clients let in", () => counters.connectsAccepted)
-  counter("connects_refused", "Clients not let in", () => counters.connectsRefused)
+  counter("connects_accepted", "Accepted clients", () => counters.connectsAccepted)
+  counter("connects_refused", "Refused clients", () => counters.connectsRefused)
   counter("received_bytes", "Bytes from clients", () => counters.bytesReceived)
   received("connect", () => counters.connectsAccepted + counters.connectsRefused)
   received("publish", () => counters.publishesReceived)
@@ -45,16 +45,16 @@ export const registerMeters = (
   sent("unsuback", () => counters.unsubscribes)
   sent("pingresp", () => counters.pings)
   counter("sent_payload_bytes", "Payload bytes of PUBLISH packets to clients", () => counters.publishBytesSent)
-  counter("publishes_refused", "PUBLISH packets not taken", () => counters.publishesRefused)
+  counter("publishes_refused", "Refused PUBLISH packets", () => counters.publishesRefused)
   counter("protocol_errors", "Connections ended because of what the client sent", () => counters.protocolErrors)
-  gauge("unfinished_packets_bytes", "Memory of packets of which a part has come", () => packetLimits.unfinishedBytes)
+  gauge("unfinished_packets_bytes", "Memory of incomplete packets", () => packetLimits.unfinishedBytes)
   counter(
     "unfinished_packets_refused",
-    "Connections ended because unfinished packets took all memory there is for them",
+    "Connections closed because the memory for incomplete packets was exhausted",
     () => packetLimits.unfinishedRefused
   )
   counter("keep_alive_timeouts", "Connections ended by their keep alive", () => counters.keepAliveTimeouts)
-  counter("takeovers", "Connections that gave way to another of the same client", () => counters.takeovers)
+  counter("takeovers", "Connections taken over by another connection of the same client", () => counters.takeovers)
   counter("rate_limited", "Times a connection was paused for its rate", () => counters.rateLimited)
   gauge("sessions", "Sessions now, connected or not", () => sum(tenants, ({ registry }) => registry.size))
   gauge("sessions_connected", "Sessions with a connection now", () => sum(tenants, ({ registry }) => registry.connectedCount))

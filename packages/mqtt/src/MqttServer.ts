@@ -261,7 +261,7 @@ const make = (given: MqttServerOptions) =>
       let now: MqttOptions = { ...defaultMqttOptions, ...changed, nodeName, softwareVersion, tenant }
       const wrong = invalidRewriteRule(now.rewrite)
       if (wrong !== undefined) {
-        context.log("warn", "the rules of rewriting stay as they were", { problem: wrong.message })
+        context.log("warn", "the rewrite rules are unchanged", { problem: wrong.message })
         now = { ...now, rewrite: before.rewrite }
       }
       context.options = now

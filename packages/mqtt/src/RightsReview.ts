@@ -101,7 +101,8 @@ export class RightsReview {
       this.ended = { clients: 0, sessions: 0 }
       for (const each of changed) yield* this.reviewTenant(tenant, registry, each)
       const { clients, sessions } = this.ended
-      if (clients + sessions > 0) this.parts.log("rights have changed: clients and sessions ended", { tenant, clients, sessions })
+      if (clients + sessions > 0)
+        this.parts.log("rights changed: disconnected clients and ended sessions", { tenant, clients, sessions })
     }
   }
 

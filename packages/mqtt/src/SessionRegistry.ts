@@ -259,7 +259,7 @@ export class SessionRegistry {
     for (const [text, { subscription }] of [...session.subscriptions]) {
       if (isExclusive(text) && subscription.filter === filter) session.unsubscribe(text)
     }
-    session.client?.end(ReasonCode.quotaExceeded, "another client has the filter to itself")
+    session.client?.end(ReasonCode.quotaExceeded, "another client holds this exclusive subscription")
   }
 
   /** Ends a session with everything it holds; answers whether there was one. */

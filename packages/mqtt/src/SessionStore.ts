@@ -233,7 +233,7 @@ const make = (live: Live<Partial<SessionStoreOptions>>, time: Time) =>
       Effect.flatMap(tenants, (all) => Effect.forEach(all, (tenant) => openShards(engines, now(), tenant), { discard: true }))
     ).pipe(
       Effect.catchAll((error) =>
-        Effect.logError("the durability of sessions stays as it was").pipe(
+        Effect.logError("session durability is unchanged").pipe(
           Effect.annotateLogs({ reason: error.reason, error: error.message })
         )
       )

@@ -30,7 +30,7 @@ describe("a session belongs to its user", () => {
       expect(first.closed).toBe(true)
       publish()
       expect(payloads(bob)).toEqual([])
-      const ended = world.lines.filter(({ message }) => message.startsWith("a session has ended"))
+      const ended = world.lines.filter(({ message }) => message.startsWith("ended a session"))
       expect(ended).toMatchObject([{ level: "info", fields: { clientId: "gw1", user: "bob", was: "alice" } }])
       bob.cut()
       expect(world.connect("gw1", persistent).connack).toMatchObject({ sessionPresent: false })

@@ -46,7 +46,7 @@ const vectors: ReadonlyArray<readonly [ProtocolVersion | 0, string, string, stri
   [0, "a client id with a surrogate", "100f 00044d515454 04 02 0000 0003 eda080", "81 MQTT-1.5.4-1 v4"],
   [0, "a client id with U+0000", "100e 00044d515454 04 02 0000 0002 6100", "81 MQTT-1.5.4-2 v4"],
   [0, "a will topic with a wildcard", "1014 00044d515454 04 06 0000 0001 61 0002 622b 0001 63", "90 MQTT-4.7.1-1 v4"],
-  [0, "a will topic of no length", "1012 00044d515454 04 06 0000 0001 61 0000 0001 63", "90 MQTT-4.7.3-1 v4"],
+  [0, "empty will topic", "1012 00044d515454 04 06 0000 0001 61 0000 0001 63", "90 MQTT-4.7.3-1 v4"],
   [0, "receive maximum 0", "1011 00044d515454 05 02 0000 03210000 0001 61", "82 MQTT-2.2.2 v5"],
   [0, "maximum packet size 0", "1013 00044d515454 05 02 0000 052700000000 0001 61", "82 MQTT-2.2.2 v5"],
   [0, "request problem information 2", "1010 00044d515454 05 02 0000 021702 0001 61", "82 MQTT-2.2.2 v5"],

@@ -126,7 +126,7 @@ export const listen = (
       meters,
       (error, connection) => {
         const detail = error instanceof Error ? (error.stack ?? error.message) : String(error)
-        log("error", "a protocol handler threw; its connection is ended", { address: connection.remoteAddress, detail })
+        log("error", "a protocol handler threw; closing its connection", { address: connection.remoteAddress, detail })
       },
       limits.memory
     )
@@ -179,7 +179,7 @@ export const listen = (
 
 const checkTlsOptions = (options: TlsOptions): void => {
   if ((options.clientCertificate ?? "none") !== "none" && options.clientAuthorities === undefined)
-    throw new Error("tls.clientCertificate needs tls.clientAuthorities: whose certificates are good")
+    throw new Error("tls.clientCertificate needs tls.clientAuthorities")
 }
 
 const drain = (server: PortServer, drainTimeoutMs: number): Effect.Effect<void> =>

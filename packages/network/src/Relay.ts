@@ -136,7 +136,7 @@ export const make = Effect.gen(function* () {
             (connection) => acceptor(connection, homes.word),
             meters,
             (error, { remoteAddress }) => {
-              const line = Effect.logError("a protocol handler threw; its connection is ended", error)
+              const line = Effect.logError("a protocol handler threw; closing its connection", error)
               run(Effect.annotateLogs(line, { address: remoteAddress }))
             },
             memory

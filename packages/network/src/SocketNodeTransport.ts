@@ -93,7 +93,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
     const connection = withConnectionDefaults({ ...connectionOptions, connectTimeoutMs: handshakeTimeoutMs })
     const meters = clusterMeters(yield* Meters)
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
-    const refusals = meters.counter("effectmq_links_refused_total", "Links of others that were not let in")
+    const refusals = meters.counter("effectmq_links_refused_total", "Refused incoming links")
     const acceptors = new Map<string, NodeLinkAcceptor>()
     const called = new Set<FramedLink>()
     const hosted = new LinkAdmission(handshakesMax, linksMax)
@@ -109,8 +109,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
       const line = Effect.logWarning("a connection to the port of the cluster was refused")
       runFork(Effect.annotateLogs(line, { address, reason, ...(count > 1 ? { count } : {}) }))
     }
-    const onHandlerFault = (error: unknown) =>
-      runFork(Effect.logError("what speaks with another node threw; its connection is ended", error))
+    const onHandlerFault = (error: unknown) => runFork(Effect.logError("a handler of a node link threw; closing the link", error))
 
     const host: ConnectionAcceptor = (accepted) => {
       const handshake = new HostHandshake({

@@ -89,7 +89,7 @@ describe("the handshake between nodes", () => {
     const told = (talked: Talked) => (talked.caller?._tag === "failed" ? talked.caller.reason : "")
     expect(told(talk(caller(), host(), asVersion9))).toBe("the other node refuses: it speaks version 9, this node version 1")
     expect(told(talk(caller({ toNodeId: 3 }), host()))).toBe("the other node refuses: it looks for node 3, this is node 2")
-    expect(told(talk(caller({ nodeId: 2 }), host()))).toContain("it says it is node 2, which cannot be")
+    expect(told(talk(caller({ nodeId: 2 }), host()))).toContain("it claims the invalid node id 2")
     expect(told(talk(caller({ channel: "raft/2" }), host()))).toBe(
       "the other node refuses: raft/2 is not spoken here, but raft/1"
     )
@@ -118,9 +118,9 @@ describe("the handshake between nodes", () => {
       if (hostStep?._tag === "refused" && step?._tag === "failed") expect(step.reason).toContain(hostStep.reason)
       return hostStep?._tag === "refused" ? hostStep.reason : "done"
     }
-    expect(told(one("a".repeat(32)), one("b-2"))).toBe(`it is of cluster ${"a".repeat(32)}, this node is of cluster b-2`)
+    expect(told(one("a".repeat(32)), one("b-2"))).toBe(`it belongs to cluster ${"a".repeat(32)}, this node to cluster b-2`)
     expect(told(one("a", "list-1"), one("a", "list-2"))).toBe("done")
-    expect(told(one(undefined, "list-1"), one(undefined, "list-2"))).toContain("other cluster.nodes than this node")
+    expect(told(one(undefined, "list-1"), one(undefined, "list-2"))).toContain("different cluster.nodes")
     expect(told(one(undefined, "list-1"), one(undefined, "list-1"))).toBe("done")
     // A cluster that is there may have changed since; who knows nothing yet is told everything by the log.
     for (const other of [one("a", "list-2"), one("a"), one()]) {
@@ -196,10 +196,10 @@ describe("the handshake between nodes", () => {
   })
 
   it("is not begun with what does not fit into it", () => {
-    expect(() => caller({ nodeId: 0 })).toThrow("0 is no node id")
-    expect(() => caller({ toNodeId: 2 ** 32 })).toThrow("is no node id")
-    expect(() => caller({ channel: "" })).toThrow("no name of a channel")
-    expect(() => caller({ channel: "c".repeat(65) })).toThrow("no name of a channel")
+    expect(() => caller({ nodeId: 0 })).toThrow("invalid node id: 0")
+    expect(() => caller({ toNodeId: 2 ** 32 })).toThrow("invalid node id")
+    expect(() => caller({ channel: "" })).toThrow("invalid channel name")
+    expect(() => caller({ channel: "c".repeat(65) })).toThrow("invalid channel name")
     expect(talk(caller({ channel: "c".repeat(64) }), host({ channels: () => ["c".repeat(64)] })).caller?._tag).toBe("done")
   })
 })

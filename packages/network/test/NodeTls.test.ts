@@ -44,7 +44,7 @@ describe("mutual TLS between nodes", () => {
         "cluster.secret"
       )
       expect(yield* reached(yield* socketNode(4, { tls: certified("stranger") }), host)).toContain("certificate")
-      const refused = "its certificate is not one of the authorities in this node's cluster.tls.caFile"
+      const refused = "its certificate is not signed by a CA in this node's cluster.tls.caFile"
       yield* until("the host says why", () => lines.with(refused).length > 0)
       const strange = yield* hosting({ tls: certified("stranger") })
       expect(yield* reached(yield* socketNode(5, { tls }), strange)).toMatch(/certificate|self.signed/)

@@ -79,8 +79,10 @@ describe("sockets between nodes", () => {
       yield* until("it is in the log", () => lines.with("it looks for node 3").length === 1)
       expect(yield* refusal(node, { nodeId: 1, address: "127.0.0.1:1" })).toContain("ECONNREFUSED")
       expect(yield* refusal(node, { nodeId: 1, address: "localhost:1" })).toContain("ECONNREFUSED")
-      expect(yield* refusal(node, { nodeId: 1, address: "nowhere" })).toBe("nowhere is no host:port")
-      expect(yield* refusal(node, { nodeId: 1, address: "127.0.0.1:65536" })).toBe("127.0.0.1:65536 is no host:port")
+      expect(yield* refusal(node, { nodeId: 1, address: "nowhere" })).toBe("invalid address nowhere: expected host:port")
+      expect(yield* refusal(node, { nodeId: 1, address: "127.0.0.1:65536" })).toBe(
+        "invalid address 127.0.0.1:65536: expected host:port"
+      )
       expect(yield* refusal(node, { nodeId: 2, address: host.address })).toContain("this is node 1")
     })
   )
@@ -145,7 +147,7 @@ describe("sockets between nodes", () => {
         Effect.flatMap(socketNode(nodeId), (node) => call(node, target))
       )
       expect(links).toHaveLength(6)
-      expect(lines.with("others came before its handshake was done").length).toBeGreaterThan(0)
+      expect(lines.with("evicted by newer connections before its handshake completed").length).toBeGreaterThan(0)
     })
   )
 
@@ -232,8 +234,8 @@ describe("sockets between nodes", () => {
       expect(yield* Deferred.isDone(ended)).toBe(false)
       expect(yield* Deferred.isDone(hostEnded)).toBe(false)
       wire.freeze()
-      expect(yield* Deferred.await(ended)).toBe("nothing was heard of the other node")
-      expect(yield* Deferred.await(hostEnded)).toBe("nothing was heard of the other node")
+      expect(yield* Deferred.await(ended)).toBe("the other node stopped responding")
+      expect(yield* Deferred.await(hostEnded)).toBe("the other node stopped responding")
     })
   )
 

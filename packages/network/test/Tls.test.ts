@@ -223,7 +223,7 @@ describe("certificates", () => {
       "a key of another certificate",
       { key: { pem: fixture("client.key.pem") } },
       "certificate",
-      "the key given is not that of the certificate"
+      "the key given does not match the certificate"
     ],
     ["client certificates without authorities", { clientCertificate: "required" }, "invalid-options", "clientAuthorities"]
   ] as const)

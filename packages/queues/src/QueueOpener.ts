@@ -86,7 +86,7 @@ export class QueueOpener {
         const error = Cause.prettyErrors(exit.cause)[0]?.message ?? "interrupted"
         failed(error)
         if (count % triesPerLine === 0) {
-          const line = Effect.logError("a queue cannot be opened; trying again")
+          const line = Effect.logError("a queue cannot be opened; retrying")
           yield* Effect.annotateLogs(line, { tenant, queue: declaration.name, error })
         }
         yield* Effect.async<void>((resume) => Effect.sync(this.time.after(retryMs, () => resume(Effect.void))))

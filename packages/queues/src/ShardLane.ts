@@ -334,7 +334,7 @@ export class ShardLane implements LaneStore, TickWriter {
       Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], Math.max(shard.startOffset(), fromOffset + 1)))),
       Effect.catchAll((error: StorageError) =>
         Effect.zipRight(
-          Effect.logError("messages of a queue cannot be read; trying again", { shard: this.name, error: error.message }),
+          Effect.logError("messages of a queue cannot be read; retrying", { shard: this.name, error: error.message }),
           Effect.sync(() => this.ports.after(readRetryMs, () => this.read(fromOffset, bytesMax, callback)))
         )
       )

@@ -298,7 +298,7 @@ export class StreamQueue implements Queue, TurnTaker {
         Effect.map(again),
         Effect.catchAll((error) =>
           Effect.zipRight(
-            Effect.logError("a stream cannot be read; trying again", { stream: this.name, error: error.message }),
+            Effect.logError("a stream cannot be read; retrying", { stream: this.name, error: error.message }),
             Effect.sync(() => void this.turns.time.after(readRetryMs, again))
           )
         )

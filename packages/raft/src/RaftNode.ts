@@ -157,7 +157,7 @@ export const make = (
     }).pipe(
       Effect.catchAll((cause) => {
         if (!(cause instanceof RaftViolation)) return Effect.die(cause)
-        const message = `${cause.message}; what this node wrote was lost or altered: remove it from the group and add it anew, empty`
+        const message = `${cause.message}; this node's data was lost or altered: remove it from the group and add it again with an empty data directory`
         return Effect.fail(new RaftStoreError({ reason: "damaged", message, cause }))
       })
     )

@@ -88,7 +88,7 @@ export const make = (
         const failed = ({ message, reason }: NodeCallFailed): void => {
           if (reason !== "refused" || message === refusal) return
           refusal = message
-          const line = Effect.logWarning("a member does not take the messages of its raft group")
+          const line = Effect.logWarning("a member rejects the messages of its raft group")
           runFork(Effect.annotateLogs(line, { node: member.nodeId, address: member.address, reason: message }))
         }
         const deliver = (messages: ReadonlyArray<RaftMessage>): void => {

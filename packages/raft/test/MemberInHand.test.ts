@@ -132,7 +132,7 @@ describe("a member that is out", () => {
     expect(figures()).toEqual(before)
     expect(sent).toHaveLength(1)
     expect(one.node.status().term).toBe(2)
-    expect(one.lines).toEqual(["FATAL this node takes part no more in its raft group: a reason"])
+    expect(one.lines).toEqual(["FATAL this node has stopped participating in its raft group: a reason"])
   })
 
   it("in the middle of what it applies does nothing that comes behind that", async () => {
@@ -158,7 +158,7 @@ describe("a member that is out", () => {
     expect(one.registry.told).toEqual(["apply 2"])
     expect(sent).toEqual([])
     expect(snapshots).toBe(0)
-    expect(one.lines).toEqual(["FATAL this node takes part no more in its raft group: another state than the others"])
+    expect(one.lines).toEqual(["FATAL this node has stopped participating in its raft group: another state than the others"])
   })
 
   it("in a turn that stores nothing says nothing after what it applies", async () => {
@@ -228,7 +228,7 @@ describe("a member that is out", () => {
     await turns()
     expect(sent).toEqual([])
     expect(one.registry.told).toEqual([])
-    expect(one.lines).toEqual(["FATAL this node takes part no more in its raft group: a reason"])
+    expect(one.lines).toEqual(["FATAL this node has stopped participating in its raft group: a reason"])
   })
 
   it("for a snapshot that it cannot use does not say that it has it", async () => {
@@ -253,7 +253,7 @@ describe("a member that is out", () => {
     await until(() => one.lines.length > 0)
     await turns()
     expect(one.registry.told).toEqual([`began ${term}`, `ended ${term}`])
-    expect(one.lines).toEqual(["FATAL this node takes part no more in its raft group: it must not lead"])
+    expect(one.lines).toEqual(["FATAL this node has stopped participating in its raft group: it must not lead"])
   })
 })
 

@@ -167,7 +167,7 @@ describe("a disk that fails", () => {
     const one = group([1])
     const contents = { ...emptyContents(), hardState: { term: 3, votedFor: 1, commitIndex: 9 } }
     one.contents.set(1, contents)
-    await expect(one.start(1)).rejects.toThrow(/entries up to 9 were committed.*add it anew/)
+    await expect(one.start(1)).rejects.toThrow(/entries up to 9 were committed.*add it again/)
   })
 })
 

@@ -26,7 +26,7 @@ const placeOn = (seed: number, checkpointBytes = 1 << 20): StorePlace & { readon
 
 raftStoreSuite("SqliteRaftStore on a simulated disk", 20, () => placeOn(1))
 
-it("takes no more writes after one that failed, reads on, and knows when it is opened again what was written", async () => {
+it("rejects writes after one that failed, reads on, and knows when it is opened again what was written", async () => {
   const place = placeOn(2)
   const chunks = chunksOf("state")
   await place.use((store) =>
@@ -37,7 +37,7 @@ it("takes no more writes after one that failed, reads on, and knows when it is o
       const failed = yield* Effect.flip(store.persist({ entries: commands(4, 4, 1) }))
       expect(failed).toMatchObject({ reason: "io", message: expect.stringContaining("writing to /data/raft.sqlite") })
       const refused = yield* Effect.flip(store.persist({ entries: commands(4, 4, 1) }))
-      expect(refused).toMatchObject({ reason: "io", message: expect.stringContaining("takes no more writes") })
+      expect(refused).toMatchObject({ reason: "io", message: expect.stringContaining("rejects writes") })
       expect(yield* Effect.flip(store.compact(2))).toMatchObject({ reason: "io" })
       expect(Buffer.from(yield* store.readSnapshotChunk(2, 0)).toString()).toBe("state")
     })

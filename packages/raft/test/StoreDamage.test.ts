@@ -169,7 +169,7 @@ describe("a Raft store is refused, and says why and what to do,", () => {
     ["DELETE FROM identity", "the id of the store is missing"],
     ["DROP TABLE chunks", "its tables are not those of a Raft store"],
     ["CREATE TRIGGER more AFTER INSERT ON writes BEGIN DELETE FROM writes;END", "its tables are not those of a Raft store"],
-    ["PRAGMA application_id = 7", "it is no Raft store"],
+    ["PRAGMA application_id = 7", "it is not a Raft store"],
     ["PRAGMA user_version = 0", "which never was one"]
   ])("after %s", async (statement, problem) => {
     await fill(() => {})
@@ -178,8 +178,8 @@ describe("a Raft store is refused, and says why and what to do,", () => {
     expect(error.reason).toBe("damaged")
     expect(error.message).toContain(problem)
     expect(error.message).toContain(`opening ${filename}: `)
-    expect(error.message).toMatch(/remove this node from it, move the files .*raft\.sqlite\* away and add the node anew/)
-    expect(error.message).toMatch(/A node alone: restore all files .*raft\.sqlite\* together from one backup/)
+    expect(error.message).toMatch(/remove this node from it, move the files .*raft\.sqlite\* away and add the node again/)
+    expect(error.message).toMatch(/For a single node: restore all files .*raft\.sqlite\* together from one backup/)
   })
 
   it("when it is of a newer format", async () => {
@@ -202,7 +202,7 @@ describe("a Raft store is refused, and says why and what to do,", () => {
     writeFileSync(filename, "these are not the bytes of a database, however long they go on ".repeat(100))
     expect((await refusal()).reason).toBe("damaged")
     writeFileSync(filename, "")
-    expect(await refusal()).toMatchObject({ reason: "damaged", message: expect.stringContaining("no Raft store") })
+    expect(await refusal()).toMatchObject({ reason: "damaged", message: expect.stringContaining("not a Raft store") })
     filename = join(directory, "missing", "raft.sqlite")
     expect((await refusal()).reason).toBe("io")
   })

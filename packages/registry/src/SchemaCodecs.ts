@@ -121,7 +121,7 @@ export class SchemaCodecs {
     const ids = new Set(versions.map(({ id }) => id))
     const named = (schema: number | string): ParsedSchema => {
       const id = typeof schema === "number" ? schema : idOfGuid(this.metadata.image(), tenant, schema)
-      if (id === undefined || !ids.has(id)) throw new PayloadError(`schema ${schema} is no version of the subject ${subject}`)
+      if (id === undefined || !ids.has(id)) throw new PayloadError(`schema ${schema} is not a version of the subject ${subject}`)
       return id === chosen.id ? own : this.parsed(tenant, id)
     }
     const needsId = framing === "id" || (framing === undefined && own.type === "AVRO")

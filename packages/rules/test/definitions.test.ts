@@ -59,7 +59,7 @@ it("shows no secret, and does not take what it shows for one", () => {
     expect(connectorProblem(options)).toBeUndefined()
     expect(JSON.stringify(withoutSecrets(options))).not.toContain("SECRET")
   }
-  expect(connectorProblem(withoutSecrets(stored[0]))).toContain("give it again")
+  expect(connectorProblem(withoutSecrets(stored[0]))).toContain("provide it again")
 })
 
 it.each<readonly [ConnectorOptions, string]>([
@@ -68,7 +68,7 @@ it.each<readonly [ConnectorOptions, string]>([
   [{ type: "webhook", url: "file:///a" }, "http:// or https://"],
   [{ type: "webhook", url: "http://h", headers: { Host: "x" } }, "cannot be set"],
   [{ type: "mqtt", url: "mqtt://h", subscribe: ["a/#/b"] }, "no topic filter"],
-  [{ type: "shovel", from: { queue: "q" }, to: { queue: "q" } }, "back where it takes them"],
+  [{ type: "shovel", from: { queue: "q" }, to: { queue: "q" } }, "source and destination are the same"],
   [{ type: "parquet", folder: "relative" }, "absolute"]
 ])("refuses %j", (options, problem) => {
   expect(connectorProblem(options)).toContain(problem)

@@ -75,7 +75,10 @@ const makeTrail = ({ nodeId, summaryMs = 10_000 }: AuditRecorderOptions) =>
             // A start and a failover take a few tries.
             if (tries % 120 === 10) {
               const fields = { chain: name, waiting: chain.queue.size, problem: result.left.message }
-              yield* Effect.annotateLogs(Effect.logWarning("the audit topic takes no records; they wait in memory"), fields)
+              yield* Effect.annotateLogs(
+                Effect.logWarning("the audit topic rejects writes; records are buffered in memory"),
+                fields
+              )
             }
             yield* Effect.sleep(Math.min(retryMs, 25 * 2 ** Math.min(tries, 5)))
           }

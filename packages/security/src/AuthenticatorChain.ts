@@ -78,7 +78,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
     const linksOf = (names: ReadonlyArray<string>): ReadonlyArray<Link> =>
       names.map((name) => {
         const link = all.find((each) => nameOf(each) === name)
-        if (link === undefined) throw new Error(`a chain names the authenticator ${name}, which is not there`)
+        if (link === undefined) throw new Error(`a chain names the unknown authenticator ${name}`)
         return link
       })
     const usual = options.chain === undefined ? all : linksOf(options.chain)
@@ -91,7 +91,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
 
     const principalOf = (provider: IdentityProvider, identity: Identity): Effect.Effect<Principal, AuthenticationFailed> => {
       const { expiresAtMs, groups, roles, tenant, user } = identity
-      if (!isName(user)) return notAuthorized("a user's name has 1 to 256 characters, and no control character")
+      if (!isName(user)) return notAuthorized("invalid user name: use 1 to 256 characters, without control characters")
       if (!metadata.image().tenantsById.has(tenant))
         return notAuthorized("there is no such tenant", `tenant ${tenant.slice(0, 128)}`)
       if (isOwnUser(tenant, user)) return notAuthorized("the name belongs to a user of the broker", `user ${user}`)
@@ -126,7 +126,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
     }
 
     const byUsers = (credentials: Credentials): Effect.Effect<Principal, AuthenticationFailed> =>
-      inner.open() ? fail(credentials, users, notAuthorized("a login is needed")) : inner.authenticate(credentials)
+      inner.open() ? fail(credentials, users, notAuthorized("authentication required")) : inner.authenticate(credentials)
 
     const authenticate = (credentials: Credentials): Effect.Effect<Principal, AuthenticationFailed> => {
       const { explain, password, tenant, username } = credentials
@@ -155,7 +155,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
           // Without any users, `auth.allowAnonymous` lets everybody in.
           return chain.includes(users) && !inner.open() && inner.recognizes !== undefined
             ? inner.authenticate(credentials)
-            : failSlowly(chain, credentials, "chain", badCredentials("nobody knows the user"))
+            : failSlowly(chain, credentials, "chain", badCredentials("no authenticator knows the user"))
         }
         if (link === users) {
           if (isToken ? isOwn() : inner.recognizes?.(credentials) === true) return byUsers(credentials)
@@ -210,7 +210,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
           (principal) =>
             [undefined, principal.user, `${principal.tenant}:${principal.user}`].includes(message.actsAs)
               ? Effect.succeed({ data: undefined, principal })
-              : fail(credentials, "chain", notAuthorized(`${bearerMethod}: one may log in as oneself only`))
+              : fail(credentials, "chain", notAuthorized(`${bearerMethod}: the authorization id must match the user name`))
         )
       }
     })

@@ -79,7 +79,7 @@ export const layer = (
             by: "flapping",
             untilMs: ban.untilMs
           })
-        }).pipe(Effect.catchAll((error) => Effect.logWarning("a ban holds on this node only", error)))
+        }).pipe(Effect.catchAll((error) => Effect.logWarning("a ban applies on this node only", error)))
 
       yield* Queue.take(waiting).pipe(Effect.flatMap(write), Effect.forever, Effect.forkScoped)
 

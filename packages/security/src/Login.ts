@@ -79,7 +79,7 @@ const orUnavailable = <A>(tenant: string, effect: () => Effect.Effect<A, LoginRe
   Effect.catchAllDefect(Effect.suspend(effect), (defect) =>
     Effect.zipRight(
       Effect.logError("a login failed", defect),
-      Effect.fail(new LoginRefused({ reason: "unavailable", message: "the server cannot let anybody in now", tenant }))
+      Effect.fail(new LoginRefused({ reason: "unavailable", message: "authentication is temporarily unavailable", tenant }))
     )
   )
 
@@ -171,7 +171,7 @@ export class Login {
     const { tenant } = subject.principal
     const loss = this.lossOf(subject)
     if (loss === undefined) return this.ports.authorizer.permissions(subject)
-    return loss.reason === "banned" ? banned(tenant) : notAuthorized(tenant, "the login does not hold any more")
+    return loss.reason === "banned" ? banned(tenant) : notAuthorized(tenant, "the login is no longer valid")
   }
 
   /** Admits, too. MQTT counts sessions instead, because a take-over needs no further place. */
@@ -182,7 +182,7 @@ export class Login {
     if (admitted instanceof LoginRefused) return admitted
     const max = connectionsMax ?? quotas?.quota(tenant).connectionsMax
     if (max !== undefined && (this.connectionsByTenant.get(tenant) ?? 0) >= max) {
-      return new LoginRefused({ reason: "quota-exceeded", message: "the tenant has as many clients as it may", tenant })
+      return new LoginRefused({ reason: "quota-exceeded", message: "the tenant's client limit is reached", tenant })
     }
     this.count(tenant, 1)
     const permissions = new RecordingPermissions(admitted)
@@ -194,7 +194,8 @@ export class Login {
       rate: quotas && new ClientRate(quotas.rate(tenant), quotas.clientLimits),
       usedRights: () => permissions.used(),
       renew: (principal: Principal) => {
-        if (!isOpen || !isSameUser(principal, first.principal)) return notAuthorized(tenant, "a connection stays its user's")
+        if (!isOpen || !isSameUser(principal, first.principal))
+          return notAuthorized(tenant, "a connection cannot change its user")
         const subject = { ...first, principal }
         const renewed = this.admit(subject)
         if (renewed instanceof LoginRefused) return renewed

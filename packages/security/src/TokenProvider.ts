@@ -52,7 +52,7 @@ const messageOf = (error: errors.JOSEError): string => {
   if (error instanceof errors.JOSEAlgNotAllowed) return "the token's algorithm is not allowed"
   if (error instanceof errors.JWKSNoMatchingKey) return "the issuer has no key for the token"
   if (error instanceof errors.JWKSMultipleMatchingKeys) return "the token does not say which key has signed it"
-  return error instanceof errors.JWSSignatureVerificationFailed ? "the token's signature is wrong" : "the token is malformed"
+  return error instanceof errors.JWSSignatureVerificationFailed ? "the token's signature is invalid" : "the token is malformed"
 }
 
 const randomText = (): string => randomBytes(32).toString("base64url")
@@ -108,7 +108,7 @@ export const make = (options: TokenProviderOptions, nowMs: () => number = Date.n
     // An ID token may name further audiences [OpenID Connect Core 2].
     if (signOnId !== undefined && textsOf(aud).includes(signOnId) && (claims["azp"] ?? signOnId) === signOnId)
       throw invalid("the token is an ID token of the dashboard, not an access token")
-    explain?.(name, "its signature, algorithm, issuer and audience are right")
+    explain?.(name, "its signature, algorithm, issuer and audience are valid")
     return mapped(claims, explain)
   }
 
@@ -121,7 +121,7 @@ export const make = (options: TokenProviderOptions, nowMs: () => number = Date.n
     if (iss !== issuer.name) throw invalid("the token's claim iss is not what the broker expects")
     if (!textsOf(aud).some((each) => audience.includes(each)))
       throw invalid("the token's claim aud is not what the broker expects")
-    if (!/^(bearer|access_token)$/i.test(String(type))) throw invalid("the token is no access token")
+    if (!/^(bearer|access_token)$/i.test(String(type))) throw invalid("the token is not an access token")
     if (typeof nbf === "number" && nbf > nowMs() / 1000 + skewSeconds) throw invalid("the token is not valid yet")
     return mapped(claims, explain)
   }
@@ -168,7 +168,7 @@ export const make = (options: TokenProviderOptions, nowMs: () => number = Date.n
       if (token.length > opaqueLengthMax || !/^[!-~]+$/.test(token)) return Effect.succeed(undefined)
       if (introspection !== undefined)
         return remote.identify({ name, password, explain }, () => byIntrospection(introspection, token, explain))
-      explain?.(name, "it is no JWT, and introspection is not configured")
+      explain?.(name, "it is not a JWT, and introspection is not configured")
       return Effect.succeed(undefined)
     },
     signOn: options.signOn && signOnAs(options.signOn)

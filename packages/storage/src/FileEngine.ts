@@ -151,7 +151,7 @@ export const make = (given: Options<FileEngineOptions>) =>
     const walFileBytes = options.walFileBytes ?? walFileBytesFor(disk, options.directory)
     const resolved = resolveFileLogOptions({ ...options, walFileBytes })
     if (resolved.batchBytesMax < fileLogDefaults.batchBytesMax && options.walFileBytes === undefined) {
-      yield* Effect.logWarning("the disk has little room: larger messages are refused").pipe(
+      yield* Effect.logWarning("the disk is almost full: larger messages are refused").pipe(
         Effect.annotateLogs({ directory: options.directory, bytesMax: resolved.batchBytesMax })
       )
     }
@@ -163,7 +163,7 @@ export const make = (given: Options<FileEngineOptions>) =>
       (log) => Effect.promise(() => log.close())
     )
     if (Option.isSome(meters)) {
-      meters.value.gauge("effectmq_wal_fenced", "1 while the write-ahead log takes no writes", () =>
+      meters.value.gauge("effectmq_wal_fenced", "1 while the write-ahead log rejects writes", () =>
         log.wal.error === undefined ? 0 : 1
       )
     }

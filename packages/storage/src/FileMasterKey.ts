@@ -33,10 +33,10 @@ export const make = ({ path }: FileMasterKeyOptions): MasterKeyService => {
     for (const [index, line] of text.split("\n").entries()) {
       if (/^\s*(#|$)/.test(line)) continue
       const key = parse(line.trim())
-      if (key === undefined) return yield* failure(`has no key in line ${index + 1}: make one with openssl rand -base64 32`)
+      if (key === undefined) return yield* failure(`has no key in line ${index + 1}: generate one with openssl rand -base64 32`)
       found.push(key)
     }
-    return found.length > 0 ? found : yield* failure("holds no key: make one with openssl rand -base64 32")
+    return found.length > 0 ? found : yield* failure("holds no key: generate one with openssl rand -base64 32")
   })
   const recognizes = (wrapped: string) => wrapped.startsWith("file:")
   return {

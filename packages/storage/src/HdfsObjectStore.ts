@@ -51,7 +51,7 @@ interface Placed extends Found {
 
 const absent = (key: string) => new ObjectStoreError({ reason: "absent", message: `there is no object ${key}` })
 const conflict = (key: string) =>
-  new ObjectStoreError({ reason: "conflict", message: `the object ${key} is another than was expected` })
+  new ObjectStoreError({ reason: "conflict", message: `the object ${key} was changed concurrently` })
 
 const notStored = (key: string, why: string) =>
   new ObjectStoreError({ reason: "unreachable", message: `HDFS: the object ${key} was not stored: ${why}` })
@@ -257,8 +257,8 @@ export const make = (
 ): Effect.Effect<ObjectStoreService, ObjectStoreError, HttpClient.HttpClient> =>
   Effect.gen(function* () {
     const refused = (message: string) => Effect.fail(new ObjectStoreError({ reason: "refused", message }))
-    if (!URL.canParse(options.url)) return yield* refused(`${options.url} is no address of WebHDFS`)
-    if (!/^(\/[A-Za-z0-9._=-]+)+$/.test(options.folder)) return yield* refused(`${options.folder} is no folder of HDFS`)
+    if (!URL.canParse(options.url)) return yield* refused(`invalid WebHDFS address: ${options.url}`)
+    if (!/^(\/[A-Za-z0-9._=-]+)+$/.test(options.folder)) return yield* refused(`invalid HDFS folder: ${options.folder}`)
     const client = yield* HttpClient.HttpClient
     const clock = yield* Effect.clock
     const hdfs = new WebHdfs(client, options)

@@ -58,7 +58,7 @@ class MemoryLog implements MemoryHost {
       return known
     }
     if (shardIdFromString(name) === undefined)
-      throw new StorageError({ reason: "malformed", message: `${name} is no shard's name` })
+      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
     const shard = new MemoryShard(this, id, options)
     this.shardsByName.set(name, shard)
     return shard

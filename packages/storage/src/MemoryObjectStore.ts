@@ -34,9 +34,7 @@ export const make: Effect.Effect<ObjectStoreService> = Effect.map(Effect.clock, 
       const problem = keyProblem(key)
       if (problem !== undefined) return Effect.fail(new ObjectStoreError({ reason: "refused", message: problem }))
       if (!isMet(heldByKey.get(key), condition))
-        return Effect.fail(
-          new ObjectStoreError({ reason: "conflict", message: `the object ${key} is another than was expected` })
-        )
+        return Effect.fail(new ObjectStoreError({ reason: "conflict", message: `the object ${key} was changed concurrently` }))
       const version = createHash("md5").update(bytes).digest("hex")
       heldByKey.set(key, { bytes: Buffer.from(bytes), version, modifiedMs: clock.unsafeCurrentTimeMillis() })
       return Effect.succeed(version)

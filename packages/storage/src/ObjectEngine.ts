@@ -57,7 +57,7 @@ const checkConditions = (store: ObjectStoreService, name: string): Effect.Effect
     onFailure: (error) => (error.reason === "conflict" ? Effect.void : Effect.fail(error)),
     onSuccess: () =>
       Effect.fail(
-        new ObjectStoreError({ reason: "refused", message: "it ignores the conditions of puts, so no topic is safe in it" })
+        new ObjectStoreError({ reason: "refused", message: "it ignores conditional puts, so topics are not safe in it" })
       )
   })
   const remove = Effect.ignore(store.deleteMany([key]))
@@ -84,7 +84,7 @@ const listing = (
         : fresh.pipe(
             Effect.catchIf(isAway, ({ message }) =>
               Effect.as(
-                Effect.logWarning("the object store is away; its shards are those that this node remembers").pipe(
+                Effect.logWarning("the object store is unreachable; using the last known list of shards").pipe(
                   Effect.annotateLogs({ error: message })
                 ),
                 known
@@ -130,7 +130,7 @@ const service = (
     },
     clean: attempt("cleaning", () => upkeep.clean("all")),
     unsupported: ({ durability }) =>
-      durability === "fsync" ? undefined : `acknowledges nothing before it is stored: durability ${durability} is not to be had`,
+      durability === "fsync" ? undefined : `acknowledges only stored writes: durability ${durability} is not supported`,
     fenced: () => log.fault(),
     definitions: storedDefinitions(log.calls),
     keys: storedKeys(log.calls),
@@ -189,7 +189,7 @@ export const make = (given: Options<ObjectEngineOptions>) =>
     const upkeep = new Upkeep(log, now)
     const regularly = (action: string, intervalMs: number, run: () => Promise<unknown>) =>
       Effect.tryPromise({ try: run, catch: (cause) => toStorageError(action, cause) }).pipe(
-        Effect.catchAll((error) => Effect.logWarning(`${action} failed; it is tried again`, error)),
+        Effect.catchAll((error) => Effect.logWarning(`${action} failed; retrying`, error)),
         Effect.delay(intervalMs),
         Effect.forever,
         Effect.forkScoped

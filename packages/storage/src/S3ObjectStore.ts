@@ -267,7 +267,7 @@ export const make = (options: S3ObjectStoreOptions) =>
     const disk = yield* Disk
     const clock = yield* Effect.clock
     const refused = (message: string) => new ObjectStoreError({ reason: "refused", message })
-    if (!URL.canParse(options.endpoint)) return yield* Effect.fail(refused(`${options.endpoint} is no address of an S3 server`))
+    if (!URL.canParse(options.endpoint)) return yield* Effect.fail(refused(`invalid S3 endpoint: ${options.endpoint}`))
     const { certificateAuthorityPath: path, timeoutMs = 10_000 } = options
     const authority = path === undefined ? undefined : yield* Effect.promise(() => readWhole(disk, path))
     if (path !== undefined && authority === undefined) return yield* Effect.fail(refused(`there is no file ${path}`))
@@ -288,7 +288,7 @@ export const make = (options: S3ObjectStoreOptions) =>
     const run = Runtime.runFork(yield* Effect.runtime<never>())
     const warn = (error: unknown) => {
       // The message of a JSON error quotes the text, which may hold keys.
-      const why = error instanceof SyntaxError ? "the answer is no JSON" : String(error)
+      const why = error instanceof SyntaxError ? "the answer is not valid JSON" : String(error)
       run(Effect.logWarning(`the S3 credentials cannot be renewed, so the present ones stay in use: ${why}`))
     }
     const ring = new KeyRing(options.credentials, disk, plainFetch(agent, timeoutMs), now, warn)

@@ -26,7 +26,7 @@ export class ShardEngines extends Context.Tag("@effectmq/storage/ShardEngines")<
 export const noEngine = (name: EngineName, present: ReadonlyArray<EngineName>): StorageError =>
   new StorageError({
     reason: "no-engine",
-    message: `this node has no storage engine ${name}, only ${present.join(", ")}: its configuration says which (storage.${name}.*)`
+    message: `this node has no storage engine ${name}, only ${present.join(", ")}: see the settings storage.${name}.*`
   })
 
 /** Why no topic can be kept so: the engine is not there, or cannot promise this. undefined: it can. */

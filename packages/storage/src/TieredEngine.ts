@@ -131,7 +131,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
           const isKnown = fault !== undefined
           fault = error.message
           if (isKnown) return Effect.void
-          const told = Effect.logWarning("the storage tier takes nothing; topics grow on the disk until it does")
+          const told = Effect.logWarning("the storage tier rejects writes; topics grow on disk until it recovers")
           return Effect.annotateLogs(told, { error: error.message })
         })
       )

@@ -126,7 +126,7 @@ describe("object engine over a store that fails", () => {
     faulty.fault = () => "error"
     const running = await start(engineOver({ ...faulty.store, put: (key, bytes) => faulty.store.put(key, bytes) }))
     faulty.fault = () => undefined
-    await expect(running.open("a")).rejects.toMatchObject({ message: expect.stringContaining("ignores the conditions") })
+    await expect(running.open("a")).rejects.toMatchObject({ message: expect.stringContaining("ignores conditional puts") })
     await running.close()
   })
 

@@ -91,7 +91,7 @@ it("refuses a topic of which a part lies in an engine that is not here", async (
   )
   while ((await topicsIn(next)).length === 0) await new Promise((resolve) => setImmediate(resolve))
   for (const fiber of fibers) await Effect.runPromise(Fiber.interrupt(fiber))
-  await expect(openIn(ShardEngines.make([next]), "next", moved)).rejects.toThrow("the rest of it lies in old")
+  await expect(openIn(ShardEngines.make([next]), "next", moved)).rejects.toThrow("the rest of it is in old")
   expect(await readAll(await openIn(ShardEngines.make([old, next]), "next", moved))).toHaveLength(1)
 })
 

@@ -183,7 +183,7 @@ export type AmqpUser = typeof AmqpUser.Type
 export const PutAmqpUserBody = Schema.Struct({
   password: Schema.optional(
     Schema.String.pipe(Schema.maxLength(1024)).annotations({
-      message: () => ({ message: "expected a text of at most 1024 characters", override: true })
+      message: () => ({ message: "expected a string of at most 1024 characters", override: true })
     })
   ),
   /** As in a definitions file. */

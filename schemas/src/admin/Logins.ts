@@ -7,7 +7,7 @@ import { AdminRole } from "../metadata/User.js"
 
 /** What is wrong with it is told without it. */
 const Secret = Schema.String.pipe(Schema.maxLength(65_535)).annotations({
-  message: () => ({ message: "expected a text of at most 65535 characters", override: true })
+  message: () => ({ message: "expected a string of at most 65535 characters", override: true })
 })
 
 export const TryLoginBody = Schema.Struct({

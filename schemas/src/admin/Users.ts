@@ -26,7 +26,7 @@ export const UserList = Schema.Array(UserSummary)
 
 /** What is wrong with a password is told without it. */
 const Password = Schema.String.pipe(Schema.minLength(1), Schema.maxLength(1024)).annotations({
-  message: () => ({ message: "expected a text of 1 to 1024 characters", override: true })
+  message: () => ({ message: "expected a string of 1 to 1024 characters", override: true })
 })
 
 /** A new user needs a password; for a known one, what is absent stays as it is. */

@@ -13,7 +13,7 @@ export const adminKeys = {
   "admin.tls.keyPassphrase": secretText({ doc: "Passphrase of the private key, if it is encrypted." }),
   "admin.signIn.plainHttp": flag({
     fallback: false,
-    doc: "Lets people sign in to the dashboard from other machines without TLS. Their passwords can be read on the way."
+    doc: "Allows dashboard sign-in from other machines without TLS. Passwords then travel in clear text."
   }),
   "admin.signIn.sessionMinutes": integer({
     fallback: 480,

@@ -9,27 +9,27 @@ export const alarmKeys = {
     min: 1,
     max: 100,
     unit: "percent",
-    doc: "Resident memory of the broker, as a share of the machine's or its container's, above which there is an alarm."
+    doc: "Alarm threshold for the broker's resident memory, as a share of the machine's or container's."
   }),
   "alarms.eventLoopDelayMs": integer({
     fallback: 200,
     min: 1,
     max: 60_000,
     unit: "ms",
-    doc: "Delay of the event loop (99th percentile of ten seconds) above which there is an alarm."
+    doc: "Alarm threshold for event loop delay (99th percentile over ten seconds)."
   }),
   "alarms.walSyncMs": integer({
     fallback: 250,
     min: 1,
     max: 60_000,
     unit: "ms",
-    doc: "Mean time of a sync of the write-ahead log above which there is an alarm."
+    doc: "Alarm threshold for the mean sync time of the write-ahead log."
   }),
   "alarms.nearLimitPercent": integer({
     fallback: 90,
     min: 1,
     max: 100,
     unit: "percent",
-    doc: "Share of a limit (connections, persistent sessions, number or bytes of retained or delayed messages) above which there is an alarm."
+    doc: "Alarm threshold as a share of a limit: connections, persistent sessions, and the number or bytes of retained or delayed messages."
   })
 }

@@ -36,25 +36,25 @@ export const amqpKeys = {
   }),
   "amqp.http.host": text({
     fallback: "127.0.0.1",
-    doc: "Address of that API, with and without TLS. Logins are those of the admin API."
+    doc: "Address of RabbitMQ's HTTP API, with and without TLS. It uses the logins of the admin API."
   }),
   "amqp.http.port": port({ fallback: 15_672, doc: "Port of that API; 0 lets the system choose." }),
   "amqp.https.port": port({ fallback: 15_671, doc: "Its port with TLS, opened where `admin.tls.certFile` is set." }),
   "amqp.product": text({
     fallback: "RabbitMQ",
-    doc: "Product name that clients are told. Some clients refuse other names or disable features."
+    doc: "Product name reported to clients. Some clients refuse other names or disable features."
   }),
   "amqp.version": text({
     fallback: "3.13.7",
-    doc: "Version that clients are told. Celery's client switches its prefetch logic by it: with 4 and later, changes of the prefetch while a worker runs have no effect."
+    doc: "Version reported to clients. Celery's client switches its prefetch logic by it: with 4 and later, changes of the prefetch while a worker runs have no effect."
   }),
   "amqp.version10": text({
     fallback: "4.2.0",
-    doc: "Version that clients of AMQP 1.0 are told. RabbitMQ's own clients switch on filters and direct reply-to by it."
+    doc: "Version reported to AMQP 1.0 clients. RabbitMQ's own clients enable filters and direct reply-to by it."
   }),
   "amqp.anonymous": flag({
     fallback: false,
-    doc: "Whether the mechanism ANONYMOUS is offered; `auth.allowAnonymous` decides who may come in by it."
+    doc: "Whether the ANONYMOUS mechanism is offered; `auth.allowAnonymous` decides whether it succeeds."
   }),
   "amqp.frameMax": integer({
     fallback: 131_072,
@@ -69,7 +69,7 @@ export const amqpKeys = {
     min: 0,
     max: 65_535,
     unit: "seconds",
-    doc: "Heartbeat that clients are told; they choose, and 0 turns it off [heartbeat]."
+    doc: "Heartbeat interval proposed to clients; they may choose another, and 0 turns it off [heartbeat]."
   }),
   "amqp.maxMessageBytes": integer({
     fallback: 16 * 1024 * 1024,
@@ -95,6 +95,6 @@ export const amqpKeys = {
     min: 1024,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "What one transaction may hold before it is committed."
+    doc: "Largest size of an uncommitted transaction."
   })
 }

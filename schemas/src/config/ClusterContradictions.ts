@@ -8,7 +8,7 @@ const isLoopbackName = (host: string): boolean => host === "localhost" || host =
 
 const nodesProblem = (settings: Settings): string | undefined => {
   const members = settings["cluster.nodes"].map(memberOfText)
-  if (members.includes(undefined)) return "texts like 1@broker-1.example.com:9645, each with a node's number and its RPC listener"
+  if (members.includes(undefined)) return "entries like 1@broker-1.example.com:9645: a node's id and its RPC address"
   const ids = members.map((member) => member?.nodeId)
   if (new Set(ids).size !== ids.length) return "each number once"
   const guest = settings["cluster.join"] || isObserver(settings)
@@ -27,7 +27,7 @@ export const clusterContradictions = (settings: Settings, refuse: (key: KeyName,
   if (nodes !== undefined) refuse("cluster.nodes", nodes)
   if (settings["cluster.join"] && isObserver(settings)) {
     const why = settings["cluster.observer"] ? "cluster.observer is true" : "node.roles lacks meta"
-    refuse("cluster.join", `false where ${why}: an observer is never taken in`)
+    refuse("cluster.join", `false where ${why}: an observer never becomes a member`)
   }
   if (rolesOf(settings).length === 0) refuse("node.roles", "journal or broker where cluster.observer is true")
   const tls = ["cluster.tls.certFile", "cluster.tls.keyFile", "cluster.tls.caFile"] as const
@@ -36,7 +36,7 @@ export const clusterContradictions = (settings: Settings, refuse: (key: KeyName,
     refuse(set[0] as KeyName, `${tls.filter((key) => settings[key] === undefined).join(" and ")} to be set as well`)
   }
   if (!isLoopbackName(settings["cluster.rpc.host"]) && settings["cluster.secret"] === undefined) {
-    refuse("cluster.rpc.host", "an address of this machine alone (127.0.0.1), or cluster.secret to be set")
+    refuse("cluster.rpc.host", "a loopback address (127.0.0.1), or cluster.secret to be set")
   }
   if (settings["cluster.electionTimeoutMs"] < 3 * settings["cluster.heartbeatMs"]) {
     refuse("cluster.electionTimeoutMs", `at least three times cluster.heartbeatMs (${settings["cluster.heartbeatMs"]})`)

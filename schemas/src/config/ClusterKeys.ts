@@ -6,7 +6,7 @@ import { flag, integer, longSecret, optionalText, port, text, textList } from ".
 export const clusterKeys = {
   "cluster.nodes": textList({
     fallback: [],
-    doc: "The voting nodes of a new cluster, including this one, each as `id@host:port` of its RPC listener. Use the same list on all of them. Empty: this node is a cluster of its own. It is read while the data directory is empty; afterwards `effectmq cluster add` and `remove` change who takes part, and it only says where to ask."
+    doc: "The voters of a new cluster, including this node, each as `id@host:port` of its RPC listener. Use the same list on all of them. Empty: a single-node cluster. It defines the members only while the data directory is empty; afterwards `effectmq cluster add` and `remove` change them, and this is a list of contact addresses."
   }),
   "cluster.join": flag({
     fallback: false,
@@ -49,7 +49,7 @@ export const clusterKeys = {
     doc: "PEM file of this node's certificate. With it, nodes talk over TLS and each must show a certificate of `cluster.tls.caFile`."
   }),
   "cluster.tls.keyFile": optionalText({ doc: "PEM file of the private key of `cluster.tls.certFile`." }),
-  "cluster.tls.caFile": optionalText({ doc: "PEM file of the authorities that certificates of nodes come from." }),
+  "cluster.tls.caFile": optionalText({ doc: "PEM file of the CAs that sign node certificates." }),
   "cluster.heartbeatMs": integer({
     fallback: 100,
     min: 10,
@@ -69,13 +69,13 @@ export const clusterKeys = {
     min: 1,
     max: 3600,
     unit: "seconds",
-    doc: "A node that is silent for longer is fenced: the cluster does without it until it is back. One whose port refuses connections is fenced at once."
+    doc: "A node that is silent for longer is fenced, and its work moves to others. One whose port refuses connections is fenced at once."
   }),
   "cluster.commandTimeoutSeconds": integer({
     fallback: 10,
     min: 1,
     max: 300,
     unit: "seconds",
-    doc: "A change of metadata fails if no majority has it by then. A read that no majority confirms by then, 3 s at most, is answered and marked as possibly old."
+    doc: "A metadata change fails if no majority has it by then. A read that no majority confirms by then, 3 s at most, is answered and marked as possibly stale."
   })
 }

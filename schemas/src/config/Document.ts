@@ -39,7 +39,7 @@ export const documentation = (): string => {
   const lines = [
     "# Configuration",
     "",
-    "This page is for people who run a broker. `effectmq config document` prints it for the version that you have.",
+    "All settings of a broker. `effectmq config document` prints this page for your version.",
     "",
     "A key can be set in five places; the first that has it wins:",
     "",

@@ -34,7 +34,7 @@ const judged = (name: string, stored: unknown): Either.Either<unknown, ConfigPro
   if (definition === undefined) return Either.left(unknownKey(name, dynamicSource, stored))
   const reason = atStartReason(name)
   if (reason !== undefined) {
-    const expected = `nothing in the metadata: the key is read when a node starts, for ${reason}`
+    const expected = `no value in the metadata: the key is read at startup, because ${reason}`
     const value = definition.secret ? mask : stored
     return Either.left({ key: name, source: dynamicSource, value, expected, suggestion: undefined })
   }

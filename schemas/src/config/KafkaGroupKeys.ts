@@ -9,7 +9,7 @@ export const kafkaGroupKeys = {
     min: 1,
     max: 10_000_000,
     unit: "per tenant",
-    doc: "Consumer groups; another one is refused."
+    doc: "Maximum number of consumer groups."
   }),
   "kafka.groups.membersMax": integer({
     fallback: 10_000,
@@ -57,7 +57,7 @@ export const kafkaGroupKeys = {
     min: 100,
     max: 2_147_483_647,
     unit: "ms",
-    doc: "Such a member is removed when it was silent for so long [group.consumer.session.timeout.ms]."
+    doc: "Such a member is removed after this long without a heartbeat [group.consumer.session.timeout.ms]."
   }),
   "kafka.groups.offsetRetentionSeconds": integer({
     fallback: 7 * 86_400,

@@ -24,10 +24,10 @@ export const kafkaKeys = {
   ...tlsKeys("kafka"),
   ...proxyKeys("kafka"),
   "kafka.advertised.host": optionalText({
-    doc: "Name or address that clients are told to connect to [advertised.listeners]. Unset: the address that each came to, which is right unless there is a proxy or a mapped port between."
+    doc: "Host that clients are told to connect to [advertised.listeners]. Unset: the address that each connected to, which is right unless a proxy or port mapping is in between."
   }),
-  "kafka.advertised.port": advertisedPort("Port that clients are told to connect to; 0: the port that each came to."),
-  "kafka.advertised.tlsPort": advertisedPort("The same for clients that came by TLS."),
+  "kafka.advertised.port": advertisedPort("Port that clients are told to connect to; 0: the port that each connected to."),
+  "kafka.advertised.tlsPort": advertisedPort("The same for TLS clients."),
   "kafka.autoCreateTopics": flag({
     fallback: true,
     doc: "Whether a topic is created when a client first asks for it [auto.create.topics.enable]."
@@ -36,14 +36,14 @@ export const kafkaKeys = {
     fallback: 1,
     min: 1,
     max: 1024,
-    doc: "Partitions of a new topic, unless its creator says another number [num.partitions]."
+    doc: "Default number of partitions of a new topic [num.partitions]."
   }),
   "kafka.topic.retentionSeconds": integer({
     fallback: 7 * 86_400,
     min: 0,
     max: 100 * 365 * 86_400,
     unit: "seconds",
-    doc: "How long a topic created by a Kafka client keeps its records, unless the client says it [log.retention.ms]; 0 keeps all."
+    doc: "Default retention of topics created by Kafka clients [log.retention.ms]; 0 keeps all."
   }),
   "kafka.topic.engine": oneOf(["file", "memory"], {
     fallback: "file",
@@ -68,20 +68,20 @@ export const kafkaKeys = {
     min: 1024,
     max: 1024 * 1024 * 1024,
     unit: "bytes",
-    doc: "Records of one answer to a consumer [fetch.max.bytes]; a single batch that is larger comes whole."
+    doc: "Largest fetch response [fetch.max.bytes]; a single larger batch is returned whole."
   }),
   "kafka.maxBatchBytes": integer({
     fallback: 1024 * 1024 + 12,
     min: 1024,
     max: 16 * 1024 * 1024,
     unit: "bytes",
-    doc: "Largest batch of records taken from a producer [message.max.bytes]."
+    doc: "Largest record batch accepted from a producer [message.max.bytes]."
   }),
   "kafka.idleSeconds": integer({
     fallback: 600,
     min: 1,
     max: 7 * 86_400,
     unit: "seconds",
-    doc: "A connection that is silent for longer is closed [connections.max.idle.ms]."
+    doc: "A connection that is idle for longer is closed [connections.max.idle.ms]."
   })
 }

@@ -29,13 +29,13 @@ export const kafkaTransactionKeys = {
     min: 1,
     max: 10_000_000,
     unit: "per tenant and shard group",
-    doc: "Transactional ids; another one is refused."
+    doc: "Maximum number of transactional ids."
   }),
   "kafka.transactions.openMax": integer({
     fallback: 20_000,
     min: 1,
     max: 10_000_000,
     unit: "per tenant and shard group",
-    doc: "Transactions that are open at once; another one is refused."
+    doc: "Maximum number of open transactions."
   })
 }

@@ -69,13 +69,13 @@ export const flag = (words: Words<boolean>): Key<boolean> => ({
 })
 
 export const text = (words: Words<string>): Key<string> =>
-  key(Schema.String.pipe(Schema.minLength(1)), "a text that is not empty", "verbatim", words)
+  key(Schema.String.pipe(Schema.minLength(1)), "a non-empty string", "verbatim", words)
 
 /** A text that may be absent. */
 export const optionalText = (words: Omit<Words<string>, "fallback">): Key<string | undefined> =>
   key<string | undefined, unknown>(
     Schema.UndefinedOr(Schema.String.pipe(Schema.minLength(1))) as Schema.Schema<string | undefined, unknown>,
-    "a text that is not empty",
+    "a non-empty string",
     "verbatim",
     { ...words, fallback: undefined }
   )
@@ -95,7 +95,7 @@ export const longSecret = (
     string | undefined,
     unknown
   >,
-  expected: `at least ${words.lengthMin} characters that nobody guesses, as from ${words.how}`
+  expected: `at least ${words.lengthMin} random characters, such as from ${words.how}`
 })
 
 export const oneOf = <const Values extends readonly [string, ...Array<string>]>(
@@ -120,7 +120,12 @@ export const engineName = (words: Words<string>): Key<string> =>
 
 /** A list of texts. */
 export const textList = (words: Words<ReadonlyArray<string>>): Key<ReadonlyArray<string>> =>
-  key(Schema.Array(Schema.String.pipe(Schema.minLength(1))), "a list of texts, or texts with commas between", "comma-list", words)
+  key(
+    Schema.Array(Schema.String.pipe(Schema.minLength(1))),
+    "a list of strings, or a comma-separated string",
+    "comma-list",
+    words
+  )
 
 /** At least one of a few words. */
 export const someOf = <Value extends string>(

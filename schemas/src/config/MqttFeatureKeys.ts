@@ -65,7 +65,12 @@ export const mqttFeatureKeys = {
     unit: "seconds",
     doc: "Longest delay."
   }),
-  "mqtt.delayed.countMax": integer({ fallback: 1_000_000, min: 1, max: 100_000_000, doc: "Delayed messages that may wait." }),
+  "mqtt.delayed.countMax": integer({
+    fallback: 1_000_000,
+    min: 1,
+    max: 100_000_000,
+    doc: "Maximum number of pending delayed messages."
+  }),
   "mqtt.delayed.bytesMax": integer({
     fallback: 256 * 1024 * 1024,
     min: 0,

@@ -43,7 +43,7 @@ export const mqttKeys = {
     min: 1,
     max: 3600,
     unit: "seconds",
-    doc: "How long a new connection may take until its CONNECT is complete. TLS, PROXY headers and the request of a WebSocket have ten seconds of their own before that."
+    doc: "How long a new connection may take to send its CONNECT. TLS, PROXY headers and the WebSocket handshake have ten seconds before that."
   }),
   "mqtt.keepAliveSecondsMax": integer({
     fallback: 65535,
@@ -57,7 +57,7 @@ export const mqttKeys = {
     min: 128,
     max: 268_435_460,
     unit: "bytes",
-    doc: "Largest packet taken from a client."
+    doc: "Largest packet accepted from a client."
   }),
   "mqtt.userPropertiesMax": integer({
     fallback: 1024,
@@ -102,7 +102,7 @@ export const mqttKeys = {
   "mqtt.clientIdLengthMax": integer({ fallback: 1024, min: 23, max: 65535, unit: "characters", doc: "Length of a client id." }),
   "mqtt.strictClientIds": flag({
     fallback: false,
-    doc: "Refuses client ids of MQTT 3.1 that are longer than 23 characters, as its text says."
+    doc: "Refuses MQTT 3.1 client ids longer than 23 characters, as that specification requires."
   }),
   "mqtt.topicLevelsMax": integer({ fallback: 128, min: 1, max: 32768, doc: "Levels of a topic or filter." }),
   "mqtt.topicLengthMax": integer({
@@ -117,7 +117,7 @@ export const mqttKeys = {
     min: 0,
     max: 4_294_967_295,
     unit: "seconds",
-    doc: "Longest time a session outlives its connection; 4294967295 is for ever."
+    doc: "Longest session expiry; 4294967295 means never."
   }),
   "mqtt.session.persistentMax": integer({
     fallback: 1_000_000,
@@ -146,7 +146,7 @@ export const mqttKeys = {
     fallback: 1_000_000,
     min: 1,
     max: 1_000_000_000,
-    doc: "QoS 1 and 2 messages kept for a client that is away. Above it the oldest are dropped."
+    doc: "QoS 1 and 2 messages kept for an offline client. Above it the oldest are dropped."
   }),
   "mqtt.session.progressIntervalMs": integer({
     fallback: 1000,

@@ -23,7 +23,7 @@ export const mqttLogKeys = {
     min: 0,
     max: 3_155_760_000,
     unit: "seconds",
-    doc: "Older messages are removed even if a client that is away has not received them; 0 keeps them."
+    doc: "Older messages are removed even if an offline client has not received them; 0 keeps them."
   }),
   "mqtt.log.retentionBytes": integer({
     fallback: 0,

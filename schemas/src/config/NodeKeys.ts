@@ -7,8 +7,8 @@ import { engineName, flag, integer, oneOf, optionalText, port, secretText, someO
 const oneGibibyte = 1024 * 1024 * 1024
 
 export const nodeKeys = {
-  "node.id": integer({ fallback: 1, min: 1, max: 2147483647, doc: "Number of this node in its cluster." }),
-  "node.name": text({ fallback: "effectmq", doc: "Name of this node for people, as `effectmq status` shows it." }),
+  "node.id": integer({ fallback: 1, min: 1, max: 2147483647, doc: "Id of this node in its cluster." }),
+  "node.name": text({ fallback: "effectmq", doc: "Display name of this node, as `effectmq status` shows it." }),
   "node.roles": someOf(NodeRole.literals, {
     fallback: NodeRole.literals,
     doc: "What this node does: `meta` keeps the metadata and votes, `journal` stores replicas, `broker` serves clients. A node without `meta` follows `cluster.nodes` as an observer."
@@ -35,7 +35,7 @@ export const nodeKeys = {
     min: 64 * 1024,
     max: 2 * oneGibibyte - 1,
     unit: "bytes",
-    doc: "Size at which a segment file of a shard is closed and the next begun."
+    doc: "Size at which a shard's segment file is rolled."
   }),
   "storage.memory.bytesMax": integer({
     fallback: 256 * 1024 * 1024,
@@ -66,11 +66,11 @@ export const nodeKeys = {
   "admin.http.host": text({ fallback: "127.0.0.1", doc: "Address of the admin API and the metrics." }),
   "admin.http.port": port({ fallback: 9644, doc: "Port of the admin API and the metrics; 0 lets the system choose." }),
   "admin.token": secretText({
-    doc: "Bearer token for `/api`. Without one, `/api` answers only programs on this machine."
+    doc: "Bearer token for `/api`. Without one, `/api` answers only local clients."
   }),
   "auth.allowAnonymous": flag({
     fallback: false,
-    doc: "Lets clients without a user name in, and lets the broker listen beyond this machine while no user is configured."
+    doc: "Accepts anonymous clients, and lets the broker listen beyond this machine while no user is configured."
   }),
   "auth.required": flag({
     fallback: false,

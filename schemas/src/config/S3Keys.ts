@@ -7,18 +7,18 @@ const oneMebibyte = 1024 * 1024
 
 export const s3Keys = {
   "storage.s3.bucket": optionalText({
-    doc: "Bucket of the topics of engine s3; it must be there. Unset: the node has no such engine. See [Topics in S3](s3.md)."
+    doc: "Bucket for topics of engine s3; it must exist. Unset: the engine is off. See [Topics in S3](s3.md)."
   }),
   "storage.s3.endpoint": optionalText({
     doc: "Address of the S3 server, for instance `https://s3.eu-central-1.amazonaws.com` or `http://minio:9000`."
   }),
   "storage.s3.region": text({ fallback: "us-east-1", doc: "Region that requests are signed for; R2 wants `auto`." }),
   "storage.s3.prefix": optionalText({
-    doc: "Folder in the bucket, for instance `brokers/one`. Two clusters never share one. Unset: the top of the bucket."
+    doc: "Folder in the bucket, such as `brokers/one`. Two clusters must not share one. Unset: the root of the bucket."
   }),
   "storage.s3.pathStyle": flag({
     fallback: true,
-    doc: "Whether the bucket stands in the path of requests; else in the host name."
+    doc: "Whether requests use path-style addressing; otherwise the bucket is in the host name."
   }),
   "storage.s3.accessKeyId": optionalText({ doc: "Access key. It goes with `storage.s3.secretAccessKey`." }),
   "storage.s3.secretAccessKey": secretText({ doc: "Secret of the access key." }),
@@ -27,30 +27,30 @@ export const s3Keys = {
   }),
   "storage.s3.credentialsProfile": text({ fallback: "default", doc: "Profile in that file." }),
   "storage.s3.instanceUrl": optionalText({
-    doc: "Address of the metadata service that gives this machine keys for its role, where neither a key nor a file is set. It is asked only when this is set."
+    doc: "Address of the instance metadata service for role credentials, used if neither a key nor a file is set. It is contacted only when this is set."
   }),
   "storage.s3.caFile": optionalText({
-    doc: "PEM file of the authority that signed the server's certificate, where it is your own."
+    doc: "PEM file of the CA that signed the server's certificate, if it is private."
   }),
   "storage.s3.gatherMs": integer({
     fallback: 250,
     min: 1,
     max: 60_000,
     unit: "ms",
-    doc: "How long appends of all topics gather before they are stored together: latency against requests."
+    doc: "How long appends of all topics are batched into one object: trades latency for fewer requests."
   }),
   "storage.s3.memoryCacheBytes": integer({
     fallback: 128 * oneMebibyte,
     min: oneMebibyte,
     max: 1024 * 1024 * oneMebibyte,
     unit: "bytes",
-    doc: "What was written or read last, kept in memory."
+    doc: "Memory cache of recently written or read data."
   }),
   "storage.s3.diskCacheBytes": integer({
     fallback: 1024 * oneMebibyte,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "What was read from the bucket, kept in `data.dir`; 0 keeps nothing there."
+    doc: "Disk cache in `data.dir` of data read from the bucket; 0 turns it off."
   })
 }

@@ -40,8 +40,8 @@ const keyByEnvironmentName: ReadonlyMap<string, KeyName> = new Map(keyNames.map(
 /** Variables with our prefix that are no configuration keys: the command line reads them. */
 export const reservedEnvironmentNames: Readonly<Record<string, string>> = {
   EFFECTMQ_CONFIG: "path of the configuration file, where `--config` is not given",
-  EFFECTMQ_ADMIN_URL: "where the command line finds the admin API, for instance http://127.0.0.1:9644",
-  EFFECTMQ_MQTT_URL: "where `effectmq pub` and `effectmq sub` find the broker, for instance mqtt://127.0.0.1:1883"
+  EFFECTMQ_ADMIN_URL: "admin API URL for the command line, such as http://127.0.0.1:9644",
+  EFFECTMQ_MQTT_URL: "broker URL for `effectmq pub` and `effectmq sub`, such as mqtt://127.0.0.1:1883"
 }
 
 export interface SettingsInput {

@@ -8,46 +8,46 @@ const oneMebibyte = 1024 * 1024
 export const tierKeys = {
   "storage.tier.store": oneOf(["none", "s3", "hdfs"], {
     fallback: "none",
-    doc: "Where topics of engine file move what is old: the bucket of `storage.s3.*`, or HDFS. See [Storage engines](storage.md)."
+    doc: "Where topics of engine file move old data: the bucket of `storage.s3.*`, or HDFS. See [Storage engines](storage.md)."
   }),
   "storage.tier.allTopics": flag({
     fallback: true,
-    doc: "Whether topics that do not say (`remote.storage.enable`) use the tier. Compacted ones never do."
+    doc: "Default of `remote.storage.enable` for topics. Compacted topics never use the tier."
   }),
   "storage.tier.objectBytes": integer({
     fallback: 32 * oneMebibyte,
     min: oneMebibyte,
     max: 1024 * oneMebibyte,
     unit: "bytes",
-    doc: "A partition's records are copied to the tier when so many have gathered. They are held in memory for that, of one partition at a time."
+    doc: "A partition's records are copied to the tier once this many bytes have accumulated. The copy is buffered in memory, one partition at a time."
   }),
   "storage.tier.afterSeconds": integer({
     fallback: 86_400,
     min: 1,
     max: 365 * 86_400,
     unit: "s",
-    doc: "Fewer are copied after this time."
+    doc: "Smaller amounts are copied after this time."
   }),
   "storage.tier.localBytes": integer({
     fallback: 1024 * oneMebibyte,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "What stays on the disk of each partition of what is in the tier too, where a topic does not say (`local.retention.bytes`)."
+    doc: "Default of `local.retention.bytes`: tiered data per partition that also stays on disk."
   }),
   "storage.tier.localSeconds": integer({
     fallback: 86_400,
     min: 0,
     max: 100 * 365 * 86_400,
     unit: "s",
-    doc: "How long it stays there, where a topic does not say (`local.retention.ms`)."
+    doc: "Default of `local.retention.ms`: how long tiered data also stays on disk."
   }),
   "storage.hdfs.url": optionalText({
     doc: "Address of WebHDFS or HttpFS, for instance `http://namenode:9870`. Unset: the node has no engine hdfs."
   }),
-  "storage.hdfs.user": optionalText({ doc: "Who the broker is to HDFS. Kerberos is not spoken." }),
+  "storage.hdfs.user": optionalText({ doc: "HDFS user name. Kerberos is not supported." }),
   "storage.hdfs.folder": text({
     fallback: "/effectmq",
-    doc: "Folder of HDFS in which the broker keeps all. Two clusters never share one."
+    doc: "HDFS folder for all of the broker's data. Two clusters must not share one."
   })
 }

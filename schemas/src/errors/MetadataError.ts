@@ -17,7 +17,7 @@ export class InvalidField extends Schema.TaggedError<InvalidField>()("InvalidFie
 
 export class ClusterExists extends Schema.TaggedError<ClusterExists>()("ClusterExists", { clusterId: Schema.String }) {
   override get message() {
-    return `the cluster is made already, its id is ${this.clusterId}`
+    return `the cluster already exists, with id ${this.clusterId}`
   }
 }
 
@@ -48,7 +48,7 @@ export class TopicExists extends Schema.TaggedError<TopicExists>()("TopicExists"
   name: Schema.String
 }) {
   override get message() {
-    return `topic ${this.name} exists in tenant ${this.tenant}`
+    return `topic ${this.name} already exists in tenant ${this.tenant}`
   }
 }
 
@@ -88,8 +88,8 @@ export class UserChanged extends Schema.TaggedError<UserChanged>()("UserChanged"
 }) {
   override get message() {
     return this.exists
-      ? `user ${this.name} of tenant ${this.tenant} was made or given another password by somebody else`
-      : `user ${this.name} of tenant ${this.tenant} was deleted by somebody else`
+      ? `user ${this.name} of tenant ${this.tenant} was created or changed concurrently`
+      : `user ${this.name} of tenant ${this.tenant} was deleted concurrently`
   }
 }
 
@@ -102,7 +102,7 @@ export class DefinitionChanged extends Schema.TaggedError<DefinitionChanged>()("
   revision: Schema.Int
 }) {
   override get message() {
-    const state = this.revision === 0 ? "does not exist" : "exists already, or was changed meanwhile"
+    const state = this.revision === 0 ? "does not exist" : "already exists, or was changed concurrently"
     return `${this.kind} ${this.name} of tenant ${this.tenant} ${state}`
   }
 }
@@ -132,7 +132,7 @@ export class UnknownConfig extends Schema.TaggedError<UnknownConfig>()("UnknownC
 /** A bound of the metadata itself. */
 export class LimitReached extends Schema.TaggedError<LimitReached>()("LimitReached", { what: Schema.String, max: Schema.Int }) {
   override get message() {
-    return `there can be no more than ${this.max} ${this.what}`
+    return `limit reached: at most ${this.max} ${this.what}`
   }
 }
 
@@ -159,7 +159,7 @@ export class NodeIdTaken extends Schema.TaggedError<NodeIdTaken>()("NodeIdTaken"
   storeId: Schema.String
 }) {
   override get message() {
-    return `node ${this.nodeId} is known with another store, ${this.storeId}: remove it and add it anew, or give this node another number`
+    return `node ${this.nodeId} is registered with another store, ${this.storeId}: remove it and add it again, or give this node another id`
   }
 }
 
@@ -181,7 +181,7 @@ export class UpgradeNeeded extends Schema.TaggedError<UpgradeNeeded>()("UpgradeN
   version: Schema.String
 }) {
   override get message() {
-    return `this needs release ${this.release} on every node, and node ${this.nodeId} has ${this.version}: upgrade it, or remove it where it is gone`
+    return `this needs release ${this.release} on every node, and node ${this.nodeId} has ${this.version}: upgrade it, or remove it if it is gone`
   }
 }
 

@@ -18,11 +18,11 @@ export const json = Options.boolean("json").pipe(Options.withDescription("print 
 export const adminOptions = {
   json,
   admin: Options.text("admin").pipe(
-    Options.withDescription("where the admin API is, for instance http://127.0.0.1:9644 (or EFFECTMQ_ADMIN_URL)"),
+    Options.withDescription("admin API URL, such as http://127.0.0.1:9644 (or EFFECTMQ_ADMIN_URL)"),
     Options.optional
   ),
   token: Options.redacted("token").pipe(Options.withDescription("the admin token (or EFFECTMQ_ADMIN_TOKEN)"), Options.optional),
-  tenant: Options.text("tenant").pipe(Options.withDescription("the namespace of all names"), Options.withDefault("default"))
+  tenant: Options.text("tenant").pipe(Options.withDescription("the tenant to act on"), Options.withDefault("default"))
 }
 
 const { tenant: _, ...withoutTenant } = adminOptions
@@ -83,12 +83,12 @@ const request = <A>(
     const parameters = new URLSearchParams()
     const { tenant = "default" } = target
     if (tenant !== "default") parameters.set("tenant", tenant)
-    if (path.includes("")) return yield* Effect.fail(usage("a name may not be empty"))
+    if (path.includes("")) return yield* Effect.fail(usage("the name must not be empty"))
     for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) parameters.set(name, String(value))
     const below = path.map(encodeURIComponent).join("/")
     const url = yield* Effect.try({
       try: () => new URL(`${base}/api/v1/${below}${parameters.size === 0 ? "" : `?${parameters}`}`),
-      catch: () => usage(`${base} is no URL`)
+      catch: () => usage(`invalid URL: ${base}`)
     })
     const token = Option.getOrElse(Option.map(target.token, Redacted.value), () => process.env["EFFECTMQ_ADMIN_TOKEN"])
     const answer = yield* Effect.tryPromise({
@@ -109,14 +109,14 @@ const request = <A>(
       catch: (error) =>
         error instanceof DOMException && error.name === "TimeoutError"
           ? unreachable(
-              `the broker at ${base} did not answer within ${waitMsMax / 1000} s; what was asked for may still happen, look before you try again`
+              `the broker at ${base} did not answer within ${waitMsMax / 1000} s; the request may still take effect, so check before you retry`
             )
           : unreachable(
-              `no broker answers at ${base}: ${causeToString(error)}. Is it running? Say where with --admin or EFFECTMQ_ADMIN_URL.`
+              `no broker answers at ${base}: ${causeToString(error)}. Is it running? Set its address with --admin or EFFECTMQ_ADMIN_URL.`
             )
     })
     if (answer instanceof CliFailure) return yield* Effect.fail(answer)
-    if (answer.stale !== null) process.stderr.write(`effectmq: this may be old: ${answer.stale}\n`)
+    if (answer.stale !== null) process.stderr.write(`effectmq: this may be stale: ${answer.stale}\n`)
     return answer.read
   })
 
@@ -127,7 +127,7 @@ export const call = <A, I>(target: AdminTarget, wish: AdminCall, answer: Schema.
   Effect.flatMap(request(target, wish, bytesOf), (bytes) =>
     Effect.try({
       try: () => Schema.decodeUnknownSync(answer)(bytes.length === 0 ? undefined : JSON.parse(bytes.toString())),
-      catch: (error) => failed(`the answer of the admin API is not understood: ${causeToString(error)}`)
+      catch: (error) => failed(`unexpected response from the admin API: ${causeToString(error)}`)
     })
   )
 
@@ -138,5 +138,5 @@ export const download = (target: AdminTarget, path: ReadonlyArray<string>): Effe
 /** The same as it comes, for what is large. */
 export const receive = (target: AdminTarget, wish: AdminCall): Effect.Effect<ReadableStream<Uint8Array>, CliFailure> =>
   request(target, { ...wish, answerMsMax: 0 }, ({ body }) =>
-    body === null ? Promise.reject(new Error("the answer is empty")) : Promise.resolve(body)
+    body === null ? Promise.reject(new Error("empty response")) : Promise.resolve(body)
   )

@@ -151,7 +151,7 @@ export const page = ({ path, help, children }: Found): string => {
   if (options.length > 0) lines.push("", ...columns(options))
   if (children.length > 0) {
     const rows = children.map(([name, child]) => [name, describedAs(CommandDescriptor.getHelp(child, config))] as const)
-    lines.push("", ...columns(rows), "", `${path.join(" ")} COMMAND --help says more about one of them.`)
+    lines.push("", ...columns(rows), "", `Run ${path.join(" ")} COMMAND --help for details.`)
     if (path.length === 1) lines.push("effectmq --version; effectmq --completions bash | zsh | fish for your shell.")
   }
   return lines.join("\n")

@@ -104,7 +104,7 @@ export const localSecret = (dataDir: string): Effect.Effect<string, CliFailure, 
     yield* files.makeDirectory(dataDir, { recursive: true })
     yield* files.writeFileString(file, `${secret}\n`, { mode: 0o600 })
     return secret
-  }).pipe(Effect.mapError((error) => failed(`the secret of the nodes cannot be kept in ${dataDir}: ${error.message}`)))
+  }).pipe(Effect.mapError((error) => failed(`cannot store the cluster secret in ${dataDir}: ${error.message}`)))
 
 const printed = (node: LocalNode, child: ChildProcess) => {
   for (const [stream, target] of [
@@ -148,10 +148,9 @@ const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: Loca
 const ended = (node: LocalNode, child: ChildProcess): Effect.Effect<void, CliFailure> =>
   Effect.async((resume) => {
     const tell = (code: number | null, signal: string | null) => {
-      if (code !== null)
-        return resume(Effect.fail(failed(`node ${node.nodeId} ended (exit code ${code}); the others are stopped`)))
+      if (code !== null) return resume(Effect.fail(failed(`node ${node.nodeId} exited with code ${code}; stopping the others`)))
       process.stderr.write(
-        `node ${node.nodeId} was killed (${signal}); the others go on. To have it back, stop them and start all again.\n`
+        `node ${node.nodeId} was killed (${signal}); the others keep running. To bring it back, restart all of them.\n`
       )
       resume(Effect.void)
     }

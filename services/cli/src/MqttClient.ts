@@ -21,14 +21,14 @@ const text = (name: string, description: string) =>
 export const mqttOptions = {
   broker: text(
     "broker",
-    "where the broker is: mqtt://, mqtts://, ws:// or wss:// (or EFFECTMQ_MQTT_URL; default mqtt://127.0.0.1:1883)"
+    "broker URL: mqtt://, mqtts://, ws:// or wss:// (or EFFECTMQ_MQTT_URL; default mqtt://127.0.0.1:1883)"
   ).pipe(Options.withAlias("b")),
-  host: text("host", "name or address of the broker, in place of --broker; as -h HOST too"),
+  host: text("host", "broker host, instead of --broker; also -h HOST"),
   port: Options.integer("port").pipe(Options.withAlias("p"), Options.withDescription("its port"), Options.optional),
   user: text("user", "user name").pipe(Options.withAlias("u")),
   password: Options.redacted("password").pipe(Options.withAlias("P"), Options.withDescription("password"), Options.optional),
-  id: text("id", "client id; default: the broker gives one").pipe(Options.withAlias("i")),
-  caFile: text("ca-file", "PEM file of the authorities that the broker's certificate must come from"),
+  id: text("id", "client id; default: assigned by the broker").pipe(Options.withAlias("i")),
+  caFile: text("ca-file", "PEM file of the CAs to verify the broker's certificate with"),
   certFile: text("cert-file", "PEM file of a client certificate"),
   keyFile: text("key-file", "PEM file of its key"),
   protocol: Options.choice("protocol", ["3.1.1", "5"]).pipe(
@@ -115,7 +115,7 @@ export const connect = (
         Option.orElse(target.broker, () => target.host),
         () => process.env["EFFECTMQ_MQTT_URL"]
       )
-      return yield* Effect.fail(usage(`${said} is no address of a broker`))
+      return yield* Effect.fail(usage(`invalid broker address: ${said}`))
     }
     const withPath = /^wss?:\/\/[^/]+\/?$/.test(url) ? `${url.replace(/\/$/, "")}/mqtt` : url
     const ca = yield* fileOf(target.caFile)

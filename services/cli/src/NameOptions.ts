@@ -5,7 +5,7 @@ import * as Options from "@effect/cli/Options"
 import * as Option from "effect/Option"
 
 export const nameOptions = {
-  contains: Options.text("contains").pipe(Options.withDescription("only names with this text in them"), Options.optional)
+  contains: Options.text("contains").pipe(Options.withDescription("only names that contain this text"), Options.optional)
 }
 
 interface NamesChosen {

@@ -39,9 +39,9 @@ const waitedFor = ({ fenced, holds }: ClusterNode): ReadonlyArray<string> => {
 const remarkOf = (node: ClusterNode): string | undefined => {
   const { fenced, report } = node
   if (report?.fault !== undefined) return report.fault
-  if (report?.standing === "joining") return "it has no log of the cluster yet"
+  if (report?.standing === "joining") return "it has no cluster log yet"
   const silent = report === undefined ? ["it does not answer"] : []
-  const unheard = fenced ? ["the leader has not heard of it for too long"] : []
+  const unheard = fenced ? ["it has missed its heartbeats"] : []
   const remarks = [...unheard, ...silent, ...waitedFor(node)]
   return remarks.length === 0 ? undefined : remarks.join(", and ")
 }
@@ -59,8 +59,8 @@ export const notReplaced = (
 ): string => {
   const gone = `there is no node ${dead}`
   const node = nodes.find((one) => one.nodeId === nodeId && one.address === address && one.part !== "observer")
-  if (node === undefined) return `${gone}, and node ${nodeId} at ${address} is no member: see effectmq cluster status`
+  if (node === undefined) return `${gone}, and node ${nodeId} at ${address} is not a member: see effectmq cluster status`
   return node.part === "learner"
-    ? `${gone}, and node ${nodeId} is a learner: effectmq cluster promote ${nodeId} gives it a vote, unless another operator does`
-    : `${gone}, and node ${nodeId} is a member that votes already: perhaps another operator did the same`
+    ? `${gone}, and node ${nodeId} is a learner: effectmq cluster promote ${nodeId} makes it a voter`
+    : `${gone}, and node ${nodeId} is already a voter: another operator may have done the same`
 }

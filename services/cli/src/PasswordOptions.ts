@@ -10,7 +10,7 @@ import { failed, usage } from "./CliFailure.js"
 
 export const passwordOptions = {
   password: Options.redacted("password").pipe(
-    Options.withDescription("the password; others on this machine may see it: rather use --password-stdin or be asked"),
+    Options.withDescription("the password; visible to other users of this machine, so prefer --password-stdin or the prompt"),
     Options.optional
   ),
   passwordStdin: Options.boolean("password-stdin").pipe(Options.withDescription("read the password from standard input"))
@@ -38,7 +38,7 @@ const askedFor = (asked: "once" | "twice") =>
     const first = Redacted.value(yield* Prompt.password({ message: "Password" }))
     if (asked === "once") return first
     const second = Redacted.value(yield* Prompt.password({ message: "Again" }))
-    return first === second ? first : yield* Effect.fail(usage("the passwords are not the same"))
+    return first === second ? first : yield* Effect.fail(usage("the passwords do not match"))
   }).pipe(Effect.catchTag("QuitException", () => Effect.fail(failed("given up"))))
 
 /** Before the broker is asked for anything. */

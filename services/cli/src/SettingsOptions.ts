@@ -17,12 +17,12 @@ export const settingsOptions = {
     Options.optional
   ),
   dataDir: Options.text("data-dir").pipe(
-    Options.withDescription("directory of everything durable; short for --set data.dir=DIR"),
+    Options.withDescription("data directory; short for --set data.dir=DIR"),
     Options.optional
   ),
   port: Options.integer("port").pipe(
     Options.withAlias("p"),
-    Options.withDescription("where MQTT listens over TCP; short for --set mqtt.tcp.port=N"),
+    Options.withDescription("MQTT port; short for --set mqtt.tcp.port=N"),
     Options.optional
   ),
   set: Options.text("set").pipe(Options.withDescription("key=value (repeatable); see effectmq config show"), Options.repeated)

@@ -12,11 +12,11 @@ const optional = (name: string, description: string) =>
   Options.text(name).pipe(Options.withDescription(description), Options.optional)
 
 export const validityOptions = {
-  from: optional("from", "in force from this time, as in 2027-01-31T08:00Z"),
-  until: optional("until", "in force until this time"),
-  duration: optional("for", "in force for so long, as in 90s, 15m, 2h or 7d"),
+  from: optional("from", "valid from this time, such as 2027-01-31T08:00Z"),
+  until: optional("until", "valid until this time"),
+  duration: optional("for", "valid for this long, such as 90s, 15m, 2h or 7d"),
   hours: optional("hours", "weekly, as in 'Mon-Fri 08:00-18:00'"),
-  timeZone: optional("time-zone", "of --hours, as in Europe/Berlin; default UTC")
+  timeZone: optional("time-zone", "time zone of --hours, such as Europe/Berlin; default UTC")
 }
 
 const unitMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }

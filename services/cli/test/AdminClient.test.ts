@@ -31,7 +31,7 @@ it.scoped("a call waits as long as its command says, and tells what that may mea
     const failure = yield* Effect.flip(call({ admin: Option.some(url), token: Option.none() }, wish, Schema.Undefined))
     expect(failure).toMatchObject({
       kind: "unreachable",
-      message: `the broker at ${url} did not answer within 0.05 s; what was asked for may still happen, look before you try again`
+      message: `the broker at ${url} did not answer within 0.05 s; the request may still take effect, so check before you retry`
     })
   })
 )

@@ -163,7 +163,7 @@ describe("pub and sub", () => {
     expect(waiting?.topic).toBe("left/2")
     expect((await broker.run(["delayed", "cancel", waiting?.id ?? ""])).code).toBe(0)
     expect((await broker.run(["delayed", "list"])).stdout).not.toContain("left/2")
-    expect((await broker.run(["alarm", "list"])).stdout).toBe("There is no alarm.\n")
+    expect((await broker.run(["alarm", "list"])).stdout).toBe("No alarms.\n")
     expect((await broker.run(["session", "slow"])).stdout).toMatch(/^CLIENT ID +TOPIC /)
     expect((await broker.run(["session", "subscriptions"])).stdout).toMatch(/^CLIENT ID +SUBSCRIPTION /)
   })
@@ -179,7 +179,7 @@ describe("pub and sub", () => {
     try {
       await subscribed(second, "loyal")
       expect((await second.run(["session", "kick", "loyal"])).code).toBe(0)
-      expect(await outcome).toMatchObject({ code: 1, stderr: expect.stringContaining("an administrator ended it (152)") })
+      expect(await outcome).toMatchObject({ code: 1, stderr: expect.stringContaining("disconnected by an administrator (152)") })
     } finally {
       await second.stop("SIGKILL")
     }
@@ -260,7 +260,7 @@ describe("session", () => {
     expect((await outcome).code).toBe(1)
     await broker.run(["pub", "-t", "k", "-m", "x", "-q", "1"])
     expect((await broker.run(["session", "list", "--contains", "ICK"])).stdout).toMatch(/^kicked +- +no /m)
-    expect((await broker.run(["session", "clear", "kicked"])).stdout).toBe("1 messages that waited for kicked are dropped.\n")
+    expect((await broker.run(["session", "clear", "kicked"])).stdout).toBe("Dropped 1 queued messages of kicked.\n")
     expect((await broker.run(["session", "errors"])).stdout).toMatch(/^CLIENT ID +LAST +ERROR /)
     expect(await broker.run(["session", "kick", "kicked"])).toMatchObject({
       code: 1,
@@ -294,7 +294,7 @@ describe("user and acl", () => {
   it("the first user closes the broker", async () => {
     expect((await own.run(["pub", "-t", "a", "-m", "b"])).code).toBe(0)
     const added = await own.run(["user", "add", "alice", "--password-stdin"], { input: "s3cret\n" })
-    expect(added).toMatchObject({ code: 0, stdout: expect.stringMatching(/User alice is added\.\nIt is the first one/) })
+    expect(added).toMatchObject({ code: 0, stdout: expect.stringMatching(/Added user alice\.\nThis is the first user/) })
     expect((await own.run(["status"])).stdout).toContain("user name and password")
     expect(await own.run(["user", "add", "alice", "--password", "x"])).toMatchObject({ code: 1 })
     expect(await own.run(["pub", "-t", "a", "-m", "b"])).toMatchObject({
@@ -313,7 +313,9 @@ describe("user and acl", () => {
       /^No: alice may not publish to secret\/1; rule /
     )
     expect((await own.run(["acl", "try", "publish", "a", "--user", "alice"])).stdout).toMatch(/^Yes: /)
-    expect((await own.run(["acl", "try", "deny", "subscribe", "#"])).stdout).toMatch(/^Nobody who is there now/)
+    expect((await own.run(["acl", "try", "deny", "subscribe", "#"])).stdout).toMatch(
+      /^This rule would affect no connected client/
+    )
     expect((await own.run(["acl", "try", "deny", "#"])).code).toBe(2)
     await own.run(["acl", "add", "deny", "publish", "#", "--names", "^events$", "--keys", "^a"])
     expect((await own.run(["acl", "try", "publish", "events", "--key", "a.b"])).stdout).toContain(

@@ -34,7 +34,7 @@ it("names what a lost node has", () => {
   const holds = { partitions, virtualHosts: ["default"] }
   const waited =
     "clients wait for the partitions a/0, a/1, a/2, b/0, b/1 and 1 more, and clients wait for AMQP of the tenants default"
-  const lost = `the leader has not heard of it for too long, and it does not answer, and ${waited}`
+  const lost = `it has missed its heartbeats, and it does not answer, and ${waited}`
   expect(remarksOn([{ ...node(true, undefined), holds }])).toEqual([`node 1: ${lost}`])
   expect(remarksOn([{ ...node(false, {}), holds }])).toEqual([])
 })
@@ -49,15 +49,15 @@ it("each state is a word or two, with the sentence about it on a line of its own
       "starting",
       "the node is starting or stopping"
     ],
-    [node(false, { standing: "joining" }), "joining", "it has no log of the cluster yet"],
+    [node(false, { standing: "joining" }), "joining", "it has no cluster log yet"],
     [node(false, { standing: "joining", fault: "is no member" }), "joining", "is no member"],
     [node(false, { standing: "takenOut", fault: out }), "taken out", out.replace("\n", " ")],
     [node(true, { standing: "takenOut", fault: out }), "taken out", out.replace("\n", " ")],
     [node(false, { standing: "noSpace", fault: "waits for space: /data" }), "no space", "waits for space: /data"],
     [node(false, { standing: "fault", fault: "its disk is broken" }), "fault", "its disk is broken"],
     [node(false, { fault: "what an older release says" }), "fault", "what an older release says"],
-    [node(true, { standing: "alive" }), "fenced", "the leader has not heard of it for too long"],
-    [node(true, undefined), "fenced", "the leader has not heard of it for too long, and it does not answer"],
+    [node(true, { standing: "alive" }), "fenced", "it has missed its heartbeats"],
+    [node(true, undefined), "fenced", "it has missed its heartbeats, and it does not answer"],
     [node(false, undefined), "no answer", "it does not answer"]
   ]
   for (const [one, state, remark] of cases) {
@@ -70,10 +70,10 @@ it("whoever replaces a node that is gone is told whether another one did it", ()
   const wish = { dead: 2, nodeId: 4, address: "b:1" }
   const told = (more: Partial<ClusterNode>) => notReplaced(wish, { nodes: [{ ...node(false, {}), ...more }] })
   expect(told({ nodeId: 4, address: "b:1" })).toBe(
-    "there is no node 2, and node 4 is a member that votes already: perhaps another operator did the same"
+    "there is no node 2, and node 4 is already a voter: another operator may have done the same"
   )
-  expect(told({ nodeId: 4, address: "b:1", part: "learner" })).toContain("effectmq cluster promote 4 gives it a vote")
-  const stranger = "there is no node 2, and node 4 at b:1 is no member: see effectmq cluster status"
+  expect(told({ nodeId: 4, address: "b:1", part: "learner" })).toContain("effectmq cluster promote 4 makes it a voter")
+  const stranger = "there is no node 2, and node 4 at b:1 is not a member: see effectmq cluster status"
   for (const more of [{}, { nodeId: 4, address: "c:1" }, { nodeId: 4, address: "b:1", part: "observer" }] as const) {
     expect(told(more)).toBe(stranger)
   }

@@ -82,11 +82,11 @@ describe("SIGHUP", () => {
     await certificates("server2")
     const now = { "mqtt.tls.certFile": join(directory.path, "cert.pem"), "mqtt.tls.keyFile": join(directory.path, "key.pem") }
     await writeFile(settingsFile, JSON.stringify({ ...now, "mqtt.session.offlineMax": 7, "node.name": "renamed" }))
-    const read = said(broker.child, /hold from the next start on.*\n/)
+    const read = said(broker.child, /some settings need a restart.*\n/)
     broker.child.kill("SIGHUP")
     const log = await read
     expect(log).toMatch(/configuration read again.*mqtt\.session\.offlineMax/)
-    expect(log).toMatch(/hold from the next start on.*node\.name/)
+    expect(log).toMatch(/some settings need a restart.*node\.name/)
     await vi.waitFor(async () => {
       expect(new Set(await Promise.all(ports.map(nameShown)))).toEqual(new Set(["second.localhost"]))
     }, 60_000)
@@ -96,7 +96,7 @@ describe("SIGHUP", () => {
 
   it("leaves everything as it was where the configuration is wrong", async () => {
     await writeFile(settingsFile, "mqtt.session.offlineMax: many\n")
-    const refused = said(broker.child, /the configuration stays as it was.*offlineMax/)
+    const refused = said(broker.child, /the configuration was not reloaded.*offlineMax/)
     broker.child.kill("SIGHUP")
     await refused
     expect((await broker.run(["config", "show", "--running", "mqtt.session.offlineMax"])).stdout).toMatch(/^value +7$/m)
@@ -123,18 +123,18 @@ describe("users", () => {
     expect((await broker.run(["user", "import", file])).stderr).toContain("save it as UTF-8")
     await writeFile(file, `${alice}\nbob:plain\n`)
     const first = await broker.run(["user", "import", file])
-    expect(first.stdout).toMatch(/^Users taken over with their passwords: 1\..*\nNot taken over: bob: .*\nIt is the first one/)
+    expect(first.stdout).toMatch(/^Users imported with their passwords: 1\..*\nNot imported: bob: .*\nThis is the first user/)
     expect((await broker.run(["user", "import", file])).stdout).toMatch(
-      /with their passwords: 0\. Already here, and left as they are: 1\./
+      /with their passwords: 0\. Already present and unchanged: 1\./
     )
     const publish = (password: string) => broker.run(["pub", "-t", "a", "-m", "b", "-u", "alice", "-P", password])
     expect((await publish("wrong")).code).toBe(1)
     expect((await publish("s3cret")).code).toBe(0)
     const carol = await broker.run(["user", "add", "carol", "--tenant", "default", "--password", "x"])
-    expect(carol.stdout).toBe("User carol is added.\n")
-    expect((await broker.run(["user", "delete", "carol"])).stdout).toBe("User carol is deleted.\n")
+    expect(carol.stdout).toBe("Added user carol.\n")
+    expect((await broker.run(["user", "delete", "carol"])).stdout).toBe("Deleted user carol.\n")
     expect((await broker.run(["user", "delete", "alice"])).stdout).toMatch(
-      /It was the last one. Nobody can log in .*After a restart/
+      /That was the last user. Nobody can log in .*After a restart/
     )
     expect((await broker.run(["user", "add", "dave", "--password", "x"])).stdout).toMatch(/Clients can log in again/)
   })

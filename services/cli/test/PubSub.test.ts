@@ -97,6 +97,6 @@ describe("sub", () => {
     onTestFinished(() => void server.close())
     await once(server, "listening")
     const outcome = await run(["sub", "-p", String((server.address() as AddressInfo).port), "-V", "311", "-t", "a"])
-    expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/connected again\n.*refused a subscription/) })
+    expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/reconnected\n.*refused a subscription/) })
   })
 })

@@ -39,7 +39,7 @@ describe("tenant", () => {
     expect(made).toMatchObject({ code: 0, stdout: expect.stringContaining("Tenant shop is made") })
     expect(await broker.run(["tenant", "create", "shop"])).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining("exists already")
+      stderr: expect.stringContaining("already exists")
     })
     expect((await broker.run(["tenant", "list"])).stdout).toMatch(/^shop +5 +- +100 +- +\d{4}-/m)
     const altered = await broker.run([

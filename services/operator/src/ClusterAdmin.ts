@@ -44,7 +44,7 @@ const through = (pod: Pod, token: string) =>
     const read = <A, I>(path: string, schema: Schema.Schema<A, I>) =>
       Effect.flatMap(call({ method: "GET", path }), (answer) =>
         Effect.mapError(Schema.decodeUnknown(schema)(answer), () =>
-          unusable(`the answer of ${path} is not understood: upgrade the operator`)
+          unusable(`unexpected response from ${path}: upgrade the operator`)
         )
       )
     const { nodes, stale } = yield* read("/cluster", ClusterStatus)

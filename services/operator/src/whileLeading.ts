@@ -58,7 +58,7 @@ export const whileLeading = <R>(
     const release = Effect.flatMap(read, (lease) => (lease?.spec.holderIdentity === identity ? write(lease, "") : Effect.void))
 
     return yield* attemptUntil((isHeld) => isHeld === true).pipe(
-      Effect.zipRight(Effect.logInfo("this operator leads")),
+      Effect.zipRight(Effect.logInfo("this operator is the leader")),
       Effect.zipRight(Effect.raceFirst(work, untilLost)),
       Effect.zipRight(Effect.logWarning("this operator has lost its lease, and waits")),
       Effect.forever,

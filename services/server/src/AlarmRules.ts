@@ -83,7 +83,7 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       name: "storage-takes-no-writes",
       check: () => {
         const error = sources.storageError()
-        return error === undefined ? undefined : `storage takes no writes (${error.reason}): ${error.message}`
+        return error === undefined ? undefined : `storage rejects writes (${error.reason}): ${error.message}`
       }
     },
     // Apart from the alarm above, which blocks all AMQP publishers.
@@ -92,7 +92,7 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       name: "storage-tier-away",
       check: () => {
         const fault = sources.tierFault()
-        return fault === undefined ? undefined : `the storage tier takes nothing, and topics grow on the disk: ${fault}`
+        return fault === undefined ? undefined : `the storage tier rejects writes, so topics grow on disk: ${fault}`
       }
     },
     above(

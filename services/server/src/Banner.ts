@@ -49,7 +49,7 @@ const rowOf = ({ host, name, port }: ListenerAddress, protocols: ReadonlyArray<A
 
 const authenticationLine: Readonly<Record<AuthenticationMode, string>> = {
   open: "only clients on this machine, until there is a user: effectmq user add NAME, then restart the broker",
-  anonymous: "everybody, also without a user name (auth.allowAnonymous)",
+  anonymous: "all clients, including anonymous ones (auth.allowAnonymous)",
   users: "clients with a user name and password"
 }
 

@@ -86,7 +86,7 @@ const aloneOnly = (settings: Settings) =>
       const others = members.filter(({ nodeId }) => nodeId !== settings["node.id"])
       if (others.length === 0) return
       const names = members.map(({ nodeId, address }) => `${nodeId}@${address}`).join(",")
-      const message = `this data directory is of a node of a cluster (${names}): set cluster.nodes, and cluster.secret where it was set`
+      const message = `this data directory belongs to a cluster node (${names}): set cluster.nodes, and cluster.secret if it was set`
       return yield* Effect.fail(new ClusterNotConfigured({ message }))
     })
   )

@@ -33,7 +33,7 @@ export const clusterAlarmRules = (metadata: MetadataStanding): ReadonlyArray<Ala
         const isStale = metadata.fault() === undefined && metadata.isStale()
         const isHolding = isStale && wasStale
         wasStale = isStale
-        return isHolding ? "this node knows of no leader: changes fail, and what it knows may be old" : undefined
+        return isHolding ? "no known leader: changes fail, and reads may be stale" : undefined
       }
     },
     {
@@ -43,7 +43,7 @@ export const clusterAlarmRules = (metadata: MetadataStanding): ReadonlyArray<Ala
         if (silent.length === 0) return undefined
         const names = silent.slice(0, nodesNamedMax).map(({ nodeId, name }) => `${nodeId} (${name})`)
         const more = silent.length > names.length ? ` and ${silent.length - names.length} more` : ""
-        return `not heard of: node ${names.join(", ")}${more}`
+        return `missed heartbeats: node ${names.join(", ")}${more}`
       }
     },
     {
@@ -72,7 +72,7 @@ export const clusterAlarmRules = (metadata: MetadataStanding): ReadonlyArray<Ala
           const text = holdingsText(holdingsOf(image, nodeId))
           return text === "" ? [] : [`on node ${nodeId}: ${text}`]
         })
-        return held.length === 0 ? undefined : `clients wait for what is on lost nodes; ${held.join("; ")}`
+        return held.length === 0 ? undefined : `clients are waiting for data on lost nodes; ${held.join("; ")}`
       }
     }
   ]

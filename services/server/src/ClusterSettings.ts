@@ -25,7 +25,7 @@ export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer
       const problems = new Set(now.ignored.map(problemToString))
       for (const problem of problems) {
         if (told.has(problem)) continue
-        runFork(Effect.logWarning("a dynamic setting is left aside on this node").pipe(Effect.annotateLogs({ problem })))
+        runFork(Effect.logWarning("a dynamic setting is ignored on this node").pipe(Effect.annotateLogs({ problem })))
       }
       told = problems
     }

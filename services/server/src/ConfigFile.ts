@@ -27,9 +27,7 @@ const decodeText = (path: string, bytes: Uint8Array): Effect.Effect<string, Conf
     return Effect.succeed(new TextDecoder("utf-8", { fatal: true }).decode(bytes))
   } catch {
     const text = Buffer.from(bytes).toString("utf8")
-    return refuse(
-      `has characters that are no UTF-8, the first in line ${text.slice(0, text.indexOf("\ufffd")).split("\n").length}`
-    )
+    return refuse(`has invalid UTF-8 in line ${text.slice(0, text.indexOf("\ufffd")).split("\n").length}`)
   }
 }
 
@@ -53,12 +51,12 @@ const parse = (path: string, text: string): Effect.Effect<unknown, ConfigFileErr
           try: (): unknown => document.toJS({ maxAliasCount: 100 }),
           catch: (error) => new ConfigFileError({ path, message: `${path}: ${String(error)}` })
         })
-      : Effect.fail(new ConfigFileError({ path, message: `${path} is no YAML: ${fault.message}` }))
+      : Effect.fail(new ConfigFileError({ path, message: `${path} is not valid YAML: ${fault.message}` }))
   })
 
 const whyByReason: { readonly [reason: string]: string } = {
   NotFound: "there is no such file",
-  BadResource: "it is no file",
+  BadResource: "it is not a file",
   PermissionDenied: "permission denied"
 }
 

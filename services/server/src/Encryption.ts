@@ -40,7 +40,7 @@ export const guard = (settings: Settings): Layer.Layer<never, StorageError> =>
         Effect.try(() => disk.list(join(dataDir, keysFolder))),
         () => []
       )
-      if (names.some((name) => /^[0-9a-f]{24}\.key$/.test(name))) yield* Effect.fail(noKey(`the data in ${dataDir} are`))
+      if (names.some((name) => /^[0-9a-f]{24}\.key$/.test(name))) yield* Effect.fail(noKey(`the data in ${dataDir} is`))
     })
   ).pipe(Layer.provide(Machine.disk))
 

@@ -16,7 +16,10 @@ export const layer: Layer.Layer<Authenticator, never, Authenticator> = Layer.eff
         inner.authenticate(credentials),
         (principal) => principal.user !== undefined || isLoopback(credentials.address),
         () =>
-          new AuthenticationFailed({ reason: "not-authorized", message: "without a user name only from the broker's machine" })
+          new AuthenticationFailed({
+            reason: "not-authorized",
+            message: "anonymous clients are accepted only from the broker's machine"
+          })
       )
   }))
 )

@@ -52,7 +52,7 @@ const reloadConfiguration = (serverSettings: ServerSettingsService, readAgain: R
   Effect.gen(function* () {
     const read = yield* Effect.either(readAgain)
     const stays = (why: string) =>
-      Effect.logError("the configuration stays as it was").pipe(Effect.annotateLogs({ problem: why }))
+      Effect.logError("the configuration was not reloaded").pipe(Effect.annotateLogs({ problem: why }))
     if (Either.isLeft(read)) return yield* stays(read.left.message)
     const { changed, needRestart, resolved } = changesOf(configuredNow(serverSettings), read.right)
     const problems = clashes(resolved)
@@ -63,9 +63,7 @@ const reloadConfiguration = (serverSettings: ServerSettingsService, readAgain: R
     ;(yield* AuditTrail)?.record("changes", { ...entry, detail: changed.join(", ") || undefined })
     yield* Effect.logInfo("configuration read again").pipe(Effect.annotateLogs({ changed: changed.join(", ") || "nothing" }))
     if (needRestart.length === 0) return
-    yield* Effect.logWarning("some settings hold from the next start on").pipe(
-      Effect.annotateLogs({ settings: needRestart.join(", ") })
-    )
+    yield* Effect.logWarning("some settings need a restart").pipe(Effect.annotateLogs({ settings: needRestart.join(", ") }))
   })
 
 const reloadCertificates = ({ certificates = [] }: NodeStateService) =>

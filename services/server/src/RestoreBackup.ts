@@ -35,7 +35,7 @@ export const refuseHalfRestored = (dataDir: string): Effect.Effect<void, StartEr
   Effect.gen(function* () {
     const files = yield* FileSystem.FileSystem
     const isHalf = yield* Effect.orElseSucceed(files.exists(join(dataDir, marker)), () => false)
-    if (isHalf) yield* Effect.fail(failed(`a restore into ${resolve(dataDir)} did not come to its end: run it again`))
+    if (isHalf) yield* Effect.fail(failed(`a restore into ${resolve(dataDir)} did not finish: run it again`))
   })
 
 const contentsOf = (directory: string) =>
@@ -43,7 +43,7 @@ const contentsOf = (directory: string) =>
     const files = yield* FileSystem.FileSystem
     const path = join(directory, backupNames.contents)
     const text = yield* Effect.mapError(files.readFileString(path), () =>
-      failed(`${directory} is no whole backup: there is no ${path}`)
+      failed(`${directory} is not a complete backup: ${path} is missing`)
     )
     const contents = yield* Effect.mapError(Schema.decodeUnknown(Schema.parseJson(BackupContents))(text), (cause) =>
       failed(`${path} cannot be read: ${cause.message}`, cause)
@@ -71,7 +71,7 @@ const copyChecked = (from: string, to: string, { bytes, crc32c: wanted }: Backup
       yield* target.writeAll(chunk.value)
     }
     yield* target.sync
-    if (copied !== bytes || sum !== wanted) yield* Effect.fail(failed(`${from} is damaged: it is not what was backed up`))
+    if (copied !== bytes || sum !== wanted) yield* Effect.fail(failed(`${from} is damaged: it differs from what was backed up`))
   }).pipe(
     Effect.scoped,
     Effect.catchTags({
@@ -119,7 +119,7 @@ export const restoreBackup = (
     const present = (yield* Effect.mapError(files.readDirectory(dataDir), told(dataDir))).filter((name) => kept.test(name))
     const isBegun = yield* Effect.orElseSucceed(files.exists(begun), () => false)
     if (present.length > 0 && !isBegun) {
-      yield* Effect.fail(failed(`there is data in ${dataDir} already (${present.join(", ")}): give an empty --data-dir`))
+      yield* Effect.fail(failed(`${dataDir} already contains data (${present.join(", ")}): use an empty --data-dir`))
     }
     yield* Effect.mapError(files.writeFileString(begun, `${resolve(directory)}\n`), told(begun))
     for (const name of present) yield* Effect.mapError(files.remove(join(dataDir, name), { recursive: true }), told(name))

@@ -36,7 +36,7 @@ export const restoreInto = (
 ): Effect.Effect<RestoredMetadata, StartError, FileSystem.FileSystem> =>
   Effect.gen(function* () {
     if (settings["cluster.join"] || (isObserver(settings) && !(withMessages && hasSomeRoles(settings)))) {
-      const message = "a node that joins or observes a cluster gets the metadata from the others: nothing is to be restored"
+      const message = "a node that joins or observes a cluster gets its metadata from the others: there is nothing to restore"
       return yield* Effect.fail(new StartError({ message }))
     }
     const bytes = yield* readMetadata(settings, file)

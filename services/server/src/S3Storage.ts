@@ -44,7 +44,7 @@ export const store = (
   if (bucket === undefined || endpoint === undefined) return undefined
   const credentials = credentialsOf(settings, environment)
   if (credentials === undefined) {
-    const message = `there are no keys for the bucket ${bucket}: set storage.s3.accessKeyId and storage.s3.secretAccessKey, or storage.s3.credentialsFile`
+    const message = `no credentials for the bucket ${bucket}: set storage.s3.accessKeyId and storage.s3.secretAccessKey, or storage.s3.credentialsFile`
     return Layer.fail(new StorageError({ reason: "unsupported", message }))
   }
   const above = settings["storage.s3.prefix"]?.split("/").filter((part) => part !== "") ?? []

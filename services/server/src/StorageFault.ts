@@ -15,7 +15,7 @@ export const layer: Layer.Layer<never, never, NodeState | ShardEngines> = Layer.
         .filter(({ isShared }) => isShared !== true)
         .map((engine) => engine.fenced())
         .find((each) => each !== undefined)
-      return error === undefined ? undefined : `storage takes no writes (${error.reason}): ${error.message}`
+      return error === undefined ? undefined : `storage rejects writes (${error.reason}): ${error.message}`
     })
   })
 )

@@ -89,7 +89,7 @@ describe("requests with too much in them", () => {
         const refused = yield* api("/users/alice", { method: "PUT", body: { password } })
         expect(refused).toMatchObject({
           status: 400,
-          body: { message: "password: expected a text of 1 to 1024 characters" }
+          body: { message: "password: expected a string of 1 to 1024 characters" }
         })
       }
     }).pipe(Effect.provide(layer()))

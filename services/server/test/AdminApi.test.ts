@@ -75,7 +75,7 @@ describe("errors", () => {
     Effect.gen(function* () {
       expect(yield* api("/nothing")).toMatchObject({ status: 404, body: { error: "NotFound" } })
       expect(yield* request("/nothing")).toMatchObject({ status: 404, body: { error: "NotFound" } })
-      expect(yield* api("/users/a", put("{"))).toMatchObject({ status: 400, body: { message: "the body is no JSON" } })
+      expect(yield* api("/users/a", put("{"))).toMatchObject({ status: 400, body: { message: "the body is not valid JSON" } })
       expect(yield* api("/users/a", put({ pasword: "x" }))).toMatchObject({
         status: 400,
         body: { error: "BadRequest", message: expect.stringContaining("pasword") }

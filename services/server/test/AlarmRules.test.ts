@@ -70,7 +70,7 @@ describe("alarms", () => {
   it("tell that storage takes no writes, for as long as it does not", () => {
     const node = new Node()
     node.error = new StorageError({ reason: "full", message: "no space" })
-    expect(node.look()).toEqual({ "storage-takes-no-writes": "storage takes no writes (full): no space" })
+    expect(node.look()).toEqual({ "storage-takes-no-writes": "storage rejects writes (full): no space" })
     node.error = undefined
     node.tierFault = "no answer"
     expect(Object.keys(node.look())).toEqual(["storage-tier-away"])

@@ -39,7 +39,7 @@ it("no leader is an alarm where it is found twice in a row", () => {
   const { now, look } = standing()
   now.stale = true
   expect(look()).toEqual({})
-  expect(look()).toEqual({ "metadata-no-leader": expect.stringContaining("no leader") })
+  expect(look()).toEqual({ "metadata-no-leader": expect.stringContaining("no known leader") })
   now.stale = false
   expect(look()).toEqual({})
   now.stale = true
@@ -60,7 +60,7 @@ it("names what is on nodes that are silent", () => {
   set({ ...nodeOf(2, 5), version: "0.4.0" })
   expect(look()).not.toHaveProperty("data-unreachable")
   give("orders", [1, 2, 2])
-  expect(look()["data-unreachable"]).toBe("clients wait for what is on lost nodes; on node 2: partitions orders/1, orders/2")
+  expect(look()["data-unreachable"]).toBe("clients are waiting for data on lost nodes; on node 2: partitions orders/1, orders/2")
   set({ ...nodeOf(2), version: "0.4.0" })
   expect(look()).toEqual({})
 })
@@ -70,7 +70,7 @@ it("names the nodes that are silent, ten of them at most", () => {
   set(nodeOf(1))
   expect(look()).toEqual({})
   set(nodeOf(2, 5))
-  expect(look()).toEqual({ "nodes-silent": "not heard of: node 2 (name-2)" })
+  expect(look()).toEqual({ "nodes-silent": "missed heartbeats: node 2 (name-2)" })
   for (let nodeId = 3; nodeId <= 13; nodeId++) set(nodeOf(nodeId, 5))
   expect(look()["nodes-silent"]).toMatch(/ and 2 more$/)
   set(nodeOf(2))

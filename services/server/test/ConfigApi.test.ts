@@ -80,7 +80,7 @@ describe("config", () => {
       expect(Object.fromEntries(problems)).toEqual({
         "mqtt.someday": expect.stringContaining("expected a known key"),
         "mqtt.maximumQos": expect.stringContaining("expected one of 0, 1, 2"),
-        "node.id": expect.stringContaining("read when a node starts")
+        "node.id": expect.stringContaining("read at startup")
       })
       expect((yield* api("/config/mqtt.maximumQos")).body).toMatchObject({ value: 2, source: "default" })
       expect((yield* api("/config/log.level", put("warn"))).status).toBe(200)

@@ -46,6 +46,6 @@ it.effect("says which file cannot be read and why", () =>
   Effect.gen(function* () {
     const error = yield* Effect.flip(load({ path: "/nowhere/c.yaml" }))
     expect(error.message).toContain("/nowhere/c.yaml cannot be read: there is no such file")
-    expect((yield* Effect.flip(load({ path: "/" }))).message).toContain("/ cannot be read: it is no file")
+    expect((yield* Effect.flip(load({ path: "/" }))).message).toContain("/ cannot be read: it is not a file")
   }).pipe(Effect.provide(NodeContext.layer))
 )

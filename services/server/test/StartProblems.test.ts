@@ -18,7 +18,7 @@ it("finds a key that does not belong to its certificate", async () => {
   const withKey = (name: string) =>
     problemsOf(`kafka.tls.certFile=${fixture("server.pem")}`, `kafka.tls.keyFile=${fixture(name)}`)
   expect(await withKey("server.key.pem")).toEqual([])
-  expect(await withKey("server2.key.pem")).toEqual([expect.stringContaining("is not that of the certificate")])
+  expect(await withKey("server2.key.pem")).toEqual([expect.stringContaining("does not match the certificate")])
 })
 
 it("finds an address that this machine cannot listen on, unless the listener is off", async () => {
@@ -29,9 +29,7 @@ it("finds an address that this machine cannot listen on, unless the listener is 
 })
 
 it("finds a new broker that would be open to everybody", async () => {
-  expect(await problemsOf("mqtt.ws.host=fe80::1")).toContainEqual(
-    expect.stringContaining("nobody has configured who may connect")
-  )
+  expect(await problemsOf("mqtt.ws.host=fe80::1")).toContainEqual(expect.stringContaining("no authentication is configured"))
 })
 
 it("finds a data directory below a file", async () => {

@@ -217,7 +217,7 @@ describe("a token", () => {
 
   it("is explained by auth try", async () => {
     const good = await command("auth", "try", "--password", await provider.token("sensor", { claims: member }))
-    expect(good.stdout).toMatch(/signature, algorithm, issuer and audience are right[\s\S]*roles +line[\s\S]*accepted/)
+    expect(good.stdout).toMatch(/signature, algorithm, issuer and audience are valid[\s\S]*roles +line[\s\S]*accepted/)
     const { body } = await api("POST", "auth/try", { password: await provider.token("sensor", { audience: "else" }) })
     expect(body).toMatchObject({ refusal: "the token's claim aud is not what the broker expects", principal: null })
   })

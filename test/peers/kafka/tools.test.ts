@@ -88,7 +88,7 @@ it("a user of kafka-configs gets its rights from kafka-acls", async () => {
   await configs("--entity-type users --entity-name ann --alter --add-config SCRAM-SHA-512=[iterations=8192,password=secret]")
   expect(await configs("--entity-type users --describe")).toMatch(/'ann' are SCRAM-SHA-512=iterations=8192/)
   const asAnn = toolOf(topicCommand, "ann", "SCRAM-SHA-512")
-  await expect(asAnn("--create --topic ann-a")).rejects.toThrow("may not make this topic")
+  await expect(asAnn("--create --topic ann-a")).rejects.toThrow("not authorized to create this topic")
   const rights =
     "--allow-principal User:ann --producer --consumer --topic ann- --group ann- --transactional-id ann- --resource-pattern-type prefixed"
   await acls(`--add ${rights}`)

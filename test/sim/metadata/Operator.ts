@@ -28,10 +28,10 @@ export interface OperatorParts {
 
 /** What a store says that cannot be used any more. */
 const saysToReplace =
-  /remove this node from it, move the files .* away and add the node anew|remove it from the group and add it anew/
+  /remove this node from it, move the files .* away and add the node again|remove it from the group and add it again/
 
 /** What a node says that is not in the cluster any more; the second where it had nothing of it yet. */
-const saysTakenOut = /it was taken out of the cluster|is of a cluster that this node is not in/
+const saysTakenOut = /it was removed from the cluster|belongs to a cluster that this node is not in/
 
 const nodesInAllMax = 16
 

@@ -44,7 +44,7 @@ const callAs =
       return yield* new AdminError({ status: response.status, error: answer.error, message: answer.message })
     })
 
-const foreignPage = new AdminError({ status: 403, error: "Forbidden", message: "this API does not answer web pages" })
+const foreignPage = new AdminError({ status: 403, error: "Forbidden", message: "this API refuses requests from browsers" })
 const internal = new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
 
 export const serveView = (view: AdminView) =>

@@ -53,7 +53,7 @@ const messageOf = ({ exchange, payload, properties, routingKey }: typeof AmqpPub
     const headers = yield* checkedTable(properties.headers ?? {}, routingKey)
     const bytes = Buffer.from(payload, "base64")
     if (bytes.toString("base64").replace(/=+$/, "") !== payload.replace(/\s|=/g, ""))
-      return yield* badRequest("the payload is no base64")
+      return yield* badRequest("the payload is not valid base64")
     const written = writeProperties({ ...properties, headers: properties.headers && headers })
     return yield* attempt(() =>
       framedMessage(exchange, routingKey, written, bytes, {

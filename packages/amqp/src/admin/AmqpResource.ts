@@ -107,7 +107,7 @@ const purgeQueue = Effect.gen(function* () {
   if (queue.kind === "stream") return yield* preconditionFailed(`${definition.name} is a stream, which cannot be purged`)
   const messages = yield* asked<number>((done) =>
     purge(queue, (count) =>
-      done(count === undefined ? new AmqpError("resourceError", `${definition.name} is out of reach`) : undefined, count)
+      done(count === undefined ? new AmqpError("resourceError", `${definition.name} is unavailable`) : undefined, count)
     )
   )
   yield* audited(yield* tenant, "amqp-queue-purge", definition.name)

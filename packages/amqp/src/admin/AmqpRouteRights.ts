@@ -44,5 +44,5 @@ const routingPolicyKeys = ["dead-letter-exchange", "dead-letter-routing-key", "a
 export const checkMaySetPolicy = (definition: object) =>
   Effect.gen(function* () {
     const key = routingPolicyKeys.find((one) => one in definition)
-    if (key !== undefined && !(yield* isExempt)) return yield* refused(`a policy with ${key} takes the role administrator`)
+    if (key !== undefined && !(yield* isExempt)) return yield* refused(`a policy with ${key} requires the role administrator`)
   })

@@ -83,7 +83,7 @@ const listUsers = Effect.gen(function* () {
     return yield* new AdminError({
       status: 403,
       error: "Forbidden",
-      message: "that takes the role administrator in the admin API"
+      message: "this requires the role administrator in the admin API"
     })
   }
   const now = yield* image

@@ -43,11 +43,11 @@ const routes: Routes = {
     body: Amqp.PutAmqpQueueBody,
     answer: Amqp.AmqpQueueSummary
   }),
-  "DELETE /amqp/queues/:name": operator("Deletes a queue; answers how many messages", {
+  "DELETE /amqp/queues/:name": operator("Deletes a queue; returns its message count", {
     query: AmqpResource.DeleteQueueQuery,
     answer: Amqp.AmqpCount
   }),
-  "POST /amqp/queues/:name/purge": operator("Drops what waits in it", { query, answer: Amqp.AmqpCount }),
+  "POST /amqp/queues/:name/purge": operator("Purges a queue", { query, answer: Amqp.AmqpCount }),
   "POST /amqp/queues/:name/get": operator("Reads messages; needs the right to read the queue", {
     query,
     body: Details.AmqpGetBody,
@@ -99,7 +99,7 @@ const routes: Routes = {
     body: Details.PutAmqpPermissionBody
   }),
   "GET /amqp/exchanges": viewer("Exchanges", { query: Queries.NamesQuery, answer: Amqp.AmqpExchangeList }),
-  "PUT /amqp/exchanges/:name": operator("Makes an exchange", {
+  "PUT /amqp/exchanges/:name": operator("Declares an exchange", {
     query,
     body: Amqp.PutAmqpExchangeBody,
     answer: Amqp.AmqpExchangeSummary
@@ -109,19 +109,19 @@ const routes: Routes = {
   "POST /amqp/bindings": operator("Binds", { query, body: Amqp.AmqpBindingBody, answer: Amqp.AmqpBindingBody }),
   "POST /amqp/bindings/delete": operator("Unbinds", { query, body: Amqp.AmqpBindingBody }),
   "GET /amqp/policies": viewer("Policies", { query, answer: Amqp.AmqpPolicyList }),
-  "PUT /amqp/policies/:name": operator("Makes or changes a policy", {
+  "PUT /amqp/policies/:name": operator("Creates or changes a policy", {
     query,
     body: Amqp.PutAmqpPolicyBody,
     answer: Amqp.AmqpPolicySummary
   }),
   "DELETE /amqp/policies/:name": operator("Deletes a policy", { query }),
-  "GET /amqp/operator-policies": viewer("Policies that cap the others", { query, answer: Amqp.AmqpPolicyList }),
-  "PUT /amqp/operator-policies/:name": administrator("Makes or changes such a policy", {
+  "GET /amqp/operator-policies": viewer("Operator policies", { query, answer: Amqp.AmqpPolicyList }),
+  "PUT /amqp/operator-policies/:name": administrator("Creates or changes an operator policy", {
     query,
     body: Amqp.PutAmqpPolicyBody,
     answer: Amqp.AmqpPolicySummary
   }),
-  "DELETE /amqp/operator-policies/:name": administrator("Deletes such a policy", { query }),
+  "DELETE /amqp/operator-policies/:name": administrator("Deletes an operator policy", { query }),
   "POST /amqp/definitions": administrator("Imports a definitions file of RabbitMQ", {
     query,
     body: RabbitDefinitions,

@@ -90,7 +90,7 @@ export class FrameSplitter {
       const start = at + frameHeadBytes
       const end = start + size
       if (end >= length) break
-      if (chunk[end] !== frameEnd) throw new BrokenFrame("a frame that does not end where it says")
+      if (chunk[end] !== frameEnd) throw new BrokenFrame("invalid frame end")
       const next = sink.frame(
         chunk[at] as number,
         ((chunk[at + 1] as number) << 8) | (chunk[at + 2] as number),
@@ -126,7 +126,7 @@ export class FrameSplitter {
     }
     this.partial = undefined
     const end = partial.length - 1
-    if (partial[end] !== frameEnd) throw new BrokenFrame("a frame that does not end where it says")
+    if (partial[end] !== frameEnd) throw new BrokenFrame("invalid frame end")
     if (this.sink.frame(partial[0] as number, partial.readUInt16BE(1), partial, frameHeadBytes, end) < 0) this.held = true
     return next
   }

@@ -172,7 +172,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.all.delete(this)
     this.context.counters.connections--
     if (reason !== "peer-closed")
-      this.context.log("debug", "an AMQP connection has ended", { reason, address: this.output.remoteAddress })
+      this.context.log("debug", "AMQP connection closed", { reason, address: this.output.remoteAddress })
   }
 
   onShutdown(): void {
@@ -346,7 +346,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     channel.isClosing = true
     channel.end(false)
     // Many clients ask in this way whether something is there.
-    this.logError(error, error.codeName === "notFound" ? "debug" : "info", "an AMQP channel is closed for an error")
+    this.logError(error, error.codeName === "notFound" ? "debug" : "info", "AMQP channel closed with an error")
     const { classId, methodId } = idsOf(error.culprit ?? culprit)
     channel.send("channel.close", { replyCode: error.code, replyText: error.message, classId, methodId })
   }
@@ -377,7 +377,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     const { classId, methodId } = idsOf(culprit)
     this.send(0, "connection.close", { replyCode: error.code, replyText: error.message, classId, methodId })
     const level = error.codeName === "connectionForced" ? "debug" : "info"
-    this.logError(error, level, "an AMQP connection is closed for an error")
+    this.logError(error, level, "AMQP connection closed with an error")
     this.output.flush()
     // Who does not answer with close-ok is not waited for.
     this.output.setIdleTimeout(2000)
@@ -394,8 +394,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     work.units += workUnits.method + ((end - start) >> 3)
     const method = readMethod(reader.reset(bytes, start, end))
     const handler = methodHandlers[method.name] as ((channel: Channel, method: Method) => void) | undefined
-    if (handler === undefined)
-      throw new AmqpError("commandInvalid", `${method.name} is not for a client to say on a channel`, method.name)
+    if (handler === undefined) throw new AmqpError("commandInvalid", `unexpected method ${method.name} on a channel`, method.name)
     try {
       handler(channel, method)
     } catch (error) {

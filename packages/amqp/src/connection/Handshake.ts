@@ -121,7 +121,7 @@ export class Handshake {
       case "connection.update-secret":
         return this.at("running", method.name, () => this.updateSecret(method.newSecret))
       default:
-        throw new AmqpError("commandInvalid", `${method.name} is not for a client to say on channel 0`, method.name)
+        throw new AmqpError("commandInvalid", `unexpected method ${method.name} on channel 0`, method.name)
     }
   }
 
@@ -147,7 +147,7 @@ export class Handshake {
   }
 
   private at(stage: Stage, name: Method["name"], act: () => void): void {
-    if (this.stage !== stage) throw new AmqpError("commandInvalid", `${name} does not come now`, name)
+    if (this.stage !== stage) throw new AmqpError("commandInvalid", `unexpected method ${name}`, name)
     act()
   }
 

@@ -112,6 +112,6 @@ const make = (groupId: number, engineName: string) =>
 export const layer = (groupId: number, engineName = "file"): Layer.Layer<never, never, Metadata | ShardEngines> =>
   Layer.scopedDiscard(
     Effect.catchAll(make(groupId, engineName), ({ message }) =>
-      Effect.logWarning(`records of deleted topics stay until the next start: ${message}`)
+      Effect.logWarning(`records of deleted topics remain until the next start: ${message}`)
     )
   )

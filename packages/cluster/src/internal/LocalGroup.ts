@@ -99,8 +99,7 @@ export class LocalGroup {
 
   private failed(cause: Cause.Cause<unknown>): Effect.Effect<void> {
     const problem = String(Cause.squash(cause))
-    const line =
-      problem === this.problem ? Effect.void : Effect.logError("a shard group failed on this node; trying again", cause)
+    const line = problem === this.problem ? Effect.void : Effect.logError("a shard group failed on this node; retrying", cause)
     this.problem = problem
     this.failedAtMs = performance.now()
     return Effect.zipRight(line, Effect.sleep(retryMs))

@@ -26,7 +26,7 @@ export const keyOf = (engine: string, id: ShardId): string => `${engine}/${shard
 export const placeOf = (key: string): { readonly engine: string; readonly id: ShardId } => {
   const at = key.indexOf("/")
   const id = shardIdFromString(key.slice(at + 1))
-  if (id === undefined) throw new StorageError({ reason: "malformed", message: `${key} is no shard's name` })
+  if (id === undefined) throw new StorageError({ reason: "malformed", message: `invalid shard name: ${key}` })
   return { engine: key.slice(0, at), id }
 }
 

@@ -15,9 +15,9 @@ const query = Queries.TenantQuery
 
 const routes: Routes = {
   "GET /groups": viewer("Consumer groups with their lag", { query: Queries.NamesQuery, answer: Groups.GroupList }),
-  "GET /groups/:group": viewer("One group: members, and where it is", { query, answer: Groups.GroupView }),
-  "POST /groups/:group/reset": operator("Where a group goes on that nobody is in", { query, body: Groups.ResetGroupBody }),
-  "DELETE /groups/:group": operator("Deletes a group that nobody is in", { query })
+  "GET /groups/:group": viewer("One group with its members and offsets", { query, answer: Groups.GroupView }),
+  "POST /groups/:group/reset": operator("Resets the offsets of an empty group", { query, body: Groups.ResetGroupBody }),
+  "DELETE /groups/:group": operator("Deletes an empty group", { query })
 }
 
 export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({

@@ -34,7 +34,7 @@ const problemOf = (entry: Entry): string | undefined => {
   const names = Object.values(entityOf(entry)).filter((name) => name !== undefined)
   if (names.length === 0 || names.length !== entry.entity.length) return "a quota is for a user, a client-id, or both"
   if (names.some((name) => name === "" || name?.length > 256)) return "a name has 1 to 256 characters"
-  if (entry.ops.some(repeatsIn(entry.ops, ({ key }) => key))) return "a quota is named twice"
+  if (entry.ops.some(repeatsIn(entry.ops, ({ key }) => key))) return "duplicate quota"
   for (const { key, remove, value } of entry.ops) {
     if (!quotaKeys.some((known) => known === key)) return `the quotas are ${quotaKeys.join(" and ")}, not ${key}`
     if (!remove && !(Number.isInteger(value) && value > 0)) return `${key} must be a whole number above 0`

@@ -36,7 +36,7 @@ const table = new ApiTable({
   }
 })
 
-const noPartition = failed(ErrorCode.unknownTopicOrPartition, "the topic has no such partition")
+const noPartition = failed(ErrorCode.unknownTopicOrPartition, "unknown partition")
 const negative = failed(ErrorCode.invalidRequest, "the offset is negative")
 const noRoom = failed(ErrorCode.invalidCommitOffsetSize, "the group has no room for these offsets")
 

@@ -95,8 +95,7 @@ export const alterUserScramCredentials = api(
       const isRepeated = repeatsIn(wishes, ({ name }) => name)
       const each = (wish: Wish) => {
         if (!isAllowed) return { user: wish.name, ...notAdministrator }
-        if (isRepeated(wish))
-          return { user: wish.name, ...failed(ErrorCode.duplicateResource, "a request may change a user once") }
+        if (isRepeated(wish)) return { user: wish.name, ...failed(ErrorCode.duplicateResource, "duplicate user in the request") }
         return Effect.map(oneAtATime(alter(wish, call)), (outcome) => ({ user: wish.name, ...outcome }))
       }
       return answerList(call, table, { field: "results", rest: {}, items: distinct(wishes, ({ name }) => name), each })

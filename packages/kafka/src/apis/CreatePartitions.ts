@@ -53,14 +53,14 @@ export const createPartitions = api(
       const refuse = (errorCode: number, message: string | null = null) => Effect.succeed(answer(errorCode, message))
       const topic = client.topics.get(name)
       if (!mayManage(client, "alter", name)) return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("alter"))
-      if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, "there is no such topic")
+      if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, "unknown topic")
       if (count <= topic.partitions || count > partitionsMax) {
-        const message = `topic ${name} has ${topic.partitions} partitions: there can be more, up to ${partitionsMax}`
+        const message = `topic ${name} has ${topic.partitions} partitions: the count can only grow, up to ${partitionsMax}`
         return refuse(ErrorCode.invalidPartitions, message)
       }
       const assignment = assignments?.map(({ brokerIds }) => brokerIds)
       if (assignment !== undefined && assignment.length !== count - topic.partitions) {
-        return refuse(ErrorCode.invalidReplicaAssignment, "there is one assignment for every new partition")
+        return refuse(ErrorCode.invalidReplicaAssignment, "each new partition needs exactly one assignment")
       }
       return Effect.match(maker.addPartitions(topic, count, undefined, { assignment, validateOnly }), {
         onSuccess: () => answer(ErrorCode.none),
@@ -76,7 +76,7 @@ export const createPartitions = api(
         items: distinct(topics, ({ name }) => name),
         each: (wanted) =>
           isRepeated(wanted)
-            ? { name: wanted.name, errorCode: ErrorCode.invalidRequest, errorMessage: "the topic is named twice" }
+            ? { name: wanted.name, errorCode: ErrorCode.invalidRequest, errorMessage: "duplicate topic in the request" }
             : grow(wanted, validateOnly, call)
       })
     }

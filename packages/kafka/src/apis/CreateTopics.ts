@@ -86,23 +86,23 @@ interface Refusal {
 
 const refusal = (errorCode: number, message: string): Refusal => ({ errorCode, message })
 
-const wrongCount = refusal(ErrorCode.invalidPartitions, `a topic has 1 to ${partitionsMax} partitions`)
+const wrongCount = refusal(ErrorCode.invalidPartitions, `the number of partitions must be from 1 to ${partitionsMax}`)
 
 /** What is wrong with the partitions that are asked for; else how many there are to be, and on which nodes where that is said. */
 const partitionsOf = ({ assignments, numPartitions, replicationFactor }: Wanted): TopicWish | Refusal => {
   if (assignments.length > 0) {
     if (numPartitions !== byDefault || replicationFactor !== byDefault) {
-      return refusal(ErrorCode.invalidRequest, "a manual assignment leaves partitions and replication factor at -1")
+      return refusal(ErrorCode.invalidRequest, "with a manual assignment, partitions and replication factor must be -1")
     }
     if (assignments.length > partitionsMax) return wrongCount
     const indexes = new Set(assignments.map(({ partitionIndex }) => partitionIndex))
     const isDense = indexes.size === assignments.length && [...indexes].every((index) => index >= 0 && index < indexes.size)
-    if (!isDense) return refusal(ErrorCode.invalidReplicaAssignment, "an assignment names every partition from 0 on, once")
+    if (!isDense) return refusal(ErrorCode.invalidReplicaAssignment, "an assignment must list each partition once, starting at 0")
     const sorted = [...assignments].sort((left, right) => left.partitionIndex - right.partitionIndex)
     return { partitions: sorted.length, assignment: sorted.map(({ brokerIds }) => brokerIds) }
   }
   if (replicationFactor !== byDefault && replicationFactor < 1)
-    return refusal(ErrorCode.invalidReplicationFactor, "a topic has at least one replica")
+    return refusal(ErrorCode.invalidReplicationFactor, "the replication factor must be at least 1")
   const replicas = replicationFactor === byDefault ? undefined : replicationFactor
   if (numPartitions === byDefault) return { replicas }
   return numPartitions >= 1 && numPartitions <= partitionsMax ? { partitions: numPartitions, replicas } : wrongCount
@@ -131,7 +131,7 @@ export const createTopics = api(
     const create = (wanted: Wanted, validateOnly: boolean, isDouble: boolean, call: Call): Effect.Effect<TopicAnswer> => {
       const { configs, name } = wanted
       const refuse = (errorCode: number, message: string) => Effect.succeed(refused(name, errorCode, message))
-      if (isDouble) return refuse(ErrorCode.invalidRequest, "the topic is named twice")
+      if (isDouble) return refuse(ErrorCode.invalidRequest, "duplicate topic in the request")
       const nameProblem = topicNameProblem(name)
       if (nameProblem !== undefined) return refuse(ErrorCode.invalidTopic, nameProblem)
       const { client } = call
@@ -142,7 +142,7 @@ export const createTopics = api(
       if ("errorCode" in wish) return refuse(wish.errorCode, wish.message)
       const filter = texts.get(mqttFilterName)
       if (!mayCreate(client, name, filter === "" ? undefined : filter)) {
-        return refuse(ErrorCode.topicAuthorizationFailed, "the client may not make this topic")
+        return refuse(ErrorCode.topicAuthorizationFailed, "not authorized to create this topic")
       }
       const validated = (): TopicAnswer => ({
         ...refused(name, ErrorCode.none, ""),

@@ -64,12 +64,12 @@ const trim = (
   }
   if (!client.topics.leads(topic, partitionIndex)) return refuse(ErrorCode.notLeaderOrFollower)
   // Its newest records are what it is there for.
-  if (compacts(topic.cleanup) && !retains(topic.cleanup)) return refuse(ErrorCode.policyViolation, "the topic is only compacted")
+  if (compacts(topic.cleanup) && !retains(topic.cleanup))
+    return refuse(ErrorCode.policyViolation, "cannot delete records of a compact-only topic")
   return client.topics.open(topic, partitionIndex).pipe(
     Effect.flatMap(({ shard }) => {
       const before = offset === all ? shard.committedOffset() : offset
-      if (before < 0 || before > shard.committedOffset())
-        return refuse(ErrorCode.offsetOutOfRange, "the partition has no such offset")
+      if (before < 0 || before > shard.committedOffset()) return refuse(ErrorCode.offsetOutOfRange, "offset out of range")
       // Kafka Streams trims its repartition topics all the time.
       if (before > shard.startOffset() && !name.endsWith("-repartition"))
         audit(call, "records-delete", name, `partition ${partitionIndex} before offset ${before}`)

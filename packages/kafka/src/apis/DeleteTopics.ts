@@ -53,7 +53,7 @@ export const deleteTopics = api(
       })
       if (topic === undefined) {
         return Effect.succeed(
-          answer(named.name === null ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition, "there is no such topic")
+          answer(named.name === null ? ErrorCode.unknownTopicId : ErrorCode.unknownTopicOrPartition, "unknown topic")
         )
       }
       if (!mayManage(client, "delete", topic.name))
@@ -77,7 +77,8 @@ export const deleteTopics = api(
         rest: {},
         items: distinct(wanted, keyOf),
         each: (one) => {
-          if (isRepeated(one)) return { ...one, errorCode: ErrorCode.invalidRequest, errorMessage: "the topic is named twice" }
+          if (isRepeated(one))
+            return { ...one, errorCode: ErrorCode.invalidRequest, errorMessage: "duplicate topic in the request" }
           const { name, topicId } = one
           return remove(name === null ? call.client.topics.byUuid(topicId) : call.client.topics.get(name), one, call)
         }

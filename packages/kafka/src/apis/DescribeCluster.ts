@@ -53,7 +53,7 @@ export const describeCluster = api(
         const found = brokers(call.session.connection).filter(({ isFenced }) => includeFencedBrokers || !isFenced)
         return {
           errorCode: isKnown ? ErrorCode.none : refusalOf(endpointType),
-          errorMessage: isKnown ? null : "only brokers can be asked for here",
+          errorMessage: isKnown ? null : "only the broker endpoint type is supported",
           endpointType,
           clusterId: clusterId(),
           controllerId: nodeId,

@@ -76,8 +76,7 @@ export const describeConfigs = api(
         (client.permissions.operation?.("alter-configs", name) || undefined)
       if (ruling === false) return refusal(ErrorCode.topicAuthorizationFailed, "a rule denies describe-configs")
       const topic = client.topics.get(name)
-      if (topic === undefined || !(ruling ?? maySee(client, topic)))
-        return refusal(missingTopicCode(name), "there is no such topic")
+      if (topic === undefined || !(ruling ?? maySee(client, topic))) return refusal(missingTopicCode(name), "unknown topic")
       return showTopicConfigs(topic, options.current)
     }
 

@@ -100,7 +100,7 @@ export const describeQuorum = api(
       if (topics.length !== 1 || topics[0]?.topicName !== topicName) {
         return refuse(failed(ErrorCode.unknownTopicOrPartition, `the one quorum is that of ${topicName}`))
       }
-      const noLeader = failed(ErrorCode.notLeaderOrFollower, "the metadata have no leader now")
+      const noLeader = failed(ErrorCode.notLeaderOrFollower, "the metadata has no leader now")
       return Effect.map(control.status, (status) => answerOf(status, Date.now()) ?? refuse(noLeader))
     }
     return handler

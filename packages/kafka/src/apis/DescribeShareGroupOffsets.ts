@@ -46,7 +46,7 @@ type WantedGroup = RequestOf<typeof table>["groups"][number]
 type WantedTopic = NonNullable<WantedGroup["topics"]>[number]
 
 const askedAtOnceMax = 16
-const denied = failed(ErrorCode.topicAuthorizationFailed, "no right to describe the topic")
+const denied = failed(ErrorCode.topicAuthorizationFailed, "not authorized to describe the topic")
 
 const describeTopic = (offsets: GroupOffsets | undefined, { partitions, topicName }: WantedTopic, call: Call) => {
   const { topics } = call.client

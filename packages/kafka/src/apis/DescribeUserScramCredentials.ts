@@ -50,10 +50,10 @@ export const describeUserScramCredentials = api(
           const all = () => [...image.usersByName.values()].flatMap((user) => (user.tenant === tenant ? [user.name] : []))
           const each = (user: string) => {
             const refused = (code: number, message: string) => ({ user, ...failed(code, message), credentialInfos: [] })
-            if (isRepeated(user)) return refused(ErrorCode.duplicateResource, "the user is named twice")
+            if (isRepeated(user)) return refused(ErrorCode.duplicateResource, "duplicate user in the request")
             const credentialInfos = credentialsOf(userOf(image, tenant, user))
             if (credentialInfos.length > 0) return { user, ...succeeded, credentialInfos }
-            return named.length === 0 ? undefined : refused(ErrorCode.resourceNotFound, "the user has no keys for SCRAM")
+            return named.length === 0 ? undefined : refused(ErrorCode.resourceNotFound, "the user has no SCRAM credentials")
           }
           return answerList(call, table, {
             field: "results",

@@ -76,7 +76,7 @@ export const findCoordinator = api(
         const nodeId = broker.coordinatorOf(client.principal.tenant, key)
         const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
         if (found === undefined) {
-          const lost = nodeId === undefined ? "no node looks after it yet" : `node ${nodeId}, which looks after it, is not there`
+          const lost = nodeId === undefined ? "no coordinator is assigned yet" : `the coordinator, node ${nodeId}, is offline`
           return refused(key, ErrorCode.coordinatorNotAvailable, lost)
         }
         return { key, nodeId: found.nodeId, host: found.host, port: found.port, errorCode: ErrorCode.none }

@@ -53,7 +53,7 @@ export const incrementalAlterConfigs = api(
         const changes: Array<{ name: string; value: string | null }> = []
         for (const wish of configs) {
           const value = changedText(before, options.current, wish)
-          if (value === undefined) return `${wish.name} is no list, or the operation is not known`
+          if (value === undefined) return `${wish.name} is not a list, or the operation is unknown`
           changes.push({ name: wish.name, value })
         }
         return withConfigs(before, changes)

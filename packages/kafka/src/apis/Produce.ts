@@ -235,7 +235,7 @@ class Production {
     outcome.errorCode = errorCode
     outcome.errorMessage = problem ?? null
     this.hasFailed = true
-    this.call.log("info", "records of a Kafka client are refused", {
+    this.call.log("info", "refused records from a Kafka client", {
       topic: topic?.name,
       index: outcome.index,
       errorCode,

@@ -38,7 +38,7 @@ export const saslAuthenticate = api(
     (sasl): Handler<typeof table> =>
       ({ authBytes }, { session }) => {
         if (session.sasl === undefined) {
-          return { errorCode: ErrorCode.illegalSaslState, errorMessage: "SaslHandshake comes first", authBytes: nothing }
+          return { errorCode: ErrorCode.illegalSaslState, errorMessage: "SaslHandshake must come first", authBytes: nothing }
         }
         return Effect.match(sasl.step(session, authBytes), {
           onSuccess: (data) => ({

@@ -52,7 +52,7 @@ const unavailable = (error: StorageError | OffsetOutOfRange) =>
   })
 
 const inUse = (groupId: string) =>
-  new GroupRefused({ reason: "inUse", message: `consumers are in the group ${groupId}: stop them first` })
+  new GroupRefused({ reason: "inUse", message: `the group ${groupId} has active consumers: stop them first` })
 
 const askedAtOnceMax = 16
 

@@ -27,14 +27,17 @@ import { RecordCheck } from "./RecordCheck.js"
 /** undefined: the batch is ready to be appended as it came. */
 export type Verdict = BatchProblem | PassedBatch | undefined
 
-const damaged = { errorCode: ErrorCode.corruptMessage, message: "the checksum of the batch is wrong" }
-const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: `the batch unpacks to more than ${unpackedBytesMax} bytes` }
+const damaged = { errorCode: ErrorCode.corruptMessage, message: "the batch has an invalid checksum" }
+const tooLarge = {
+  errorCode: ErrorCode.messageTooLarge,
+  message: `the batch decompresses to more than ${unpackedBytesMax} bytes`
+}
 const tooLargeAsStored = {
   errorCode: ErrorCode.messageTooLarge,
-  message: "with the topic's compression.type the batch is larger than the topic takes"
+  message: "with the topic's compression.type the batch exceeds the topic's size limit"
 }
 /** Producers retry. */
-const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory budget has no room to unpack the batch" }
+const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "memory budget exhausted: cannot decompress the batch" }
 
 /** Records are walked in steps of this size. A check of rights costs a hundred times what reading a record does. */
 const stepBytesOf = ({ mqttFilter }: Topic): number => (mqttFilter === undefined ? 1024 * 1024 : 16 * 1024)

@@ -25,7 +25,7 @@ const denied = {
 }
 const mistimed = {
   errorCode: ErrorCode.invalidTimestamp,
-  message: "a record is further from the broker's clock than the topic allows"
+  message: "a record's timestamp is outside the range that the topic allows"
 }
 const keyless = { errorCode: ErrorCode.invalidRecord, message: "a record of a compacted topic needs a key" }
 /** The first that any record has is that of the batch. */
@@ -67,16 +67,16 @@ export class RecordCheck {
     let { maxTimestampMs } = this
     for (; this.index < count && this.at < stop; this.index++) {
       const end = this.varint() + this.at
-      if (end > bytes.length) throw new BytesError(`record ${this.index} is cut off`)
+      if (end > bytes.length) throw new BytesError(`record ${this.index} is truncated`)
       this.at++
       const timestampMs = baseMs + this.varlong()
-      if (this.varint() !== this.index) throw new BytesError(`record ${this.index} has the offset of another`)
+      if (this.varint() !== this.index) throw new BytesError(`record ${this.index} has a wrong offset`)
       const keySize = this.skipBytes()
       const keyEnd = this.at
       this.skipBytes()
       const headerCount = this.varint()
       if (headerCount !== 0) this.skipHeaders(headerCount)
-      if (this.at !== end) throw new BytesError(`record ${this.index} is not as long as it says`)
+      if (this.at !== end) throw new BytesError(`record ${this.index} has a wrong length`)
       if (timestampMs > maxTimestampMs) maxTimestampMs = timestampMs
       if (mqttFilter !== undefined && !this.mayPublish(mqttFilter, keySize, keyEnd)) this.refuse(denied)
       else if (needsKeys && keySize < 0) this.refuse(keyless)
@@ -148,6 +148,6 @@ export class RecordCheck {
       this.at = at + 1
       return (bytes[start] & 1) === 1 ? -magnitude - 1 : magnitude
     }
-    throw new BytesError(`record ${this.index} is cut off, or has a number that is too large`)
+    throw new BytesError(`record ${this.index} is truncated, or has a number that is too large`)
   }
 }

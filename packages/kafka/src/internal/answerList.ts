@@ -69,7 +69,7 @@ export const answerList = <Req extends Fields, Res extends Fields, Name extends 
   const writer = new WireWriter().begin(call.version, call.version >= table.flexibleSince)
   return Effect.map(encode(call, writer, table.fields.response[field].wire.struct as Struct, items, each), (encoded) => {
     if (encoded !== undefined) return { ...rest, [field]: encoded } as unknown as Sent<Res>
-    call.log("warn", "an answer to a Kafka client is too large", { api: table.name })
+    call.log("warn", "a response to a Kafka client is too large", { api: table.name })
     call.session.connection.close("closed-by-broker")
     return undefined
   })

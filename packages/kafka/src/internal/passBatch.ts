@@ -73,8 +73,8 @@ const codeByRefusal: Readonly<Record<Refusal["code"], number>> = {
   failed: ErrorCode.unknownServerError
 }
 
-const damaged = { errorCode: ErrorCode.corruptMessage, message: "the checksum of the batch is wrong" }
-const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: "the changed batch is larger than the topic takes" }
+const damaged = { errorCode: ErrorCode.corruptMessage, message: "the batch has an invalid checksum" }
+const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: "the changed batch exceeds the topic's size limit" }
 /** Producers retry. */
 const notDiverted = { errorCode: ErrorCode.kafkaStorageError, message: "a diverted record was not stored" }
 const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory budget has no room to intercept the batch" }

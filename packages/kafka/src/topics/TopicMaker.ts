@@ -63,7 +63,7 @@ export const partitionsMax = 1024
 export const topicNameProblem = (name: string): string | undefined =>
   /^[A-Za-z0-9._-]{1,249}$/.test(name) && name !== "." && name !== ".." && !isOwn(name)
     ? undefined
-    : "a topic's name has 1 to 249 letters, digits, dots, underscores or hyphens, is not . or .., and is none of the broker's own"
+    : "invalid topic name: use 1 to 249 letters, digits, dots, underscores or hyphens; ., .. and internal names are reserved"
 
 /** Without the fields that are undefined. */
 const defined = <A extends object>(fields: A): { [K in keyof A]: Exclude<A[K], undefined> } =>

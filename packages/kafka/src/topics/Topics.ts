@@ -62,7 +62,7 @@ const make = (options: TopicsOptions) =>
         .removeHere(topic)
         .pipe(
           Effect.catchAll((error) =>
-            Effect.logError("what is stored of a deleted topic stays on this node").pipe(
+            Effect.logError("a deleted topic's data remains on this node").pipe(
               Effect.annotateLogs({ topic: topic.name, error: error.message })
             )
           )
@@ -76,7 +76,7 @@ const make = (options: TopicsOptions) =>
       if (isMoving || sharesPartitions(after)) for (const topic of delta.topics.removed.values()) runFork(forgotten(topic))
       for (const topics of topicsByTenant.values()) {
         const follow = Effect.catchAll(topics.changed, (error) =>
-          Effect.logError("a change of a topic does not hold yet").pipe(Effect.annotateLogs({ error: error.message }))
+          Effect.logError("a topic change is not applied yet").pipe(Effect.annotateLogs({ error: error.message }))
         )
         runFork(follow)
       }

@@ -39,7 +39,7 @@ export const alterTopic =
       if (!mayManage(client, "alter-configs", wanted.resourceName))
         return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("alter-configs"))
       if (isRepeated(wanted) || wanted.configs.some(repeatsIn(wanted.configs, ({ name }) => name))) {
-        return refuse(ErrorCode.invalidRequest, "the resource, or one of its configs, is named twice")
+        return refuse(ErrorCode.invalidRequest, "duplicate resource or config in the request")
       }
       const topic = client.topics.get(wanted.resourceName)
       if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, `there is no topic ${wanted.resourceName}`)

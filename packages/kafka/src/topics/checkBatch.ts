@@ -25,20 +25,20 @@ export interface BatchProblem {
 
 const problem = (errorCode: number, message: string): BatchProblem => ({ errorCode, message })
 
-const empty = problem(ErrorCode.invalidRecord, "a produce request must hold records")
-const notOne = problem(ErrorCode.invalidRecord, "a partition takes one record batch in a request")
-const short = problem(ErrorCode.corruptMessage, "the record batch is cut off")
-const oldFormat = problem(ErrorCode.invalidRecord, "only record batches of version 2 are taken")
-const miscounted = problem(ErrorCode.invalidRecord, "the batch's count and its last offset do not agree")
+const empty = problem(ErrorCode.invalidRecord, "a produce request must contain records")
+const notOne = problem(ErrorCode.invalidRecord, "only one record batch per partition is allowed in a request")
+const short = problem(ErrorCode.corruptMessage, "the record batch is truncated")
+const oldFormat = problem(ErrorCode.invalidRecord, "only record batches of version 2 are supported")
+const miscounted = problem(ErrorCode.invalidRecord, "the batch's record count does not match its last offset")
 const control = problem(ErrorCode.invalidRecord, "clients may not write control records")
 const anonymous = problem(ErrorCode.invalidRecord, "a transactional batch must have a producer id")
-const unknownCodec = problem(ErrorCode.unsupportedCompressionType, "the compression is not known")
+const unknownCodec = problem(ErrorCode.unsupportedCompressionType, "unknown compression type")
 const zstdTooEarly = problem(ErrorCode.unsupportedCompressionType, "zstd needs version 7 of Produce")
-const reserved = problem(ErrorCode.invalidRecord, "the batch has attributes that nobody has given a meaning")
+const reserved = problem(ErrorCode.invalidRecord, "the batch has unknown attributes")
 const tooMany = problem(ErrorCode.messageTooLarge, `a batch has at most ${limits.recordsPerBatchMax} records`)
 const linkedBlocks = problem(ErrorCode.invalidRecord, "Java consumers cannot read lz4 whose blocks depend on each other")
-const strangeProducer = problem(ErrorCode.invalidRecord, "the producer id is none that this broker gives")
-const tooLarge = problem(ErrorCode.messageTooLarge, "the batch is larger than the topic takes")
+const strangeProducer = problem(ErrorCode.invalidRecord, "unknown producer id")
+const tooLarge = problem(ErrorCode.messageTooLarge, "the batch exceeds the topic's size limit")
 
 const lz4FlagsAt = batchHeaderSizeBytes + 4
 const lz4IndependentBit = 0x20

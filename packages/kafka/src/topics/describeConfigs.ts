@@ -37,14 +37,14 @@ export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): Re
 /** They are changed by `effectmq config set`, or where the broker is composed. */
 export const showBrokerConfigs = (options: KafkaOptions, replicationFactor = 1): ReadonlyArray<ShownConfig> => {
   const values: ReadonlyArray<readonly [name: string, value: number | boolean, doc: string]> = [
-    ["auto.create.topics.enable", options.autoCreateTopics, "Whether a topic is made when a client first asks for it."],
-    ["num.partitions", options.partitions, "Partitions of a topic whose maker does not say."],
+    ["auto.create.topics.enable", options.autoCreateTopics, "Whether a topic is created when a client first asks for it."],
+    ["num.partitions", options.partitions, "Default number of partitions."],
     ["default.replication.factor", replicationFactor, "Replicas of each partition."],
-    ["log.retention.ms", options.retentionMs ?? -1, "How long topics keep their records unless set."],
-    ["message.max.bytes", options.batchBytesMax, "Largest batch of records that is taken."],
-    ["fetch.max.bytes", options.fetchBytesMax, "Records of one answer to a consumer."],
+    ["log.retention.ms", options.retentionMs ?? -1, "Default retention time of topics."],
+    ["message.max.bytes", options.batchBytesMax, "Largest accepted record batch."],
+    ["fetch.max.bytes", options.fetchBytesMax, "Largest fetch response."],
     ["socket.request.max.bytes", options.requestBytesMax, "Largest request."],
-    ["connections.max.idle.ms", options.idleMs, "A connection that is silent for so long is closed."]
+    ["connections.max.idle.ms", options.idleMs, "A connection that is idle for this long is closed."]
   ]
   return values.map(([name, value, documentation]) => ({
     name,

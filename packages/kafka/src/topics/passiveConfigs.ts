@@ -25,7 +25,7 @@ const constant = (name: string, type: number, value: string, doc: string): Confi
 
 export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
   whole("compression.lz4.level", int, "9", 1, "Without effect: lz4 has one level here."),
-  whole("file.delete.delay.ms", long, "60000", 0, "Without effect: files go once nobody reads them."),
+  whole("file.delete.delay.ms", long, "60000", 0, "Without effect: files are deleted once they are no longer read."),
   setting(
     "follower.replication.throttled.replicas",
     list,
@@ -50,10 +50,10 @@ export const passiveConfigs: ReadonlyArray<ConfigDefinition> = [
     1,
     "Replicas that must have a record. A majority always does, so it can be no more than that."
   ),
-  truth("preallocate", "Without effect: the log's files are always made ahead."),
+  truth("preallocate", "Without effect: log files are always preallocated."),
   constant("remote.log.copy.disable", boolean, "false", "Set remote.storage.enable to false to stop copying to the tier."),
   constant("remote.log.delete.on.disable", boolean, "false", "What is in the tier stays there until its retention is over."),
   whole("segment.index.bytes", int, "10485760", 4, "Without effect: an index is as large as its segment needs."),
-  whole("segment.jitter.ms", long, "0", 0, "Without effect: segments are ended one after the other."),
+  whole("segment.jitter.ms", long, "0", 0, "Without effect: segments are rolled one at a time."),
   truth("unclean.leader.election.enable", "Without effect: each partition has one replica.")
 ]

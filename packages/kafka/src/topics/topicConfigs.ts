@@ -66,7 +66,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
   {
     name: "retention.ms",
     type: configType.long,
-    doc: "How long records are kept; -1 for ever.",
+    doc: "How long records are kept; -1 for no limit.",
     fallback: ({ retentionMs }) => limitText(retentionMs),
     read: ({ retentionMs }) => limitText(retentionMs),
     expected: "-1 or a number of milliseconds",
@@ -89,7 +89,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     ({ batchBytesMax }) => String(batchBytesMax),
     "a number of bytes up to 16777216",
     (text) => isWhole(text, 0, 16 * 1024 * 1024),
-    "Largest batch of records that is taken."
+    "Largest accepted record batch."
   ),
   setting(
     topicSettingName.timestampType,
@@ -97,7 +97,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     "CreateTime",
     "CreateTime or LogAppendTime",
     (text) => text === "CreateTime" || text === "LogAppendTime",
-    "Whether a record has the time that its producer says (CreateTime) or that of its coming (LogAppendTime)."
+    "Whether a record has the producer's timestamp (CreateTime) or the broker's (LogAppendTime)."
   ),
   whole(aheadMsName, configType.long, 3_600_000, 0, undefined, "How far a record's time may be ahead of the broker's clock."),
   whole(behindMsName, configType.long, longMax, 0, undefined, "How far a record's time may be behind the broker's clock."),
@@ -107,7 +107,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     ({ segmentBytes = 128 * 1024 * 1024 }) => String(segmentBytes),
     "a whole number from 14 to 2147483647",
     (text) => isWhole(text, 14, 2 ** 31 - 1),
-    "A segment that has grown to this is ended: only whole ones are removed or compacted. From 1 MiB to 1 GiB."
+    "Size at which a segment is rolled. Only closed segments are deleted or compacted. From 1 MiB to 1 GiB."
   ),
   whole(
     topicSettingName.segmentMs,
@@ -115,7 +115,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     topicShardDefaults.segmentMs,
     1,
     undefined,
-    "A segment that has grown for so long is ended: only whole ones are removed or compacted."
+    "Age at which a segment is rolled. Only closed segments are deleted or compacted."
   ),
   whole(
     topicSettingName.tombstoneRetentionMs,
@@ -123,7 +123,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     topicShardDefaults.tombstoneRetentionMs,
     0,
     undefined,
-    "How long a record without a value, which removes its key, stays after its first compaction."
+    "How long a tombstone stays after its first compaction."
   ),
   whole(
     topicSettingName.compactionLagMs,
@@ -131,7 +131,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     topicShardDefaults.compactionLagMs,
     0,
     undefined,
-    "How long compaction leaves each record alone."
+    "Minimum age of a record before it is compacted."
   ),
   whole(
     topicSettingName.compactionLagMaxMs,
@@ -139,7 +139,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     longMax,
     1,
     undefined,
-    "How long a record waits for compaction at most."
+    "Maximum time before a record is compacted."
   ),
   setting(
     topicSettingName.dirtyRatioMin,
@@ -147,7 +147,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     String(topicShardDefaults.dirtyRatioMin),
     "a number from 0 to 1",
     (text) => /^\d[\d.e-]*$/.test(text) && Number(text) <= 1,
-    "A partition is compacted when more than this share of its bytes has come since the last time."
+    "A partition is compacted when more than this share of its bytes is new since the last compaction."
   ),
   setting(
     topicSettingName.tier,
@@ -163,7 +163,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     -2,
     -2,
     undefined,
-    "How long records stay on the broker's disk that are in the tier too; -1 for ever, -2 as the broker has it."
+    "How long tiered records also stay on disk; -1 for no limit, -2 for the broker's default."
   ),
   whole(
     topicSettingName.localRetentionBytes,
@@ -171,7 +171,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
     -2,
     -2,
     undefined,
-    "Bytes of each partition that stay on the broker's disk and are in the tier too; -1 for all, -2 as the broker has it."
+    "Bytes of tiered records per partition that also stay on disk; -1 for no limit, -2 for the broker's default."
   ),
   whole(
     flushMessagesName,
@@ -202,7 +202,7 @@ const actingConfigs: ReadonlyArray<ConfigDefinition> = [
   {
     name: engineConfigName,
     type: configType.string,
-    doc: "Where records are stored: memory, file, rocksdb, or whatever else the broker has. What there is is moved when it is changed.",
+    doc: "Storage engine: memory, file, rocksdb or another configured one. Changing it moves the existing records.",
     fallback: ({ engine, topicEngine = engine }) => topicEngine,
     read: ({ engine }) => engine,
     expected: "the name of a storage engine",

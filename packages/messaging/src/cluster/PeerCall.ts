@@ -39,7 +39,7 @@ export class PeerCall implements NodeLinkHandler {
     switch (word.is) {
       case "fenced":
         peers.wasFenced(node)
-        link.close("the other takes this node for gone")
+        link.close("the other node considers this one offline")
         return
       case "starting":
         node.starting(word.start)

@@ -99,7 +99,7 @@ export class PeerHost implements NodeLinkHandler {
     this.toldLive = live
     if (!inbox.hasFailed || this.isFailing) return
     this.isFailing = true
-    this.peers.after(retryMs, () => this.link.close("a message could not be stored: it is to come again"))
+    this.peers.after(retryMs, () => this.link.close("a message could not be stored and must be sent again"))
   }
 
   /** The cluster goes on without the other. */

@@ -84,7 +84,7 @@ export const make = (parts: PeerLinksParts): Effect.Effect<Peers, never, Scope> 
         const link = yield* isLegacy
           ? transport.connect(target, brokerChannel, greet)
           : transport.connect(target, brokerStreamChannel, streamed(greet))
-        yield* Effect.onInterrupt(Deferred.await(closed), () => Effect.sync(() => link.close("nobody needs it any more")))
+        yield* Effect.onInterrupt(Deferred.await(closed), () => Effect.sync(() => link.close("no longer needed")))
       }).pipe(Effect.ignore, Effect.zipRight(Effect.sleep(retryMs)), Effect.forever)
 
     const calls = yield* FiberMap.make<string>()

@@ -34,7 +34,7 @@ export const messageBytesMax = 15 * 1024 * 1024
 
 const feedLimits: FeedLimits = { queueMax: 10_000, queueBytesMax: 16 * 1024 * 1024, offlineMax: Number.POSITIVE_INFINITY }
 
-const noRoom = new StorageError({ reason: "full", message: "too much waits for another node" })
+const noRoom = new StorageError({ reason: "full", message: "too many messages are waiting for another node" })
 
 export class PeerSpace implements FeedReader<undefined>, LogHolder {
   private readonly sources: ReadonlyArray<Source>

@@ -70,7 +70,7 @@ const restoreMsMax = 30_000
 const heldBytesMax = 64 * 1024 * 1024
 const changesPerWord = 5_000
 
-const tooMuch = new StorageError({ reason: "full", message: "this node has no touch with its cluster, and holds too much" })
+const tooMuch = new StorageError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
 
 export class Peers implements TenantNodes {
   readonly counters = new PeerCounters()
@@ -401,7 +401,7 @@ export class Peers implements TenantNodes {
     this.openUntilMs = isOpen ? this.parts.time.nowMs() + lookMsMax : 0
     if (isCertain && this.joining.length > 0) {
       if (this.missing !== undefined && this.missing.size > 0) {
-        this.parts.warn("other nodes do not say what their subscribers want: this one goes on without it", {
+        this.parts.warn("other nodes have not sent their subscriptions; continuing without them", {
           nodes: [...this.missing].join(" ")
         })
       }
@@ -426,7 +426,7 @@ export class Peers implements TenantNodes {
 
   private giveUp(nowMs: number): void {
     const silent = [...this.nodesById.values()].filter(({ isFenced, confirmed }) => !isFenced && confirmed < this.number)
-    this.parts.warn("other nodes do not confirm subscriptions: clients are answered all the same", {
+    this.parts.warn("other nodes have not confirmed subscriptions; answering clients anyway", {
       nodes: silent.map(({ nodeId }) => nodeId).join(" ")
     })
     while (this.waiters.length > 0 && (this.waiters[0] as Waiter).dueMs < nowMs) (this.waiters.shift() as Waiter).goOn()

@@ -80,7 +80,7 @@ export class RemoteShard implements Shard {
 
   append(batch: Uint8Array, done: AppendCallback): number {
     if (this.waitingBytes + batch.length > waitingBytesMax) {
-      const error = new StorageError({ reason: "full", message: "too much waits for another node" })
+      const error = new StorageError({ reason: "full", message: "too many messages are waiting for another node" })
       this.run(
         Effect.zipRight(
           Effect.yieldNow(),

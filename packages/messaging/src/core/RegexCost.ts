@@ -80,7 +80,7 @@ export const shapeOf = (pattern: string): RegexShape | string => {
   let alternatives = false
   for (let index = 0; index < tokens.length; index++) {
     const token = tokens[index] as Token
-    if (/^\\[1-9k]/.test(token.text)) return "a reference back to a group can take too long"
+    if (/^\\[1-9k]/.test(token.text)) return "a backreference can take too long"
     if (token.kind === "open") {
       open.push({ danger: false })
       if (token.text === "(" || /^\(\?<\w/.test(token.text)) groups++

@@ -28,19 +28,19 @@ export const isBridgeState = (topic: string): boolean =>
 
 /** Why the text is no topic name that a client may publish to, or undefined where it is one [MQTT-3.3.2-2], [MQTT-4.7.3-1]. */
 export const topicNameError = (topic: string, limits: TopicLimits): string | undefined => {
-  if (topic.length === 0) return "a topic name has at least one character"
+  if (topic.length === 0) return "a topic name must not be empty"
   if (topic.length > limits.lengthMax) return `a topic name has at most ${limits.lengthMax} characters`
-  if (hasWildcard(topic)) return "a topic name has no wildcard"
-  if (topic.indexOf("\u0000") !== -1) return "a topic name has no null character"
+  if (hasWildcard(topic)) return "a topic name must not contain wildcards"
+  if (topic.indexOf("\u0000") !== -1) return "a topic name must not contain a null character"
   if (levelsOf(topic) > limits.levelsMax) return `a topic name has at most ${limits.levelsMax} levels`
   return undefined
 }
 
 /** Why the text is no topic filter, or undefined where it is one [MQTT-4.7.1-1], [MQTT-4.7.1-2], [MQTT-4.7.3-1]. */
 export const filterError = (filter: string, limits: TopicLimits): string | undefined => {
-  if (filter.length === 0) return "a topic filter has at least one character"
+  if (filter.length === 0) return "a topic filter must not be empty"
   if (filter.length > limits.lengthMax) return `a topic filter has at most ${limits.lengthMax} characters`
-  if (filter.indexOf("\u0000") !== -1) return "a topic filter has no null character"
+  if (filter.indexOf("\u0000") !== -1) return "a topic filter must not contain a null character"
   let levels = 0
   for (let start = 0; start <= filter.length; ) {
     let end = filter.indexOf("/", start)
@@ -48,8 +48,8 @@ export const filterError = (filter: string, limits: TopicLimits): string | undef
     levels++
     for (let at = start; at < end; at++) {
       const char = filter.charCodeAt(at)
-      if (char === 0x2b && end - start !== 1) return "+ stands alone in its level"
-      if (char === 0x23 && (end - start !== 1 || end !== filter.length)) return "# stands alone in the last level"
+      if (char === 0x2b && end - start !== 1) return "+ must be a whole level"
+      if (char === 0x23 && (end - start !== 1 || end !== filter.length)) return "# must be the whole last level"
     }
     start = end + 1
   }
@@ -66,7 +66,7 @@ export const parseFilter = (text: string, limits: TopicLimits): ParsedFilter | s
     const slash = text.indexOf("/", 7)
     const group = slash === -1 ? "" : text.slice(7, slash)
     // A share name is at least one character, without wildcards [MQTT-4.8.2-1], and a filter follows [MQTT-4.8.2-2].
-    if (group.length === 0 || hasWildcard(group)) return "a shared subscription is $share/<group>/<filter>"
+    if (group.length === 0 || hasWildcard(group)) return "a shared subscription must be $share/<group>/<filter>"
     const filter = text.slice(slash + 1)
     return filterError(filter, limits) ?? { kind: "shared", filter, group }
   }
@@ -76,7 +76,7 @@ export const parseFilter = (text: string, limits: TopicLimits): ParsedFilter | s
   }
   if (text.startsWith("$exclusive/")) {
     const filter = text.slice(11)
-    if (hasWildcard(filter)) return "an exclusive subscription has no wildcard"
+    if (hasWildcard(filter)) return "an exclusive subscription must not contain wildcards"
     return filterError(filter, limits) ?? { kind: "exclusive", filter }
   }
   return filterError(text, limits) ?? { kind: "plain", filter: text }

@@ -59,7 +59,7 @@ const partsOf = (dest: string): ReadonlyArray<TemplatePart> =>
 /** What is wrong with a rule; undefined where nothing is. */
 export const rewriteRuleError = (rule: RewriteRule): string | undefined => {
   const filter = filterError(rule.source, anyLimits)
-  if (filter !== undefined) return `source is no topic filter: ${filter}`
+  if (filter !== undefined) return `source is not a valid topic filter: ${filter}`
   if (rule.regex.length > regexLengthMax) return `regex has more than ${regexLengthMax} characters`
   try {
     new RegExp(rule.regex)

@@ -117,7 +117,7 @@ export class SnapshotReader {
   }
 
   private line(bytes: Buffer): void {
-    if (this.ended) this.problemFound = "something follows its end"
+    if (this.ended) this.problemFound = "it has trailing data"
     else if (this.header === undefined) this.first(bytes)
     else if (bytes.subarray(0, endPrefix.length).equals(endPrefix)) this.last(bytes)
     else this.event(bytes, this.header.sequence)
@@ -127,7 +127,7 @@ export class SnapshotReader {
   private first(bytes: Buffer): void {
     const { _tag, _version, chain, index, sequence } = fieldsOf(bytes)
     const hash = hashOfHex(String(chain))
-    if (_tag !== "MetadataSnapshot") this.problemFound = "it is no snapshot of metadata"
+    if (_tag !== "MetadataSnapshot") this.problemFound = "it is not a metadata snapshot"
     else if (_version !== snapshotVersion) {
       this.problemFound = `its format is ${String(_version)}, this release knows ${snapshotVersion}: upgrade this node`
     } else if (hash === undefined || !isPlace(index) || !isPlace(sequence)) this.problemFound = "its first line is damaged"
@@ -144,7 +144,7 @@ export class SnapshotReader {
       this.image = apply(this.image, decoded.right, sequence)
       this.lines++
     } catch (defect) {
-      this.problemFound = `event ${this.lines + 1} cannot be: ${String(defect)}`
+      this.problemFound = `event ${this.lines + 1} is invalid: ${String(defect)}`
     }
   }
 

@@ -11,7 +11,9 @@ import { shareOf } from "./TenantShare.js"
 import { checkText, invalid } from "./validate.js"
 
 const checkWrite = ({ kind, name }: DefinitionWrite) =>
-  /^[a-z0-9-]{1,64}$/.test(kind) ? checkText("name", name, 1) : invalid("kind", kind, "1 to 64 small letters, digits or hyphens")
+  /^[a-z0-9-]{1,64}$/.test(kind)
+    ? checkText("name", name, 1)
+    : invalid("kind", kind, "1 to 64 lowercase letters, digits or hyphens")
 
 /** What is over a limit already may still shrink. */
 const overLimit = (what: string, max: number, before: number, after: number) =>

@@ -58,7 +58,7 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
     return refuse(new UpgradeNeeded({ release: shardGroupsSince, nodeId, version: command.version }))
   }
   if (command.isStoreless === true && groupsOf(image).some(({ replicas }) => replicas.includes(nodeId))) {
-    const reason = "it stores data, so it needs the role journal: drain it first, or start an empty node under a new number"
+    const reason = "it stores data, so it needs the role journal: drain it first, or start an empty node with a new id"
     return refuse(new InvalidMembership({ nodeId, reason }))
   }
   const node: Node = { ...fieldsOf(command), registeredAtMs: command.atMs }

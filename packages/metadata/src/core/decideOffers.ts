@@ -36,7 +36,7 @@ export interface OffersDecided {
 
 const forgotten = new MetadataUnavailable({
   reason: "unknown",
-  message: "the change is so old that it may have been made and forgotten: it is not made again, look whether it was"
+  message: "the change is too old to retry safely: check whether it was applied"
 })
 
 const deciderAt = (passedMs: number | undefined): Decider<Image, Offered, MetadataEvent, MetadataReply, Refusal> => ({

@@ -52,7 +52,7 @@ export const checkInt = (
 export const checkAddress = (field: string, value: string | undefined): Checked =>
   value === undefined || isAddressOrBlock(value)
     ? undefined
-    : invalid(field, value, "an IP address or a block of them, as in 10.0.0.0/8")
+    : invalid(field, value, "an IP address or CIDR block, such as 10.0.0.0/8")
 
 /** A topic filter without a `$share/` prefix: + and # stand alone in their level, # last [MQTT-4.7.1-1, -2]; no NUL [MQTT-4.7.3-2]. */
 export const checkFilter = (field: string, value: string | null | undefined): Checked => {

@@ -40,17 +40,16 @@ const passing: ReadonlySet<MetadataUnavailable["reason"]> = new Set(["no-leader"
 const catchingUp: ReadonlySet<MetadataUnavailable["reason"]> = new Set([...passing, "timeout"])
 const lost = new PeerUnavailable({
   reason: "broken",
-  message: "the leader was lost or does not answer: look whether the change was made"
+  message: "the leader was lost or does not answer: check whether the change was applied"
 })
 const stillListed = new MetadataUnavailable({
   reason: "unknown",
-  message:
-    "this node was taken out of the cluster, whose list of nodes may still name it: take it out once more through another node"
+  message: "this node was removed from the cluster, but may still be listed: remove it again through another node"
 })
 const listedStill = (nodeId: number, { message }: MetadataUnavailable) =>
   new MetadataUnavailable({
     reason: "unknown",
-    message: `node ${nodeId} takes part no more, but the cluster's list may still name it: take it out once more (${message})`
+    message: `node ${nodeId} is no longer a member, but may still be listed: remove it again (${message})`
   })
 const leaderMsMax = 15_000
 /** For one of the nodes that stay. */

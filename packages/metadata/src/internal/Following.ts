@@ -40,7 +40,7 @@ const pauseMsMax = 300
 const itemBytesMax = 256 * 1024
 
 /** It was stopped from elsewhere while it followed. */
-const over = new FollowRefused({ reason: "fenced", message: "this node follows no more" })
+const over = new FollowRefused({ reason: "fenced", message: "this node has stopped following" })
 
 export class Following {
   /** Of the last source that said so; undefined while none is followed. */
@@ -107,7 +107,7 @@ export class Following {
       if (item.last) reader = undefined
       return this.takeChunk(reading, item, source)
     }
-    const silent = new PeerUnavailable({ reason: "broken", message: `node ${source.nodeId} says nothing any more` })
+    const silent = new PeerUnavailable({ reason: "broken", message: `node ${source.nodeId} has stopped responding` })
     return items.pipe(
       Stream.timeoutFail(() => silent, silentMsMax),
       Stream.runForEach(take),
@@ -116,7 +116,7 @@ export class Following {
         onFailure: (error) =>
           error._tag === "FollowRefused" && error.reason === "diverged"
             ? Effect.sync(() => this.stop(`it is not what node ${source.nodeId} has: ${error.message}`))
-            : Effect.logDebug(`node ${source.nodeId} is followed no more: ${error.message}`)
+            : Effect.logDebug(`stopped following node ${source.nodeId}: ${error.message}`)
       }),
       Effect.ensuring(
         Effect.sync(() => {
@@ -164,7 +164,7 @@ export class Following {
       this.staleTold = item.stale ? this.staleTold + 1 : 0
       if (this.staleTold >= staleToldMax && this.parts.sources().length > 1) {
         this.staleTold = 0
-        return Effect.fail(new FollowRefused({ reason: "behind", message: "it hears of no leader" }))
+        return Effect.fail(new FollowRefused({ reason: "behind", message: "it knows no leader" }))
       }
       if (item.leaderId !== 0) leaders.heard(item)
       return Effect.void
@@ -186,7 +186,7 @@ export class Following {
   private show(change: Parameters<ImageView["show"]>[0]): void {
     const { view, complain } = this.parts
     const problems = view.show(change)
-    if (problems.length > 0) complain("a listener of metadata threw, which none may", ...problems)
+    if (problems.length > 0) complain("a metadata listener threw an exception", ...problems)
     view.wake()
   }
 }

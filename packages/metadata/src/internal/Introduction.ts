@@ -61,7 +61,7 @@ const judged = (
     return Effect.fail(new NodeIdTaken({ nodeId, storeId: knownStoreId }))
   }
   if (initialMembers.length > 0 && clusterId !== undefined && !memberIds.includes(nodeId)) {
-    const reason = `node ${answering} is of a cluster that this node is not in: start this one with cluster.join, and add it there`
+    const reason = `node ${answering} belongs to a cluster that this node is not in: start this one with cluster.join, and add it there`
     return Effect.fail(new InvalidMembership({ nodeId, reason }))
   }
   if (answering !== other.nodeId) {
@@ -99,8 +99,8 @@ const waitingFor = ({ initialMembers, others }: IntroductionParts, answers: Read
   }
   const out = named("out")
   const found = [
-    ...(silent === "" ? [] : [`not there, or without a leader: ${silent}`]),
-    ...(out === "" ? [] : [`taken out of the cluster: ${out}`]),
+    ...(silent === "" ? [] : [`unreachable, or without a leader: ${silent}`]),
+    ...(out === "" ? [] : [`removed from the cluster: ${out}`]),
     ...(silent === "" && out === "" ? ["none holds anything of a cluster yet"] : [])
   ]
   return `other nodes of the cluster (its nodes must say whether they know this one): ${found.join("; ")}; ${namedAnew}`
@@ -111,7 +111,7 @@ export const introduce = (parts: IntroductionParts): Effect.Effect<Introduced, I
     const { others, initialMembers } = parts
     const isFirst = initialMembers.length > 0
     if (initialMembers.length > votersMax) {
-      const reason = `a new cluster begins with at most ${votersMax} nodes that vote: add others as learners or observers`
+      const reason = `a new cluster can have at most ${votersMax} voters: add the others as learners or observers`
       return yield* Effect.fail(new InvalidMembership({ nodeId: parts.nodeId, reason }))
     }
     if (others.length === 0) return isFirst ? "begins" : "joins"

@@ -76,7 +76,7 @@ const answered = (
     if (answer.hash !== undefined && answer.hash !== own.hash) {
       parts.diverged(
         `what it applied up to entry ${own.index} is not what the leader, node ${askedNodeId}, applied (${own.hash} and ` +
-          `${answer.hash}): remove this node and add it anew, empty`
+          `${answer.hash}): remove this node and add it again with an empty data directory`
       )
       return Effect.void
     }
@@ -124,10 +124,10 @@ const look = ({ nodeId, leadership, replica, nodeLiveness, isRefused }: FencingP
             )
           : false
       if (isGone) {
-        yield* Effect.logWarning(`node ${node.nodeId} refuses connections, so that its process is gone: it is fenced`)
+        yield* Effect.logWarning(`node ${node.nodeId} refuses connections and is fenced`)
         yield* leader.submit({ _tag: "FenceNode", ...(yield* stamp), nodeId: node.nodeId })
       } else if (!isFenced && silentMs > options.silentMsMax) {
-        yield* Effect.logWarning(`node ${node.nodeId} was not heard of for ${silentMs} ms and is fenced`)
+        yield* Effect.logWarning(`node ${node.nodeId} missed heartbeats for ${silentMs} ms and is fenced`)
         yield* leader.submit({ _tag: "FenceNode", ...(yield* stamp), nodeId: node.nodeId })
       } else if (isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)) {
         yield* Effect.logInfo(`node ${node.nodeId} is back`)

@@ -67,7 +67,7 @@ const leaderAddress = ({ leaderId, membership }: RaftStatus): { readonly address
 const noLeaderHere = ({ leaderId }: RaftStatus) =>
   new MetadataUnavailable({
     reason: "no-leader",
-    message: leaderId === 0 ? "this node knows of no leader" : `node ${leaderId} leads, not this one`
+    message: leaderId === 0 ? "this node knows of no leader" : `node ${leaderId} is the leader, not this one`
   })
 
 /** Whether the membership is already what the change makes of it, as when the change is tried again. */
@@ -101,7 +101,7 @@ const leavesNoMajority = (status: RaftStatus, nodeId: number, withinMs: number):
   // Nor is the last one taken out: Raft says so.
   if (missing.length * 2 < rest.length || rest.length === 0) return undefined
   const silent = missing.length === 1 ? `${missing[0]} does not answer` : `${missing.join(", ")} do not answer`
-  const reason = `node ${nodeId} cannot be taken out: of the voters that stay ${silent}, so that they would have no majority`
+  const reason = `cannot remove node ${nodeId}: of the remaining voters ${silent}, so they would have no majority`
   return new InvalidMembership({ nodeId, reason })
 }
 
@@ -184,7 +184,7 @@ export const make = ({ raft, machine, nodeLiveness, report, status }: MemberPeer
       if (!status.membership.learners.includes(nodeId)) {
         // Perhaps since another operator did the same.
         const votes = status.membership.voters.includes(nodeId)
-        return Effect.fail(new InvalidMembership({ nodeId, reason: votes ? "it votes already" : "it is no learner" }))
+        return Effect.fail(new InvalidMembership({ nodeId, reason: votes ? "it is already a voter" : "it is not a learner" }))
       }
       const progress = status.followers.find((follower) => follower.nodeId === nodeId)
       const isNear = progress?.state === "replicate" && progress.matchIndex + catchUpLagMax >= status.lastIndex
@@ -276,7 +276,7 @@ export const make = ({ raft, machine, nodeLiveness, report, status }: MemberPeer
         const nodeId = "member" in change ? change.member.nodeId : change.nodeId
         if (isSo(status.membership, change)) return Effect.void
         if (change._tag === "AddLearner" && isListedOnly(status, view.image(), nodeId)) {
-          const reason = "its number is that of a node without a part in the log, such as an observer: take that one out first"
+          const reason = "its id belongs to a node outside the Raft group, such as an observer: remove that one first"
           return Effect.fail(new InvalidMembership({ nodeId, reason }))
         }
         // Refused where another operator did the same a moment before.

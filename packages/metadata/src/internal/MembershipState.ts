@@ -29,8 +29,7 @@ export interface Problem {
 export const clusterOf = (memberIds: ReadonlyArray<number>, since: number): string =>
   `the cluster, whose members are ${memberIds.join(", ")} since entry ${since}`
 
-const whatToDo =
-  "stop it, take it in again as it is with effectmq cluster add, or let it join under a new number with an empty data directory"
+const whatToDo = "stop it, add it again with effectmq cluster add, or let it join with a new id and an empty data directory"
 
 export const isMember = ({ members }: Membership, nodeId: number): boolean => members.some((member) => member.nodeId === nodeId)
 
@@ -76,16 +75,16 @@ export class MembershipState {
     const isOut = this.wasMember && isOutside(status) && fenced === undefined
     if (isOut !== (this.reason !== undefined)) {
       if (!isOut && isIn) this.returns++
-      this.reason = isOut ? `it was taken out of ${clusterOf(memberIds, membershipIndex)}: ${whatToDo}` : undefined
+      this.reason = isOut ? `it was removed from ${clusterOf(memberIds, membershipIndex)}: ${whatToDo}` : undefined
       this.error = isOut
-        ? new MetadataUnavailable({ reason: "fenced", message: `this node takes no part any more: ${this.reason}` })
+        ? new MetadataUnavailable({ reason: "fenced", message: `this node has stopped participating: ${this.reason}` })
         : undefined
     }
     if (fenced !== undefined) return { kind: fenced === this.told ? "takenOut" : "fault", why: fenced }
     if (this.reason !== undefined) return { kind: "takenOut", why: this.reason }
     if (noSpace !== undefined) return { kind: "noSpace", why: noSpace }
     if (!isOutside(status)) return undefined
-    return { kind: "joining", why: `is no member of ${clusterOf(memberIds, membershipIndex)}: add it, or stop it` }
+    return { kind: "joining", why: `is not a member of ${clusterOf(memberIds, membershipIndex)}: add it, or stop it` }
   }
 
   private isListed(): boolean {

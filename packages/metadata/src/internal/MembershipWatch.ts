@@ -49,8 +49,7 @@ export const namesOf = (members: ReadonlyArray<Member>): string =>
   members.map(({ nodeId, address }) => `${nodeId} at ${address}`).join(", ")
 
 /** For a node that joins and was told of nodes that are not there. */
-export const namedAnew =
-  "if these were taken out, start this node again with cluster.nodes naming nodes that are in the cluster now"
+export const namedAnew = "if these were removed, restart this node with cluster.nodes naming current members"
 
 /** Where the membership that a node knows is committed and not on its way to another: the index of its entry. */
 export const settledMembership = (status: RaftStatus): { readonly membershipIndex?: number } => {
@@ -81,7 +80,7 @@ const askOthers = (parts: MembershipWatchParts, askMsMax: number): Effect.Effect
     const strangers = answers.filter(({ clusterId }) => own !== undefined && clusterId !== undefined && clusterId !== own)
     for (const stranger of strangers) {
       const where = others[found.indexOf(stranger)]?.address
-      yield* Effect.logError(`at ${where} node ${stranger.nodeId} is of another cluster than this node`)
+      yield* Effect.logError(`at ${where} node ${stranger.nodeId} belongs to another cluster`)
     }
     let newest: { readonly index: number; readonly answer: Identity } | undefined
     for (const answer of answers) {
@@ -95,8 +94,8 @@ const askOthers = (parts: MembershipWatchParts, askMsMax: number): Effect.Effect
     if (newest === undefined || !isNews || newest.answer.memberIds.includes(nodeId)) return { isLed }
     const { nodeId: said, memberIds } = newest.answer
     const reason =
-      `it was taken out of ${clusterOf(memberIds, newest.index)}, as node ${said} says: ` +
-      "stop it, or let it join under a new number with an empty data directory"
+      `it was removed from ${clusterOf(memberIds, newest.index)}, according to node ${said}: ` +
+      "stop it, or let it join with a new id and an empty data directory"
     return { isLed, reason }
   })
 
@@ -159,7 +158,7 @@ export const watchMembership = (parts: MembershipWatchParts, lookMs: number): Ef
     const wasOut = isOut
     membershipState.look(status)
     isOut = membershipState.reason !== undefined
-    if (!wasOut && isOut) yield* Effect.logError(`this node takes no part in the metadata any more: ${membershipState.reason}`)
+    if (!wasOut && isOut) yield* Effect.logError(`this node has stopped participating in the metadata: ${membershipState.reason}`)
     if (membershipState.returns > returns) {
       returns = membershipState.returns
       yield* Effect.logInfo("this node is in the cluster again")

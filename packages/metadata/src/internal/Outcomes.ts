@@ -42,6 +42,6 @@ export const leaderLost: SubmitOutcome = { _tag: "Lost" }
 export const outcomeOf = (exit: Exit.Exit<MetadataReply, Refusal>): SubmitOutcome => {
   if (exit._tag === "Success") return doneWith(exit.value)
   const failure = Option.getOrUndefined(Cause.failureOption(exit.cause))
-  if (failure === undefined) return unavailable("io", `the change was not made because of a defect: ${Cause.pretty(exit.cause)}`)
+  if (failure === undefined) return unavailable("io", `the change failed with an internal error: ${Cause.pretty(exit.cause)}`)
   return failure._tag === "MetadataUnavailable" ? { _tag: "Unavailable", error: failure } : refusedBy(failure)
 }

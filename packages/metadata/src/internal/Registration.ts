@@ -26,7 +26,7 @@ export interface RegistrationParts {
   readonly waitsFor?: (what: string | undefined) => void
 }
 
-const noCluster = new MetadataUnavailable({ reason: "no-leader", message: "the cluster is not made yet" })
+const noCluster = new MetadataUnavailable({ reason: "no-leader", message: "the cluster has not formed yet" })
 const againMs = 200
 const tellMs = 5_000
 
@@ -107,9 +107,7 @@ export const usable = (
       (membershipState.reason !== undefined || (membershipState.mayBeOut && waitedMs < doubtMsMax))
     const grace = Effect.gen(function* () {
       for (let waitedMs = 0; waitedMs < graceMs || isHeldBack(waitedMs); waitedMs += againMs) yield* Effect.sleep(againMs)
-      yield* Effect.logWarning(
-        "no majority of the cluster's nodes could be reached yet: this node serves what it knows, which may be old"
-      )
+      yield* Effect.logWarning("no majority is reachable yet: this node serves its last known state, which may be stale")
     })
     return Effect.raceFirst(Deferred.await(registered), grace)
   })

@@ -59,17 +59,15 @@ const noLeader = new MetadataUnavailable({
 })
 const unknown = new MetadataUnavailable({
   reason: "unknown",
-  message: "the leader was lost while the change was under way: whether it was made is not known, a retry with its id is safe"
+  message: "the leader was lost during the change: its outcome is unknown, a retry with its id is safe"
 })
 const unknownHere = new MetadataUnavailable({
   reason: "unknown",
-  message:
-    "this node ran out of space while the change was under way: whether it was made is not known, a retry with its id is safe"
+  message: "this node ran out of space during the change: its outcome is unknown, a retry with its id is safe"
 })
 const unknownStopped = new MetadataUnavailable({
   reason: "unknown",
-  message:
-    "this node stopped taking part while the change was under way: whether it was made is not known, a retry with its id is safe"
+  message: "this node stopped participating during the change: its outcome is unknown, a retry with its id is safe"
 })
 const notShown = new MetadataUnavailable({
   reason: "timeout",
@@ -165,7 +163,7 @@ export const make = (parts: SubmitterParts): ControllerService => {
   const submit = (command: MetadataCommand) =>
     Effect.flatMap(uptimeMs, (now) => {
       if (underWay >= options.commandsWaitingMax) {
-        return Effect.fail(new MetadataUnavailable({ reason: "overloaded", message: `${underWay} changes wait already` }))
+        return Effect.fail(new MetadataUnavailable({ reason: "overloaded", message: `${underWay} changes are already waiting` }))
       }
       underWay++
       const basisVersion = view.image().version

@@ -10,7 +10,7 @@ import { tracedCommand } from "./tracedCommand.js"
 import { uptimeMs } from "./uptime.js"
 
 const submitMsMax = 5_000
-const termOver = new MetadataUnavailable({ reason: "unknown", message: "this node no longer leads" })
+const termOver = new MetadataUnavailable({ reason: "unknown", message: "this node is no longer the leader" })
 
 export const leadershipOf = (machine: MetadataMachine, members: ReadonlyArray<Member>): Leadership | undefined => {
   const term = machine.leadsInTerm

@@ -17,7 +17,7 @@ const reasonOf = {
 
 /** The log of this node's own Raft member finds no space. */
 export const noSpaceHere = (why: string): MetadataUnavailable =>
-  new MetadataUnavailable({ reason: "full", message: `this node can take no changes: ${why}` })
+  new MetadataUnavailable({ reason: "full", message: `this node cannot accept changes: ${why}` })
 
 export const unavailableOf = ({ reason, message }: RaftUnavailable): MetadataUnavailable =>
   reason === "full" ? noSpaceHere(message) : new MetadataUnavailable({ reason: reasonOf[reason], message })

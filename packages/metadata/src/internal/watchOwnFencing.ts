@@ -13,8 +13,8 @@ export const watchOwnFencing = (nodeId: number, view: ImageView): Effect.Effect<
     const isFenced = () => view.image().nodesById.get(key)?.fencedAtMs !== undefined
     const tell = (fenced: boolean) =>
       fenced
-        ? Effect.logWarning("the cluster has fenced this node: it was not heard of for too long, others take over its work")
-        : Effect.logInfo("the cluster takes this node as alive again")
+        ? Effect.logWarning("the cluster has fenced this node after missed heartbeats; other nodes take over its work")
+        : Effect.logInfo("this node is no longer fenced")
     let told = false
     const look = () => {
       if (isFenced() === told) return

@@ -109,7 +109,7 @@ export const make = ({
       timeoutMs: millisecondsOf(yield* variable("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"), 10_000),
       counters,
       warn: (problem) =>
-        void run(Effect.annotateLogs(Effect.logWarning("spans are dropped: the collector takes none"), { problem }))
+        void run(Effect.annotateLogs(Effect.logWarning("dropping spans: the collector rejects them"), { problem }))
     })
     const spanCounts = new WeakMap<HttpBody.HttpBody, number>()
     const traces = (data: unknown) => {

@@ -18,15 +18,15 @@ const query = Queries.TenantQuery
 
 const routes: Routes = {
   "GET /sessions": viewer("MQTT sessions, connected or not", { query: Queries.SessionsQuery, answer: Sessions.SessionList }),
-  "GET /sessions/:clientId": viewer("One session with all that is on its way", { query, answer: Sessions.SessionView }),
-  "POST /sessions/:clientId/kick": operator("Ends the connection, keeps the session", { query }),
-  "POST /sessions/:clientId/clear": operator("Drops what waits for the client", { query, answer: Sessions.SessionCleared }),
-  "DELETE /sessions/:clientId": operator("Ends connection and session", { query }),
+  "GET /sessions/:clientId": viewer("One session with its in-flight messages", { query, answer: Sessions.SessionView }),
+  "POST /sessions/:clientId/kick": operator("Disconnects the client, keeps the session", { query }),
+  "POST /sessions/:clientId/clear": operator("Drops the client's queued messages", { query, answer: Sessions.SessionCleared }),
+  "DELETE /sessions/:clientId": operator("Disconnects the client and deletes the session", { query }),
   "GET /subscriptions": viewer("Subscriptions of MQTT sessions", {
     query: Queries.SubscriptionsQuery,
     answer: Sessions.SubscriptionList
   }),
-  "GET /slow-subscribers": viewer("Who is slow to take messages", { query, answer: SlowSubscribers.SlowSubscriberList })
+  "GET /slow-subscribers": viewer("Slow subscribers", { query, answer: SlowSubscribers.SlowSubscriberList })
 }
 
 const byTraffic = by<Sessions.SessionSummary>(({ traffic }) => -(traffic?.messagesIn ?? 0) - (traffic?.messagesOut ?? 0))

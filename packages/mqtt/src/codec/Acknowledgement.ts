@@ -30,7 +30,7 @@ export const readAcknowledgedReason = (
   userPropertiesMax: number
 ): number => {
   if (end - body === 2) return 0
-  if (version < 5) throw new MalformedPacket(0x81, "bytes behind the packet identifier of an acknowledgement")
+  if (version < 5) throw new MalformedPacket(0x81, "trailing bytes after the packet identifier of an acknowledgement")
   const reasonCode = buffer[body + 2] as number
   if (!mayCarry(packet, reasonCode)) {
     throw new MalformedPacket(0x82, `${packet} with 0x${reasonCode.toString(16)}`, clauseByPacket[packet] ?? "")

@@ -72,6 +72,6 @@ export class BodyReader {
   }
 
   expectEnd(): void {
-    if (this.position !== this.end) throw new MalformedPacket(0x81, "bytes behind the end of the packet's fields")
+    if (this.position !== this.end) throw new MalformedPacket(0x81, "trailing bytes after the packet's fields")
   }
 }

@@ -45,7 +45,7 @@ export interface Protocol {
 export const readProtocol = (reader: BodyReader): Protocol => {
   const name = reader.string()
   if (name !== "MQTT" && name !== "MQIsdp") {
-    throw new MalformedPacket(ReasonCode.unsupportedProtocolVersion, "a protocol name that is not MQTT's", "MQTT-3.1.2-1")
+    throw new MalformedPacket(ReasonCode.unsupportedProtocolVersion, "invalid protocol name", "MQTT-3.1.2-1")
   }
   const byte = reader.byte()
   const isBridge = (byte & bridgeBit) !== 0
@@ -120,7 +120,7 @@ const checkFlags = (flags: number, version: ProtocolVersion): void => {
 const readWill = (reader: BodyReader, flags: number, version: ProtocolVersion): Will => {
   const properties = version === 5 ? readProperties(reader, allowed.will) : undefined
   const topic = reader.string()
-  if (topic.length === 0) throw new MalformedPacket(ReasonCode.topicNameInvalid, "a will topic of no length", "MQTT-4.7.3-1")
+  if (topic.length === 0) throw new MalformedPacket(ReasonCode.topicNameInvalid, "empty will topic", "MQTT-4.7.3-1")
   if (topic.includes("+") || topic.includes("#")) {
     throw new MalformedPacket(ReasonCode.topicNameInvalid, "a wildcard in the will topic", "MQTT-4.7.1-1")
   }

@@ -339,7 +339,7 @@ export class PacketParser {
     const { version, supported, isBridge } = readProtocol(reader)
     this.version = version
     this.isBridge = isBridge
-    if (!supported) throw new MalformedPacket(0x84, "a protocol level that is not known", "MQTT-3.1.2-2")
+    if (!supported) throw new MalformedPacket(0x84, "unsupported protocol level", "MQTT-3.1.2-2")
     this.connectBytes = chunk.subarray(start, end)
     checkFlags(chunk[start] as number, version)
     if (version === 5 && body - start > 2 && chunk[body - 1] === 0) {
@@ -350,7 +350,7 @@ export class PacketParser {
 }
 
 export const shortage = () =>
-  new MalformedPacket(ReasonCode.quotaExceeded, "unfinished packets take all memory there is for them", "", true)
+  new MalformedPacket(ReasonCode.quotaExceeded, "memory for incomplete packets is exhausted", "", true)
 
 /** The size of the packet at `position`, or 0 where its length is not complete. */
 export const packetSizeAt = (chunk: Buffer, position: number): number => {

@@ -135,7 +135,7 @@ const wrong = (message: string, clause = "MQTT-2.2.2"): never => {
 /** A byte that may only be 0 or 1. */
 const bit = (reader: BodyReader): 0 | 1 => {
   const value = reader.byte()
-  return value === 0 || value === 1 ? value : wrong("a property that is 0 or 1 has another value")
+  return value === 0 || value === 1 ? value : wrong("a boolean property is neither 0 nor 1")
 }
 
 /** A number that must not be 0. */
@@ -154,7 +154,7 @@ export const readProperties = (reader: BodyReader, set: PropertySet): ReceivedPr
     const identifier = reader.variableByteInteger()
     if (!set.has(identifier)) {
       const known = identifier > 0 && identifier <= 0x2a
-      throw new MalformedPacket(known ? 0x82 : 0x81, `property 0x${identifier.toString(16)} where it may not be`, "MQTT-2.2.2")
+      throw new MalformedPacket(known ? 0x82 : 0x81, `property 0x${identifier.toString(16)} is not allowed here`, "MQTT-2.2.2")
     }
     if (identifier === id.userProperty) {
       if (user.length === reader.userPropertiesMax) {
@@ -241,7 +241,7 @@ const readOne = (reader: BodyReader, identifier: number, properties: ReceivedPro
 const responseTopic = (topic: string): string => {
   // [MQTT-3.3.2-13], [MQTT-3.3.2-14]
   if (topic.length === 0 || topic.includes("+") || topic.includes("#")) {
-    throw new MalformedPacket(0x82, "a response topic with wildcards or of no length", "MQTT-3.3.2-14")
+    throw new MalformedPacket(0x82, "an empty response topic, or one with wildcards", "MQTT-3.3.2-14")
   }
   return topic
 }

@@ -13,7 +13,7 @@ import { ReasonCode } from "./ReasonCode.js"
 /** A topic filter: a string of at least one character [MQTT-4.7.3-1]. */
 export const readFilter = (reader: BodyReader): string => {
   const filter = reader.string()
-  if (filter.length === 0) throw new MalformedPacket(ReasonCode.protocolError, "a topic filter of no length", "MQTT-4.7.3-1")
+  if (filter.length === 0) throw new MalformedPacket(ReasonCode.protocolError, "empty topic filter", "MQTT-4.7.3-1")
   return filter
 }
 

@@ -16,7 +16,7 @@ const cachedBytesMax = 256
 
 /** The topic name in `buffer[start, end)`, checked. Throws `MalformedPacket`. */
 export const decodeTopicName = (buffer: Buffer, start: number, end: number): string => {
-  if (start === end) throw new MalformedPacket(0x82, "a topic name of no length", "MQTT-4.7.3-1")
+  if (start === end) throw new MalformedPacket(0x82, "empty topic name", "MQTT-4.7.3-1")
   for (let i = start; i < end; i++) {
     const byte = buffer[i]
     if (byte === plus || byte === hash) throw new MalformedPacket(0x90, "a wildcard in a topic name", "MQTT-3.3.2-2")

@@ -49,7 +49,7 @@ export function* reviewRights(machine: ConnectionMachine): Generator<void> {
   if (loss !== undefined) {
     const isBanned = loss.reason === "banned"
     const code = !isBanned ? ReasonCode.notAuthorized : machine.accepted ? ReasonCode.administrativeAction : ReasonCode.banned
-    machine.end(code, isBanned ? "banned" : "the login does not hold any more")
+    machine.end(code, isBanned ? "banned" : "the login is no longer valid")
     return
   }
   const may = mayHave(machine, session, permissions)
@@ -61,7 +61,7 @@ export function* reviewRights(machine: ConnectionMachine): Generator<void> {
     if (may(text, subscription.filter)) {
       if (isResting) session.wake(text)
     } else if (!isResting) {
-      machine.end(ReasonCode.notAuthorized, `the subscription to ${text} is not allowed any more`)
+      machine.end(ReasonCode.notAuthorized, `the subscription to ${text} is no longer allowed`)
       return
     }
   }

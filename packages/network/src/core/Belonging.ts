@@ -33,12 +33,12 @@ export const strangers = (theirs: Belonging, ours: Belonging): string | undefine
   if (theirs.clusterId !== undefined && ours.clusterId !== undefined) {
     return theirs.clusterId === ours.clusterId
       ? undefined
-      : `it is of cluster ${theirs.clusterId}, this node is of cluster ${ours.clusterId}`
+      : `it belongs to cluster ${theirs.clusterId}, this node to cluster ${ours.clusterId}`
   }
   // Where one of them has a cluster already, that one's members are what counts, and may be others than at first.
   if (theirs.clusterId !== undefined || ours.clusterId !== undefined) return undefined
   if (theirs.firstMembers === undefined || ours.firstMembers === undefined || theirs.firstMembers === ours.firstMembers) {
     return undefined
   }
-  return "it was started with other cluster.nodes than this node: a new cluster begins with the same list on all of them"
+  return "it was started with different cluster.nodes: all nodes of a new cluster need the same list"
 }

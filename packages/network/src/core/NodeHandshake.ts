@@ -105,10 +105,10 @@ export class CallerHandshake {
   constructor(private readonly options: CallerOptions) {
     const { nodeId, toNodeId, channel } = options
     for (const id of [nodeId, toNodeId]) {
-      if (!Number.isInteger(id) || id < 1 || id > nodeIdMax) throw new Error(`${id} is no node id`)
+      if (!Number.isInteger(id) || id < 1 || id > nodeIdMax) throw new Error(`invalid node id: ${id}`)
     }
     const length = Buffer.byteLength(channel)
-    if (length === 0 || length > channelBytesMax) throw new Error(`${channel} is no name of a channel`)
+    if (length === 0 || length > channelBytesMax) throw new Error(`invalid channel name: ${channel}`)
   }
 
   hello(): Buffer {
@@ -178,12 +178,12 @@ export class HostHandshake {
     if (frame[4] !== nodeProtocolVersion) {
       return refused(`it speaks version ${frame[4]}, this node version ${nodeProtocolVersion}`)
     }
-    if (frame.length <= helloBytes || frame.length > helloBytes + channelBytesMax) return failed("its hello is not whole")
+    if (frame.length <= helloBytes || frame.length > helloBytes + channelBytesMax) return failed("its hello is incomplete")
     const { nodeId, nonce } = this.options
     const from = frame.readUInt32BE(5)
     const to = frame.readUInt32BE(9)
     if (to !== nodeId) return refused(`it looks for node ${to}, this is node ${nodeId}`)
-    if (from === nodeId || from === 0) return refused(`it says it is node ${from}, which cannot be: this is node ${nodeId}`)
+    if (from === nodeId || from === 0) return refused(`it claims the invalid node id ${from}; this is node ${nodeId}`)
     const callerNonce = Buffer.from(frame.subarray(13, helloBytes))
     this.talk = { from, to, callerNonce, hostNonce: nonce, channel: Buffer.from(frame.subarray(helloBytes)) }
     const challenge = Buffer.alloc(challengeBytes)

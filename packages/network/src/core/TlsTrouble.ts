@@ -3,7 +3,7 @@
  *
  * OpenSSL's own text stays in parentheses, where it says more.
  */
-const onAllOrNone = "cluster.tls.certFile, cluster.tls.keyFile and cluster.tls.caFile are to be set on all nodes or on none"
+const onAllOrNone = "cluster.tls.certFile, cluster.tls.keyFile and cluster.tls.caFile must be set on all nodes or on none"
 
 export const speaksTls = `it speaks TLS and this node does not: ${onAllOrNone}`
 const speaksNoTls = `it does not speak TLS and this node does: ${onAllOrNone}`
@@ -11,7 +11,7 @@ const speaksNoTls = `it does not speak TLS and this node does: ${onAllOrNone}`
  * A host that does not like a certificate ends the connection when the caller already thinks that all is well. Or it just stopped, as
  * may be with the other one, too.
  */
-export const mayNotTrust = "(over TLS: is this node's certificate one of the authorities that the other node trusts?)"
+export const mayNotTrust = "(over TLS: does the other node trust this node's certificate?)"
 export const maySpeakTls = "(does it speak TLS, and this node not?)"
 
 /** Whether what was read as the length of a frame is the beginning of a TLS record: its type, then the version 3. */
@@ -35,7 +35,7 @@ export const calledOverTls = (code: string | undefined, text: string): string =>
     return "it ended the connection where TLS was to begin: does it speak TLS, as this node does?"
   if (/wrong version number|packet length too long|unknown protocol/.test(text)) return speaksNoTls
   return code !== undefined && strangeCertificates.has(code)
-    ? `its certificate is of none of the authorities in this node's cluster.tls.caFile (${text})`
+    ? `its certificate is not signed by a CA in this node's cluster.tls.caFile (${text})`
     : text
 }
 
@@ -43,11 +43,11 @@ export const calledOverTls = (code: string | undefined, text: string): string =>
 export const refusedByTls = (reason: "tls-handshake" | "client-certificate", detail: string): string => {
   if (reason === "client-certificate")
     return detail === "none presented"
-      ? "it shows no certificate"
-      : `its certificate is not one of the authorities in this node's cluster.tls.caFile (${detail})`
+      ? "it sent no certificate"
+      : `its certificate is not signed by a CA in this node's cluster.tls.caFile (${detail})`
   if (/wrong version number|http request|packet length too long|unknown protocol|unsupported protocol/.test(detail))
     return speaksNoTls
   if (/alert (unknown ca|bad certificate|certificate unknown|certificate expired)/.test(detail))
-    return `it does not take this node's certificate: is that of the authorities in its cluster.tls.caFile? (${detail})`
-  return `it did not go through with TLS: does it take this node's certificate? (${detail})`
+    return `it rejects this node's certificate: is that signed by a CA in its cluster.tls.caFile? (${detail})`
+  return `it aborted the TLS handshake: does it accept this node's certificate? (${detail})`
 }

@@ -56,7 +56,7 @@ export const judgeWebSocketRequest = (request: WebSocketRequest, options: WebSoc
   if (headers.upgrade?.toLowerCase() !== "websocket") return refuse(400, "an upgrade to something else")
   if (!keyPattern.test(key)) return refuse(400, "no valid Sec-WebSocket-Key")
   if (!versions.includes(headers["sec-websocket-version"] ?? "")) {
-    return refuse(400, "a version of WebSocket that is not known", [`Sec-WebSocket-Version: ${versions.join(", ")}`])
+    return refuse(400, "unsupported WebSocket version", [`Sec-WebSocket-Version: ${versions.join(", ")}`])
   }
   const accept = createHash("sha1").update(`${key}${keySuffix}`).digest("base64")
   const lines = [

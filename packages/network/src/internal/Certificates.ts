@@ -45,7 +45,7 @@ export const readCertificates = async (options: TlsOptions): Promise<SecureConte
     return createPrivateKey({ key, ...(keyPassphrase === undefined ? {} : { passphrase: keyPassphrase }) })
   })
   if (!first.checkPrivateKey(secret))
-    throw new Error(`the key ${nameOf(options.key)} is not that of the certificate ${nameOf(certificate)}`)
+    throw new Error(`the key ${nameOf(options.key)} does not match the certificate ${nameOf(certificate)}`)
   if (ca !== undefined && clientAuthorities !== undefined) judged("authority", clientAuthorities, () => new X509Certificate(ca))
   const crl = revocations === undefined ? undefined : listsOf(revocations)
   if (crl !== undefined && clientRevocations !== undefined) {

@@ -71,7 +71,7 @@ export class Dialer {
     const [, ipv6, name, port] = addressForm.exec(address) ?? []
     const host = ipv6 ?? name
     if (host === undefined || port === undefined || Number(port) > portMax) {
-      failed(`${address} is no host:port`)
+      failed(`invalid address ${address}: expected host:port`)
       return () => {}
     }
     let socket: Socket | undefined

@@ -28,11 +28,11 @@ export const endedByOther: ReadonlySet<string> = new Set([peerClosed, peerReset]
 const reasonTexts: Partial<Record<CloseReason, string>> = {
   "peer-closed": peerClosed,
   "peer-reset": peerReset,
-  "idle-timeout": "nothing was heard of the other node",
+  "idle-timeout": "the other node stopped responding",
   "connect-timeout": "the handshake took too long",
-  "output-overflow": "the other node does not take what is sent",
+  "output-overflow": "the other node is not reading",
   "tls-error": "TLS failed",
-  "handler-fault": "what speaks with the other node failed",
+  "handler-fault": "the link's handler failed",
   drain: "the node stops"
 }
 

@@ -21,7 +21,7 @@ export class LinkAdmission {
     if (this.shaking.size <= this.handshakesMax) return
     for (const oldest of this.shaking) {
       this.shaking.delete(oldest)
-      oldest.abort("others came before its handshake was done")
+      oldest.abort("evicted by newer connections before its handshake completed")
       return
     }
   }

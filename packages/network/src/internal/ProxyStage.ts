@@ -28,7 +28,8 @@ export const makeTrustedAddresses = (entries: ReadonlyArray<string>): BlockList 
 /** Leaves the socket paused, with what came behind the header put back, when it calls `next`. */
 export const makeProxyStage = (options: ProxyProtocolOptions, next: Stage): Stage => {
   if (options.mode === "off") return next
-  if (options.trustedAddresses.length === 0) throw new Error("proxyProtocol.trustedAddresses: empty, nobody could connect")
+  if (options.trustedAddresses.length === 0)
+    throw new Error("proxyProtocol.trustedAddresses is empty, so no client could connect")
   const trusted = makeTrustedAddresses(options.trustedAddresses)
   const required = options.mode === "required"
 

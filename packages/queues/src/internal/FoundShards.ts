@@ -99,7 +99,7 @@ export class FoundShards {
       Effect.forEach(queues, (queue) => this.journal.forget(queue, lanes), { discard: true })
     )
     if (shards.every(({ engine }) => engine === this.usual)) return erased
-    const warn = ({ message }: StorageError) => Effect.logWarning("a deleted queue keeps its space until the next start", message)
+    const warn = ({ message }: StorageError) => Effect.logWarning("a deleted queue's space is freed at the next start", message)
     return Effect.sync(() => this.run(Effect.catchAll(erased, warn)))
   }
 }

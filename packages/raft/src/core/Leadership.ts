@@ -41,11 +41,11 @@ const hearsMajority = (raft: RaftState): boolean =>
 
 export const beginTransfer = (raft: RaftState, to: number): Refusal | undefined => {
   const refuse = (reason: Refusal["reason"], message: string) => ({ reason, message, leaderId: raft.leaderId })
-  if (!raft.isLeader) return refuse("not-leader", "only the leader can hand leadership on")
-  if (to === raft.nodeId) return refuse("invalid", `node ${to} leads already`)
-  if (!raft.memberships.current.voters.includes(to)) return refuse("invalid", `node ${to} has no vote`)
+  if (!raft.isLeader) return refuse("not-leader", "only the leader can transfer leadership")
+  if (to === raft.nodeId) return refuse("invalid", `node ${to} is already the leader`)
+  if (!raft.memberships.current.voters.includes(to)) return refuse("invalid", `node ${to} is not a voter`)
   if (raft.transferTo !== 0 && raft.transferTo !== to)
-    return refuse("busy", `leadership is on its way to node ${raft.transferTo}`)
+    return refuse("busy", `leadership is being transferred to node ${raft.transferTo}`)
   if (raft.transferTo === to) return undefined
   raft.transferTo = to
   raft.electionElapsed = 0

@@ -33,12 +33,12 @@ export const planChange = (membership: Membership, change: MembershipChange): Pl
     case "AddLearner": {
       const { nodeId } = change.member
       if (!Number.isSafeInteger(nodeId) || nodeId <= 0) return { problem: "a node id is a positive whole number" }
-      if (members.some((member) => member.nodeId === nodeId)) return { problem: `node ${nodeId} is a member already` }
+      if (members.some((member) => member.nodeId === nodeId)) return { problem: `node ${nodeId} is already a member` }
       if (learners.length >= learnersMax) return { problem: `there are ${learnersMax} learners already` }
       return { next: { ...membership, learners: sorted([...learners, nodeId]), members: byNodeId([...members, change.member]) } }
     }
     case "Promote": {
-      if (voters.includes(change.nodeId)) return { problem: `node ${change.nodeId} has a vote already` }
+      if (voters.includes(change.nodeId)) return { problem: `node ${change.nodeId} is already a voter` }
       if (!learners.includes(change.nodeId)) return { problem: `node ${change.nodeId} is not a learner, add it first` }
       if (voters.length >= votersMax) return { problem: `there are ${votersMax} voters already` }
       const next = sorted([...voters, change.nodeId])

@@ -23,8 +23,8 @@ const refuse = (raft: RaftState, reason: Refusal["reason"], message: string): Re
 
 /** What forbids anything new; undefined where nothing does. */
 const obstacle = (raft: RaftState): Refusal | undefined => {
-  if (!raft.isLeader) return refuse(raft, "not-leader", "this node does not lead")
-  if (raft.transferTo !== 0) return refuse(raft, "busy", `leadership is on its way to node ${raft.transferTo}`)
+  if (!raft.isLeader) return refuse(raft, "not-leader", "this node is not the leader")
+  if (raft.transferTo !== 0) return refuse(raft, "busy", `leadership is being transferred to node ${raft.transferTo}`)
   return undefined
 }
 
@@ -49,7 +49,7 @@ export const proposeChange = (raft: RaftState, change: MembershipChange): number
   const { log, memberships } = raft
   if (!raft.committedInTerm) return refuse(raft, "busy", "no entry of this term is committed yet")
   if (memberships.currentIndex > log.commitIndex || isJoint(memberships.current)) {
-    return refuse(raft, "busy", "another change of the membership is under way")
+    return refuse(raft, "busy", "another membership change is in progress")
   }
   const planned = planChange(memberships.current, change)
   if ("problem" in planned) return refuse(raft, "invalid", planned.problem)

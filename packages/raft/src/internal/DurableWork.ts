@@ -43,12 +43,12 @@ export const persist = (
         meters.writeSeconds.observe((performance.now() - startedMs) / 1000)
         if (waitMs === fullRetryMsMin) return
         noSpace.over()
-        return yield* Effect.logInfo("the raft log has space again, this node goes on")
+        return yield* Effect.logInfo("the raft log has space again, resuming")
       }
       if (!isFull(written.left)) return yield* written.left
       meters.storeFull.value++
       if (waitMs === fullRetryMsMin) {
-        yield* Effect.logError(`the raft log has no space left, this node waits for some: ${written.left.message}`)
+        yield* Effect.logError(`the raft log is out of space, waiting: ${written.left.message}`)
       }
       noSpace.before(written.left.message)
       yield* Effect.sleep(waitMs)

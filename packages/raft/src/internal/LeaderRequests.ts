@@ -83,7 +83,7 @@ export class LeaderRequests {
       return true
     }
     if (machine.role !== "leader" || machine.term !== term) {
-      return unknown("no-leader", "leadership ended before the change was committed, look whether it was made")
+      return unknown("no-leader", "leadership ended before the change was committed, check whether it was applied")
     }
     return ticksLeft <= 0 && unknown("timeout", "the change is not committed yet, it may still be")
   }
@@ -98,7 +98,7 @@ export class LeaderRequests {
     const elsewhere = machine.term > term && machine.leaderId !== 0
     if (!stays && !elsewhere && ticksLeft > 0) return false
     const message = stays
-      ? `node ${to} did not take over in time, this one leads on`
+      ? `node ${to} did not take over in time, this node remains the leader`
       : `node ${to} does not lead, ${machine.leaderId === 0 ? "nobody" : `node ${machine.leaderId}`} does`
     answer(new RaftUnavailable({ reason: "timeout", message, leaderId: machine.leaderId }))
     return true

@@ -400,7 +400,7 @@ export class RaftDriver {
   private readonly tellFence = Effect.suspend(() => {
     const reason = String(this.fenced)
     this.stop(new RaftUnavailable({ reason: "fenced", message: reason }))
-    return Effect.logFatal(`this node takes part no more in its raft group: ${reason}`)
+    return Effect.logFatal(`this node has stopped participating in its raft group: ${reason}`)
   })
 
   private stop(error: RaftUnavailable): void {

@@ -43,5 +43,5 @@ export const registerGauges = (service: MetersService, status: () => RaftStatus)
   gauge("applied_index", "Last entry applied", (now) => now.appliedIndex)
   gauge("snapshot_index", "Last entry in the newest snapshot", (now) => now.snapshotIndex)
   gauge("log_entries", "Entries of the log in memory", (now) => now.lastIndex - now.firstIndex + 1)
-  gauge("fenced", "1 where this node takes part no more", (now) => (now.fenced === undefined ? 0 : 1))
+  gauge("fenced", "1 if this node has stopped participating", (now) => (now.fenced === undefined ? 0 : 1))
 }

@@ -44,7 +44,7 @@ export class ReadBarriers {
   /** Returns how to give up. */
   add(succeed: (appliedIndex: number) => void, fail: (error: RaftUnavailable) => void): () => void {
     if (this.count >= this.waitersMax) {
-      fail(new RaftUnavailable({ reason: "overloaded", message: `${this.count} reads wait already` }))
+      fail(new RaftUnavailable({ reason: "overloaded", message: `${this.count} reads are already waiting` }))
       return () => undefined
     }
     const waiter = { succeed, fail, ticksLeft: this.timeoutTicks, done: false }

@@ -84,7 +84,7 @@ export class StatusBoard {
 
   readonly tellProblems = Effect.suspend(() => {
     if (this.problems.length === 0) return Effect.void
-    return Effect.logError("a listener threw, which none may", ...this.problems.splice(0))
+    return Effect.logError("a listener threw an exception", ...this.problems.splice(0))
   })
 
   clear(): void {

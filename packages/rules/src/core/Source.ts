@@ -39,5 +39,5 @@ export const parseSource = (text: string): Source => {
     return { is: "filter", text, filter: `$SYS/brokers/+/${below}`, event }
   }
   const problem = filterProblem(text)
-  return problem === undefined ? { is: "filter", text, filter: text } : fail(`"${text}" is no topic filter: ${problem}`)
+  return problem === undefined ? { is: "filter", text, filter: text } : fail(`"${text}" is not a valid topic filter: ${problem}`)
 }

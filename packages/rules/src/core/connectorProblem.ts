@@ -24,13 +24,13 @@ const checkUrl = (url: string, schemes: ReadonlyArray<string>): void => {
 
 const checkFilter = (filter: string): void => {
   const problem = filterProblem(filter)
-  if (problem !== undefined) fail(`"${filter}" is no topic filter: ${problem}`)
+  if (problem !== undefined) fail(`"${filter}" is not a valid topic filter: ${problem}`)
 }
 
 const checkWebhook = ({ body, headers = {}, url }: OptionsOf<"webhook">): void => {
   const { isFixed, literals } = new Template(url)
   if (!isFixed && !/^https?:\/\/[^/?#\\]+[/?]/i.test(literals[0]))
-    fail("placeholders may stand only in the path and query of the URL")
+    fail("placeholders are allowed only in the path and query of the URL")
   checkUrl(literals.join("x"), ["http", "https"])
   if (body !== undefined) new Template(body)
   for (const [name, value] of Object.entries(headers)) {
@@ -43,7 +43,7 @@ const checkWebhook = ({ body, headers = {}, url }: OptionsOf<"webhook">): void =
 const checkBridge = ({ localPrefix = "", remotePrefix = "", subscribe = [], topic, url }: OptionsOf<"mqtt">): void => {
   checkUrl(url, ["mqtt", "mqtts", "ws", "wss"])
   for (const filter of subscribe) checkFilter(filter)
-  if (hasWildcard(localPrefix + remotePrefix)) fail("a prefix has no wildcards")
+  if (hasWildcard(localPrefix + remotePrefix)) fail("a prefix must not contain wildcards")
   if (subscribe.length > 0 && topic !== undefined) fail("a bridge that subscribes sends a filter, not a topic")
 }
 
@@ -66,7 +66,7 @@ const checkShovel = ({ filter, from, to, topic }: OptionsOf<"shovel">): void => 
     fail("the source of a shovel is a queue, or an exchange of another broker")
   }
   const isSame = to.queue === undefined ? (to.exchange ?? to.routingKey) === undefined : to.queue === from.queue
-  if (from.url === to.url && isSame) fail("the shovel would put messages back where it takes them")
+  if (from.url === to.url && isSame) fail("the shovel's source and destination are the same")
 }
 
 const checkParquet = ({ folder, s3 }: OptionsOf<"parquet">): void => {
@@ -81,7 +81,7 @@ const checkParquet = ({ folder, s3 }: OptionsOf<"parquet">): void => {
 
 export const connectorProblem = (options: ConnectorOptions): string | undefined => {
   try {
-    if (JSON.stringify(options).includes(hidden)) fail(`${hidden} stands for a secret that is not shown: give it again`)
+    if (JSON.stringify(options).includes(hidden)) fail(`${hidden} is a masked secret: provide it again`)
     if (options.topic !== undefined && options.filter !== undefined) fail("a connector sends a topic or a filter, not both")
     if (options.filter !== undefined) checkFilter(options.filter)
     if (options.type === "webhook") checkWebhook(options)

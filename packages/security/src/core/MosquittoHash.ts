@@ -50,7 +50,7 @@ export const parsePasswordFile = (text: string): PasswordFile => {
     const passwordHash = line.slice(colon + 1).trim()
     if (colon < 1) skipped.push(`line ${index + 1}: expected name:hash`)
     else if (parseMosquittoHash(passwordHash) !== undefined) hashByName.set(name, passwordHash)
-    else if (passwordHash.startsWith("$")) skipped.push(`${name}: this kind of hash is not known; known are $6$ and $7$`)
+    else if (passwordHash.startsWith("$")) skipped.push(`${name}: unsupported hash type; supported are $6$ and $7$`)
     else skipped.push(`${name}: the password is not hashed: run mosquitto_passwd -U FILE first`)
   }
   return { users: [...hashByName].map(([name, passwordHash]) => ({ name, passwordHash })), skipped }

@@ -14,8 +14,7 @@ export interface LoginCounts {
 export const loginCounts: Effect.Effect<LoginCounts, never, Audit | Meters> = Effect.gen(function* () {
   const audit = yield* Audit
   const meters = yield* Meters
-  const counter = (result: string) =>
-    meters.counter("effectmq_authentications_total", "Clients that said who they are, by result.", { result })
+  const counter = (result: string) => meters.counter("effectmq_authentications_total", "Login attempts, by result.", { result })
   const counters = {
     accepted: counter("accepted"),
     "bad-credentials": counter("bad-credentials"),

@@ -68,7 +68,7 @@ export class RemoteLogins {
       }
       const identity = cached()
       if (identity !== undefined) return Effect.succeed(identity)
-      if (this.line.isFull) return Effect.fail(unavailable("too many logins wait for it"))
+      if (this.line.isFull) return Effect.fail(unavailable("too many logins are waiting for it"))
       const asked = async () => {
         this.byDigest.delete(digest)
         return this.remember(digest, await ask())

@@ -37,7 +37,7 @@ export const renewsSecrets = (
         if (secrets === undefined) return
         yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, ...secrets, replacing: passwordHash })
       }).pipe(
-        Effect.catchAll((error) => Effect.logDebug("the hash of a password stays as it was", error)),
+        Effect.catchAll((error) => Effect.logDebug("a password was not rehashed", error)),
         Effect.forkIn(scope),
         Effect.asVoid
       )

@@ -34,31 +34,28 @@ const add = Command.make(
     ),
     names: optional(
       "names",
-      "for AMQP's exchanges and queues whose names this regular expression finds, not for topics; the filter is # then"
+      "apply to AMQP exchanges and queues whose names match this regular expression, not to topics; the filter must be #"
     ),
-    keys: optional(
-      "keys",
-      "with --names: for the routing and binding keys of those topic exchanges that this regular expression finds"
-    ),
+    keys: optional("keys", "with --names: apply to the routing and binding keys that match this regular expression"),
     filter: Args.text({ name: "filter" }).pipe(
       Args.withDescription("topic filter with + and #; %c is the client id, %u the user")
     ),
-    prefix: Options.boolean("prefix").pipe(Options.withDescription("the filter is plain text that topics begin with")),
+    prefix: Options.boolean("prefix").pipe(Options.withDescription("treat the filter as a literal topic prefix")),
     operation: Options.text("operation").pipe(
       Options.withSchema(AclOperation),
       Options.withDescription("the rule also decides this Kafka operation, such as describe or alter-configs"),
       Options.optional
     ),
     user: optional("user", "only for this user"),
-    role: optional("role", "only for those who hold this role"),
+    role: optional("role", "only for holders of this role"),
     clientId: optional("client-id", "only for this client id"),
-    address: optional("address", "only for this address or block"),
+    address: optional("address", "only for this address or CIDR block"),
     retain: Options.choice("retain", ["true", "false"]).pipe(
       Options.withDescription("only for publishes with or without the retain flag"),
       Options.optional
     ),
     position: Options.integer("position").pipe(
-      Options.withDescription("rules are tried in this order; default: last"),
+      Options.withDescription("position in the rule order; default: last"),
       Options.optional
     ),
     id: optional("id", "name of the rule; a rule of that name is replaced"),
@@ -89,7 +86,7 @@ const add = Command.make(
         onNone: () => call(options, { method: "POST", path: ["acl", "rules"], body }, AclRule),
         onSome: (id) => call(options, { method: "PUT", path: ["acl", "rules", id], body }, AclRule)
       })
-      yield* done(options.json, `Rule ${rule.id} is set at position ${rule.position}.`, rule)
+      yield* done(options.json, `Set rule ${rule.id} at position ${rule.position}.`, rule)
     })
 ).pipe(Command.withDescription("add a rule"))
 
@@ -111,12 +108,12 @@ const listRules = Command.make("list", adminOptions, (options) =>
     yield* line(table(["position", "id", "effect", "action", "filter", "retain", "who", ...(isTimed ? ["when"] : [])], rows))
     yield* line(`Where no rule matches: ${view.default} (${view.defaultFrom === "acl" ? "set here" : "by auth.defaultAcl"}).`)
   })
-).pipe(Command.withDescription("list rules in the order in which they are tried"))
+).pipe(Command.withDescription("list rules in evaluation order"))
 
 const deleteRule = Command.make("delete", { id: Args.text({ name: "id" }), ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["acl", "rules", options.id] }, Schema.Undefined),
-    done(options.json, `Rule ${options.id} is deleted.`)
+    done(options.json, `Deleted rule ${options.id}.`)
   )
 ).pipe(Command.withDescription("delete a rule"))
 
@@ -133,9 +130,9 @@ const setDefault = Command.make(
       const view = yield* call(options, { method: "PUT", path: ["acl", "default"], body: { effect: options.effect } }, AclView)
       yield* done(options.json, `Where no rule matches: ${view.default}.`, view)
     })
-).pipe(Command.withDescription("what holds where no rule matches"))
+).pipe(Command.withDescription("set the default for when no rule matches"))
 
 export const acl = Command.make("acl").pipe(
-  Command.withDescription("who may publish and subscribe what"),
+  Command.withDescription("manage access rules"),
   Command.withSubcommands([add, listRules, deleteRule, setDefault, tryAcl])
 )

@@ -18,21 +18,21 @@ const questions = ["publish", "subscribe", "configure"] as const
 const first = Args.choice(
   [...questions, "allow", "deny"].map((word) => [word, word] as const) as [["publish", "publish"], ...Array<["deny", "deny"]>],
   { name: "publish|subscribe|configure|allow|deny" }
-).pipe(Args.withDescription("what somebody wants to do; or allow or deny, to try a rule as in acl add"))
+).pipe(Args.withDescription("the action to check; or allow or deny, to try a rule as in acl add"))
 
 const optional = (name: string, description: string) =>
   Options.text(name).pipe(Options.withDescription(description), Options.optional)
 
-const deeds = { publish: "publish to", subscribe: "subscribe to", configure: "make and delete" } as const
+const deeds = { publish: "publish to", subscribe: "subscribe to", configure: "create and delete" } as const
 
 const sentenceOf = (verdict: AclVerdict, action: keyof typeof deeds, target: string): string => {
   const { address, allowed, by, clientId, rule, user, userExists } = verdict
-  const who = user ?? "a client without a user name"
+  const who = user ?? "an anonymous client"
   const why =
     by === "superuser"
       ? "no rule applies to this user"
       : rule === null
-        ? "no rule decides, and the default does"
+        ? "no rule matches, so the default applies"
         : `rule ${rule.id} ${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${aclTarget(rule)}`
   const unknown = user !== null && !userExists ? ` There is no user ${user} yet.` : ""
   return `${allowed ? "Yes" : "No"}: ${who} may ${allowed ? "" : "not "}${deeds[action]} ${target}; ${why}. Asked for the client id ${clientId} at ${address}.${unknown}`
@@ -50,22 +50,22 @@ export const tryAcl = Command.make(
   {
     first,
     second: Args.text({ name: "topic|action" }).pipe(
-      Args.withDescription("a topic, a filter, or with --name an exchange or queue; of a rule its action")
+      Args.withDescription("a topic, a filter, or with --name an exchange or queue; for a rule: its action")
     ),
-    filter: Args.text({ name: "filter" }).pipe(Args.withDescription("of a rule: its topic filter"), Args.optional),
+    filter: Args.text({ name: "filter" }).pipe(Args.withDescription("for a rule: its topic filter"), Args.optional),
     user: optional("user", "for this user"),
     group: Options.text("group").pipe(Options.withDescription("a group that its token or LDAP names"), Options.repeated),
-    role: optional("role", "a role that its token names; of a rule: the role that it is for"),
-    clientId: optional("client-id", "for this client id; else one that is called like the user"),
+    role: optional("role", "a role that its token names; for a rule: the role it applies to"),
+    clientId: optional("client-id", "for this client id; default: the user name"),
     address: optional("address", "for a client at this address"),
     retain: Options.boolean("retain").pipe(Options.withDescription("for a publish with the retain flag")),
     name: Options.boolean("name").pipe(Options.withDescription("ask about an AMQP exchange or queue of that name")),
     key: optional("key", "ask about this routing or binding key of the topic exchange of that name"),
-    prefix: Options.boolean("prefix").pipe(Options.withDescription("of a rule: its filter is plain text that topics begin with")),
-    names: optional("names", "of a rule: for exchanges and queues whose names this regular expression finds"),
-    keys: optional("keys", "of a rule with --names: for the keys that this regular expression finds"),
-    position: Options.integer("position").pipe(Options.withDescription("of a rule: where it would stand"), Options.optional),
-    id: optional("id", "of a rule: the one that it would replace"),
+    prefix: Options.boolean("prefix").pipe(Options.withDescription("for a rule: treat its filter as a literal topic prefix")),
+    names: optional("names", "for a rule: exchanges and queues whose names match this regular expression"),
+    keys: optional("keys", "for a rule with --names: keys that match this regular expression"),
+    position: Options.integer("position").pipe(Options.withDescription("for a rule: its position"), Options.optional),
+    id: optional("id", "for a rule: the rule it would replace"),
     ...adminOptions
   },
   (options) =>
@@ -78,7 +78,7 @@ export const tryAcl = Command.make(
       const action = questions.find((word) => word === (options.first as string))
       if (action !== undefined) {
         if (Option.isSome(options.filter))
-          return yield* Effect.fail(usage(`${options.filter.value}: one thing can be asked at a time`))
+          return yield* Effect.fail(usage(`${options.filter.value}: only one target can be checked at a time`))
         const key = Option.getOrUndefined(options.key)
         const body = {
           action,
@@ -112,7 +112,7 @@ export const tryAcl = Command.make(
       }
       const { clients, more } = yield* call(options, { method: "POST", path: ["acl", "try", "rule"], body }, ShutOut)
       if (clients.length === 0 && !options.json) {
-        return yield* line("Nobody who is there now, or has a session, would lose anything by this rule.")
+        return yield* line("This rule would affect no connected client and no session.")
       }
       yield* list(options.json, clients, ["client id", "user", "connected", "would lose"], (client) => [
         client.clientId,
@@ -122,4 +122,4 @@ export const tryAcl = Command.make(
       ])
       if (more && !options.json) yield* line("There are more.")
     })
-).pipe(Command.withDescription("ask whether somebody may do something, or whom a rule would shut out"))
+).pipe(Command.withDescription("check an action against the rules, or show which clients a new rule would affect"))

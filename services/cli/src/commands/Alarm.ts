@@ -11,7 +11,7 @@ import { date, json, line, table } from "../Output.js"
 const listAlarms = Command.make(
   "list",
   {
-    history: Options.boolean("history").pipe(Options.withDescription("those that are over too")),
+    history: Options.boolean("history").pipe(Options.withDescription("include resolved alarms")),
     ...nodeOptions
   },
   (options) =>
@@ -19,13 +19,10 @@ const listAlarms = Command.make(
       const answer = yield* call(options, { path: ["alarms"] }, AlarmList)
       if (options.json) return yield* json(answer)
       const shown = options.history ? [...answer.active, ...answer.history] : answer.active
-      if (shown.length === 0) return yield* line("There is no alarm.")
+      if (shown.length === 0) return yield* line("No alarms.")
       const rows = shown.map((each) => [each.name, date(each.raisedAtMs), date(each.clearedAtMs), each.message])
       yield* line(table(["alarm", "since", "until", "what it means"], rows))
     })
 ).pipe(Command.withDescription("list alarms"))
 
-export const alarm = Command.make("alarm").pipe(
-  Command.withDescription("what needs your attention"),
-  Command.withSubcommands([listAlarms])
-)
+export const alarm = Command.make("alarm").pipe(Command.withDescription("list alarms"), Command.withSubcommands([listAlarms]))

@@ -39,8 +39,8 @@ const tableOf = (text: string) =>
 
 const show = (table: Readonly<Record<string, unknown>>): string => (Object.keys(table).length === 0 ? "" : JSON.stringify(table))
 
-const transient = Options.boolean("transient").pipe(Options.withDescription("gone when the broker stops"))
-const autoDelete = Options.boolean("auto-delete").pipe(Options.withDescription("gone with its last user"))
+const transient = Options.boolean("transient").pipe(Options.withDescription("deleted when the broker stops"))
+const autoDelete = Options.boolean("auto-delete").pipe(Options.withDescription("deleted when it is no longer used"))
 
 const listQueues = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.flatMap(call(options, { path: ["amqp", "queues"], query: namesQuery(options) }, AmqpQueueList), (queues) =>
@@ -54,7 +54,7 @@ const listQueues = Command.make("list", { ...nameOptions, ...adminOptions }, (op
       show(queue.arguments)
     ])
   )
-).pipe(Command.withDescription("list queues with what waits in them"))
+).pipe(Command.withDescription("list queues with their message counts"))
 
 const declareQueue = Command.make(
   "declare",
@@ -63,26 +63,26 @@ const declareQueue = Command.make(
     Effect.gen(function* () {
       const body = { durable: !options.transient, autoDelete: options.autoDelete, arguments: yield* tableOf(options.arguments) }
       const queue = yield* call(options, { method: "PUT", path: ["amqp", "queues", options.name], body }, AmqpQueueSummary)
-      yield* done(options.json, `Queue ${queue.name} is there.`, queue)
+      yield* done(options.json, `Declared queue ${queue.name}.`, queue)
     })
 ).pipe(Command.withDescription("make a queue"))
 
 const purgeQueue = Command.make("purge", { name: name("queue"), ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const count = yield* call(options, { method: "POST", path: ["amqp", "queues", options.name, "purge"] }, AmqpCount)
-    yield* done(options.json, `${count.messages} messages are dropped.`, count)
+    yield* done(options.json, `Purged ${count.messages} messages.`, count)
   })
-).pipe(Command.withDescription("drop the messages that wait"))
+).pipe(Command.withDescription("delete all ready messages"))
 
 const deleteQueue = Command.make("delete", { name: name("queue"), ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const count = yield* call(options, { method: "DELETE", path: ["amqp", "queues", options.name] }, AmqpCount)
-    yield* done(options.json, `Queue ${options.name} is deleted with ${count.messages} messages.`, count)
+    yield* done(options.json, `Deleted queue ${options.name} with ${count.messages} messages.`, count)
   })
 ).pipe(Command.withDescription("delete a queue with its messages"))
 
 export const queue = Command.make("queue").pipe(
-  Command.withDescription("queues of AMQP clients"),
+  Command.withDescription("manage AMQP queues"),
   Command.withSubcommands([listQueues, declareQueue, purgeQueue, deleteQueue])
 )
 
@@ -115,19 +115,19 @@ const declareExchange = Command.make(
       const body = { type, durable: !options.transient, autoDelete: options.autoDelete, arguments: given }
       const path = ["amqp", "exchanges", options.name]
       const exchange = yield* call(options, { method: "PUT", path, body }, AmqpExchangeSummary)
-      yield* done(options.json, `Exchange ${exchange.name} is there.`, exchange)
+      yield* done(options.json, `Declared exchange ${exchange.name}.`, exchange)
     })
-).pipe(Command.withDescription("make an exchange"))
+).pipe(Command.withDescription("declare an exchange"))
 
 const deleteExchange = Command.make("delete", { name: name("exchange"), ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["amqp", "exchanges", options.name] }, Schema.Undefined),
-    done(options.json, `Exchange ${options.name} is deleted.`)
+    done(options.json, `Deleted exchange ${options.name}.`)
   )
 ).pipe(Command.withDescription("delete an exchange with its bindings"))
 
 export const exchange = Command.make("exchange").pipe(
-  Command.withDescription("exchanges of AMQP clients"),
+  Command.withDescription("manage AMQP exchanges"),
   Command.withSubcommands([listExchanges, declareExchange, deleteExchange])
 )
 
@@ -171,7 +171,7 @@ const addBinding = Command.make("add", bindingOptions, (options) =>
   Effect.gen(function* () {
     const body = yield* bindingOf(options)
     const binding = yield* call(options, { method: "POST", path: ["amqp", "bindings"], body }, AmqpBindingBody)
-    yield* done(options.json, `${binding.source} sends to ${binding.destination}.`, binding)
+    yield* done(options.json, `Bound ${binding.destination} to ${binding.source}.`, binding)
   })
 ).pipe(Command.withDescription("bind a queue or an exchange to an exchange"))
 
@@ -179,17 +179,17 @@ const deleteBinding = Command.make("delete", bindingOptions, (options) =>
   Effect.gen(function* () {
     const body = yield* bindingOf(options)
     yield* call(options, { method: "POST", path: ["amqp", "bindings", "delete"], body }, Schema.Undefined)
-    yield* done(options.json, "The binding is deleted.")
+    yield* done(options.json, "Deleted the binding.")
   })
-).pipe(Command.withDescription("take a binding away"))
+).pipe(Command.withDescription("delete a binding"))
 
 export const binding = Command.make("binding").pipe(
-  Command.withDescription("which exchange sends to which queue"),
+  Command.withDescription("manage AMQP bindings"),
   Command.withSubcommands([listBindings, addBinding, deleteBinding])
 )
 
 const ofOperator = Options.boolean("operator").pipe(
-  Options.withDescription("of who runs the broker: it caps what arguments and other policies say")
+  Options.withDescription("an operator policy: it caps arguments and other policies")
 )
 const policiesPath = ({ operator }: { readonly operator: boolean }) => ["amqp", operator ? "operator-policies" : "policies"]
 
@@ -209,12 +209,12 @@ const setPolicy = Command.make(
   "set",
   {
     name: name("policy"),
-    pattern: Args.text({ name: "pattern" }).pipe(Args.withDescription("a regular expression that finds names")),
+    pattern: Args.text({ name: "pattern" }).pipe(Args.withDescription("a regular expression for names")),
     definition: Args.text({ name: "definition" }).pipe(Args.withDescription(`as JSON, for instance '{"message-ttl":60000}'`)),
     appliesTo: Options.choice("apply-to", ["all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"]).pipe(
       Options.withDefault("all" as const)
     ),
-    priority: Options.integer("priority").pipe(Options.withDescription("the highest one counts"), Options.withDefault(0)),
+    priority: Options.integer("priority").pipe(Options.withDescription("the highest priority wins"), Options.withDefault(0)),
     operator: ofOperator,
     ...adminOptions
   },
@@ -224,26 +224,26 @@ const setPolicy = Command.make(
       const body = { pattern, appliesTo, priority, definition: yield* tableOf(options.definition) }
       const path = [...policiesPath(options), options.name]
       const policy = yield* call(options, { method: "PUT", path, body }, AmqpPolicySummary)
-      yield* done(options.json, `Policy ${policy.name} is set.`, policy)
+      yield* done(options.json, `Set policy ${policy.name}.`, policy)
     })
-).pipe(Command.withDescription("set arguments for all queues or exchanges of a name"))
+).pipe(Command.withDescription("set arguments for all matching queues or exchanges"))
 
 const deletePolicy = Command.make("delete", { name: name("policy"), operator: ofOperator, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: [...policiesPath(options), options.name] }, Schema.Undefined),
-    done(options.json, `Policy ${options.name} is deleted.`)
+    done(options.json, `Deleted policy ${options.name}.`)
   )
 ).pipe(Command.withDescription("delete a policy"))
 
 export const policy = Command.make("policy").pipe(
-  Command.withDescription("arguments for many queues and exchanges at once"),
+  Command.withDescription("manage AMQP policies"),
   Command.withSubcommands([listPolicies, setPolicy, deletePolicy])
 )
 
 const parsed = (path: string, content: string) =>
   Effect.try({
     try: (): unknown => JSON.parse(content),
-    catch: (error) => failed(`${path} is no JSON: ${(error as Error).message}`)
+    catch: (error) => failed(`${path} is not valid JSON: ${(error as Error).message}`)
   })
 
 const importDefinitions = Command.make(
@@ -262,9 +262,9 @@ const importDefinitions = Command.make(
       yield* line(counts.length === 0 ? "Nothing was imported." : `Imported: ${counts.join(", ")}.`)
       for (const skipped of report.skipped) yield* line(`Not imported: ${skipped}`)
     })
-).pipe(Command.withDescription("take over users, virtual hosts, queues and all else from RabbitMQ"))
+).pipe(Command.withDescription("import users, virtual hosts, queues and other definitions from RabbitMQ"))
 
 export const definitions = Command.make("definitions").pipe(
-  Command.withDescription("definitions files of RabbitMQ"),
+  Command.withDescription("RabbitMQ definitions files"),
   Command.withSubcommands([importDefinitions])
 )

@@ -39,12 +39,12 @@ const search = Command.make(
     kind: optional("kind", "only this kind, such as login-failed"),
     ofTenant: optional("tenant", "only this tenant"),
     contains: optional("contains", "a part of the user, client, address, action, target or detail"),
-    limit: Options.integer("limit").pipe(Options.withDescription("how many of the newest"), Options.withDefault(100)),
+    limit: Options.integer("limit").pipe(Options.withDescription("number of most recent records"), Options.withDefault(100)),
     ...nodeOptions
   },
   (options) =>
     Effect.gen(function* () {
-      if (options.limit < 1) return yield* Effect.fail(usage("--limit is at least 1"))
+      if (options.limit < 1) return yield* Effect.fail(usage("--limit must be at least 1"))
       const [kind, tenant, contains] = [options.kind, options.ofTenant, options.contains].map(Option.getOrUndefined)
       const wanted = {
         kind,
@@ -128,9 +128,9 @@ const verify = Command.make(
         )
       }
     })
-).pipe(Command.withDescription("check the hash chains, and print their heads to keep elsewhere"))
+).pipe(Command.withDescription("verify the hash chains, and print their heads for safekeeping"))
 
 export const audit = Command.make("audit").pipe(
-  Command.withDescription("the record of logins, denials and changes"),
+  Command.withDescription("search and verify the audit log"),
   Command.withSubcommands([search, verify])
 )

@@ -60,8 +60,8 @@ const tryLogin = Command.make(
         }
         if (refusal === null) yield* line("The login is accepted.")
       }
-      if (refusal !== null) yield* Effect.fail(failed(`the login is refused: ${refusal}`))
+      if (refusal !== null) yield* Effect.fail(failed(`login refused: ${refusal}`))
     })
 ).pipe(Command.withDescription("explain a login step by step"))
 
-export const auth = Command.make("auth").pipe(Command.withDescription("how clients log in"), Command.withSubcommands([tryLogin]))
+export const auth = Command.make("auth").pipe(Command.withDescription("debug client logins"), Command.withSubcommands([tryLogin]))

@@ -22,7 +22,7 @@ import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 const directory = Args.text({ name: "directory" })
 
 const speed = Options.integer("megabytes-per-second").pipe(
-  Options.withDescription("no faster than this, so that clients do not notice"),
+  Options.withDescription("rate limit, to protect client traffic"),
   Options.withDefault(50)
 )
 
@@ -66,7 +66,7 @@ const unpack = (content: ReadableStream<Uint8Array>, folder: string) =>
           }
         }
       })
-    const cutOff = failed("the broker stopped sending, see its log: there is no backup")
+    const cutOff = failed("backup failed: the broker stopped sending, see its log")
     yield* Stream.fromReadableStream(
       () => content,
       () => cutOff
@@ -84,7 +84,7 @@ const unpack = (content: ReadableStream<Uint8Array>, folder: string) =>
 export const backup = Command.make(
   "backup",
   {
-    directory: directory.pipe(Args.withDescription("where the backup goes; must not be there yet")),
+    directory: directory.pipe(Args.withDescription("target directory; must not exist")),
     speed,
     ...nodeOptions
   },
@@ -93,7 +93,7 @@ export const backup = Command.make(
       const files = yield* FileSystem.FileSystem
       const target = resolve(options.directory)
       if (yield* Effect.orElseSucceed(files.exists(target), () => false)) {
-        return yield* Effect.fail(failed(`${target} is there already: give a directory that is not`))
+        return yield* Effect.fail(failed(`${target} already exists: choose a new directory`))
       }
       // It has its name once it is whole.
       const unfinished = `${target}.unfinished`
@@ -105,11 +105,11 @@ export const backup = Command.make(
       yield* Effect.mapError(files.rename(unfinished, target), unwritable(target))
       yield* done(
         options.json,
-        `The node is backed up in ${target}: ${unpacked.files} files, ${unpacked.bytes} bytes. It holds messages and password hashes: keep it safe.`,
+        `Backed up the node to ${target}: ${unpacked.files} files, ${unpacked.bytes} bytes. The backup holds messages and password hashes: keep it safe.`,
         { directory: target, ...unpacked }
       )
     })
-).pipe(Command.withDescription("copy a running node whole: messages, sessions, users, topics, settings"))
+).pipe(Command.withDescription("back up a running node: messages, sessions, users, topics, settings"))
 
 export const restore = Command.make(
   "restore",
@@ -124,10 +124,10 @@ export const restore = Command.make(
       const { dataDir, madeAtMs, memberIds, processes, topics, users } = restored
       yield* done(
         false,
-        `${dataDir} is as the node was at ${date(madeAtMs)}, topics: ${topics}, users: ${users}. ` +
+        `Restored ${dataDir} from the backup of ${date(madeAtMs)}, topics: ${topics}, users: ${users}. ` +
           (memberIds.length === 1
             ? `Start it with effectmq start --data-dir ${dataDir}${processes > 1 ? ` --processes ${processes}` : ""} and your own settings; the old ones are in ${join(options.directory, backupNames.settings)}.`
-            : `It begins a new cluster of the nodes ${memberIds.join(", ")}: each of them needs the metadata of this backup before its first start.`)
+            : `This starts a new cluster of the nodes ${memberIds.join(", ")}: restore this backup's metadata on each before its first start.`)
       )
     })
-).pipe(Command.withDescription("make an empty data directory of a backup"))
+).pipe(Command.withDescription("restore a backup into an empty data directory"))

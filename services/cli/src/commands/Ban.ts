@@ -27,8 +27,8 @@ const add = Command.make(
   {
     kind,
     value,
-    reason: Options.text("reason").pipe(Options.withDescription("why, for others who read the list"), Options.withDefault("")),
-    seconds: Options.integer("for").pipe(Options.withDescription("for how many seconds; default: for ever"), Options.optional),
+    reason: Options.text("reason").pipe(Options.withDescription("the reason, shown in the list"), Options.withDefault("")),
+    seconds: Options.integer("for").pipe(Options.withDescription("duration in seconds; default: permanent"), Options.optional),
     ...adminOptions
   },
   (options) =>
@@ -58,16 +58,16 @@ const listBans = Command.make("list", adminOptions, (options) =>
       ban.reason
     ])
   })
-).pipe(Command.withDescription("list bans that hold"))
+).pipe(Command.withDescription("list active bans"))
 
 const deleteBan = Command.make("delete", { kind, value, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["bans", options.kind, options.value] }, Schema.Undefined),
     done(options.json, `The ${options.kind} ${options.value} is no longer banned.`)
   )
-).pipe(Command.withDescription("take a ban away"))
+).pipe(Command.withDescription("lift a ban"))
 
 export const ban = Command.make("ban").pipe(
-  Command.withDescription("who may not connect"),
+  Command.withDescription("manage bans"),
   Command.withSubcommands([add, listBans, deleteBan])
 )

@@ -24,8 +24,8 @@ import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 /** Ports of more would meet those of others. */
 const localNodesMax = 9
 
-const nodeId = Args.integer({ name: "node" }).pipe(Args.withDescription("number of the node"))
-const address = Args.text({ name: "host:port" }).pipe(Args.withDescription("where the node's RPC listener is"))
+const nodeId = Args.integer({ name: "node" }).pipe(Args.withDescription("node id"))
+const address = Args.text({ name: "host:port" }).pipe(Args.withDescription("address of the node's RPC listener"))
 const file = Options.text("file").pipe(Options.withDescription("file of the snapshot"))
 
 const checkAddress = (text: string) =>
@@ -43,7 +43,7 @@ const status = Command.make("status", nodeOptions, (options) =>
       ["leader", answer.leaderId === 0 ? "none" : `node ${answer.leaderId}`],
       ["term", answer.term]
     ])
-    if (answer.stale) yield* line(`No majority answers: this is what node ${answer.askedNodeId} knew last, and it may be old.`)
+    if (answer.stale) yield* line(`No quorum: this is the last state that node ${answer.askedNodeId} knew, and it may be stale.`)
     yield* line("")
     yield* line(
       table(
@@ -101,23 +101,23 @@ const add = Command.make(
       done(
         options.json,
         options.learner
-          ? `Node ${options.nodeId} is taken in as a learner. Give it a vote with effectmq cluster promote ${options.nodeId}.`
-          : `Node ${options.nodeId} has caught up and votes.`
+          ? `Added node ${options.nodeId} as a learner. Make it a voter with effectmq cluster promote ${options.nodeId}.`
+          : `Node ${options.nodeId} has caught up and is a voter.`
       )
     )
-).pipe(Command.withDescription("take a node in: as a learner first, and with a vote once it has caught up"))
+).pipe(Command.withDescription("add a node: as a learner first, then as a voter once it has caught up"))
 
 const promote = Command.make("promote", { nodeId, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const known = yield* call(options, { path: ["cluster"] }, ClusterStatus)
     const node = known.nodes.find((one) => one.nodeId === options.nodeId)
     if (node?.address === undefined || node.part === "observer") {
-      return yield* Effect.fail(failed(`node ${options.nodeId} is no learner: see effectmq cluster status`))
+      return yield* Effect.fail(failed(`node ${options.nodeId} is not a learner: see effectmq cluster status`))
     }
     yield* addNode(options, { nodeId: options.nodeId, address: node.address, voter: true })
-    yield* done(options.json, `Node ${options.nodeId} has caught up and votes.`)
+    yield* done(options.json, `Node ${options.nodeId} has caught up and is a voter.`)
   })
-).pipe(Command.withDescription("give a learner a vote"))
+).pipe(Command.withDescription("make a learner a voter"))
 
 /** Says what the cluster loses without the node, before it is removed. A node of an earlier release cannot tell. */
 const sayLoss = (target: AdminTarget & { readonly json: boolean }, id: number) =>
@@ -132,16 +132,16 @@ const remove = Command.make("remove", { nodeId, dryRun, ...nodeOptions }, (optio
     yield* removeNode(options, options.nodeId)
     const directory =
       loss === undefined || loss.lostGroups.length === 0
-        ? "Its data directory can go once it has been stopped."
+        ? "You can delete its data directory once it is stopped."
         : "Its data directory has the only copy of that data."
-    yield* done(options.json, `Node ${options.nodeId} takes part no more. ${directory}`, { done: true, ...loss })
+    yield* done(options.json, `Removed node ${options.nodeId}. ${directory}`, { done: true, ...loss })
   })
-).pipe(Command.withDescription("take a node out, alive or dead, and say what data goes with it"))
+).pipe(Command.withDescription("remove a node, alive or dead, and report what data is lost with it"))
 
 const replace = Command.make(
   "replace",
   {
-    dead: Args.integer({ name: "dead" }).pipe(Args.withDescription("number of the node that goes")),
+    dead: Args.integer({ name: "dead" }).pipe(Args.withDescription("id of the node to replace")),
     nodeId,
     address,
     ...nodeOptions
@@ -158,16 +158,16 @@ const replace = Command.make(
       yield* Effect.ignore(sayLoss(options, options.dead))
       yield* removeNode(options, options.dead)
       yield* addNode(options, { nodeId: options.nodeId, address: options.address, voter: true })
-      yield* done(options.json, `Node ${options.nodeId} has caught up and votes in place of node ${options.dead}.`)
+      yield* done(options.json, `Node ${options.nodeId} has caught up and replaces node ${options.dead} as a voter.`)
     })
-).pipe(Command.withDescription("take a dead node out and another one in"))
+).pipe(Command.withDescription("replace a dead node with a new one"))
 
 const transfer = Command.make("transfer", { nodeId, ...nodeOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "POST", path: ["cluster", "leader"], body: { nodeId: options.nodeId } }, Schema.Undefined),
     done(options.json, `Node ${options.nodeId} leads.`)
   )
-).pipe(Command.withDescription("let another node lead"))
+).pipe(Command.withDescription("transfer leadership to another node"))
 
 const snapshot = Command.make("snapshot", nodeOptions, (options) =>
   Effect.gen(function* () {
@@ -178,7 +178,7 @@ const snapshot = Command.make("snapshot", nodeOptions, (options) =>
       taken
     )
   })
-).pipe(Command.withDescription("let the node that is asked write a snapshot of the metadata now"))
+).pipe(Command.withDescription("write a metadata snapshot on the node now"))
 
 const exportTo = Command.make("export", { file, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
@@ -196,7 +196,7 @@ const exportTo = Command.make("export", { file, ...nodeOptions }, (options) =>
       }
     )
   })
-).pipe(Command.withDescription("write the metadata to a file"))
+).pipe(Command.withDescription("export the metadata to a file"))
 
 const restore = Command.make("restore", { file, ...settingsOptions }, (options) =>
   Effect.gen(function* () {
@@ -211,10 +211,10 @@ const restore = Command.make("restore", { file, ...settingsOptions }, (options) 
           : `for a cluster of the nodes ${memberIds.join(", ")}: each of them needs the same restore before its first start.`)
     )
   })
-).pipe(Command.withDescription("make an empty data directory begin with the metadata of a file"))
+).pipe(Command.withDescription("restore exported metadata into an empty data directory"))
 
 const firstPort = (name: string, what: string, port: number) =>
-  Options.integer(name).pipe(Options.withDescription(`where the first node listens for ${what}`), Options.withDefault(port))
+  Options.integer(name).pipe(Options.withDescription(`the first node's port for ${what}`), Options.withDefault(port))
 
 const local = Command.make(
   "local",
@@ -224,7 +224,7 @@ const local = Command.make(
       Options.withDescription("directory with the nodes' data directories"),
       Options.withDefault("./data-local")
     ),
-    mqtt: firstPort("port", `MQTT; each further one ${portStep} higher, for all ports`, firstPorts.mqtt),
+    mqtt: firstPort("port", `MQTT; all ports of each further node are ${portStep} higher`, firstPorts.mqtt),
     webSocket: firstPort("ws-port", "MQTT over WebSocket", firstPorts.webSocket),
     kafka: firstPort("kafka-port", "Kafka", firstPorts.kafka),
     amqp: firstPort("amqp-port", "AMQP", firstPorts.amqp),
@@ -246,7 +246,7 @@ const local = Command.make(
       const listening = nodes.flatMap((node) => Object.entries(node).filter(([name]) => name.endsWith("Port")))
       const taken = new Set<unknown>()
       for (const [, port] of listening) {
-        if (port < 1 || port > 65535) return yield* Effect.fail(usage(`${port} is no port: it is between 1 and 65535`))
+        if (port < 1 || port > 65535) return yield* Effect.fail(usage(`invalid port ${port}: must be between 1 and 65535`))
         if (taken.has(port)) return yield* Effect.fail(usage(`port ${port} would be needed twice: choose ports farther apart`))
         taken.add(port)
       }
@@ -259,16 +259,16 @@ const local = Command.make(
             (node) =>
               `Node ${node.nodeId}: MQTT ${node.mqttPort}, Kafka ${node.kafkaPort}, AMQP ${node.amqpPort}, admin ${node.adminPort}, data in ${node.dataDir}`
           ),
-          `Their secret, for one more that joins: ${secretFile(dataDir)}`,
+          `Cluster secret, for further nodes: ${secretFile(dataDir)}`,
           "See effectmq cluster status; Ctrl-C stops them all."
         ].join("\n")
       )
       yield* runLocalNodes(process.argv[1] ?? "", { nodes, secret, forAll })
     })
-).pipe(Command.withDescription("run a few nodes on this machine, for a try"))
+).pipe(Command.withDescription("run a trial cluster on this machine"))
 
 export const cluster = Command.make("cluster").pipe(
-  Command.withDescription("nodes of a cluster: look at them, take them in and out"),
+  Command.withDescription("inspect and change the cluster"),
   Command.withSubcommands([
     status,
     local,

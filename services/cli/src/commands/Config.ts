@@ -69,7 +69,7 @@ const show = Command.make(
       const entries = configEntries(yield* loadSettings(options))
       if (name === undefined) return yield* print(options.json, entries)
       const entry = entries.find((each) => each.key === name)
-      if (entry === undefined) return yield* Effect.fail(usage(`there is no configuration key ${name}`))
+      if (entry === undefined) return yield* Effect.fail(usage(`unknown configuration key ${name}`))
       yield* printOne(options.json, entry)
     })
 ).pipe(Command.withDescription("print every key, or one, with its value and where it came from"))
@@ -83,7 +83,7 @@ const set = Command.make("set", { key, value, ...nodeOptions }, (options) =>
     const entry = yield* call(options, { method: "PUT", path: ["config", options.key], body: { value: wished } }, ConfigEntry)
     yield* done(options.json, `${entry.key} is ${valueToString(entry.value)} in the whole cluster.`, withEnvironment(entry))
   })
-).pipe(Command.withDescription("change a dynamic key in the running cluster, for all nodes and for good"))
+).pipe(Command.withDescription("change a dynamic key on all nodes, persistently"))
 
 const unset = Command.make("unset", { key, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
@@ -92,14 +92,14 @@ const unset = Command.make("unset", { key, ...nodeOptions }, (options) =>
     const now = entry === null ? "" : ` On the node that was asked it is ${valueToString(entry.value)} (${entry.source}).`
     yield* done(options.json, `${options.key} is no longer set in the cluster.${now}`, entry && withEnvironment(entry))
   })
-).pipe(Command.withDescription("give the nodes back what they were started with"))
+).pipe(Command.withDescription("revert a key to each node's startup value"))
 
 const validate = Command.make("validate", { ...settingsOptions, json }, (options) =>
   Effect.gen(function* () {
     const { startProblems } = yield* Effect.promise(() => import("@effectmq/server/StartProblems"))
     const problems = yield* startProblems(yield* loadSettings(options))
     if (problems.length > 0) return yield* Effect.fail(usage(problems.join("\n")))
-    yield* done(options.json, "The configuration is right.", { valid: true })
+    yield* done(options.json, "The configuration is valid.", { valid: true })
   })
 ).pipe(Command.withDescription("check file, environment and flags"))
 

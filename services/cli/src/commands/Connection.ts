@@ -30,16 +30,16 @@ const listConnections = Command.make("list", { contains, ...adminOptions }, (opt
   })
 ).pipe(Command.withDescription("list connected clients"))
 
-const id = Args.text({ name: "id" }).pipe(Args.withDescription("as the list shows it"))
+const id = Args.text({ name: "id" }).pipe(Args.withDescription("the id from the list"))
 
 const closeConnection = Command.make("close", { id, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["connections", options.id] }, Schema.Undefined),
-    done(options.json, `Connection ${options.id} is closed.`)
+    done(options.json, `Closed connection ${options.id}.`)
   )
-).pipe(Command.withDescription("close a connection; its client may come back"))
+).pipe(Command.withDescription("close a connection; the client may reconnect"))
 
 export const connection = Command.make("connection").pipe(
-  Command.withDescription("connected clients of Kafka and AMQP"),
+  Command.withDescription("manage Kafka and AMQP connections"),
   Command.withSubcommands([listConnections, closeConnection])
 )

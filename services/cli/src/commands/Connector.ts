@@ -25,7 +25,7 @@ const put = (options: Command.Command.ParseConfig<typeof common> & { readonly na
     const body = { ...own, topic, filter, user, deadLetterTopic, start: yield* startOf(options.start) }
     const wish = { method: "PUT", path: ["connectors", options.name], body, mustBeNew: !options.replace } as const
     const view = yield* call(options, wish, ConnectorView)
-    yield* done(options.json, `The connector ${view.name} joins ${view.source} to ${view.target}.`, view)
+    yield* done(options.json, `Connector ${view.name} sends from ${view.source} to ${view.target}.`, view)
   })
 
 const webhook = Command.make(
@@ -36,8 +36,8 @@ const webhook = Command.make(
     method: choice("method", ["POST", "PUT", "PATCH"], "default: POST"),
     headers: texts("header", "NAME=TEMPLATE"),
     body: text("body", "a template; default: the payload"),
-    timeoutSeconds: integer("timeout", "seconds for an answer; default: 15"),
-    attemptsMax: integer("attempts", "give a message up after so many answers with an error; default: never"),
+    timeoutSeconds: integer("timeout", "request timeout in seconds; default: 15"),
+    attemptsMax: integer("attempts", "dead-letter a message after this many error responses; default: never"),
     ...common
   },
   ({ attemptsMax, body, method, timeoutSeconds, url, ...options }) =>
@@ -53,9 +53,9 @@ const mqtt = Command.make(
     url: Args.text({ name: "url" }).pipe(
       Args.withDescription("mqtt://, mqtts://, ws:// or wss://, with user:password@ if needed")
     ),
-    subscribe: texts("subscribe", "bring in this filter of the other broker"),
-    localPrefix: text("local-prefix", "before the topics that come in"),
-    remotePrefix: text("remote-prefix", "before the topics that go out"),
+    subscribe: texts("subscribe", "subscribe to this filter on the other broker"),
+    localPrefix: text("local-prefix", "prefix for incoming topics"),
+    remotePrefix: text("remote-prefix", "prefix for outgoing topics"),
     clientId: text("client-id", "at the other broker"),
     version: choice("mqtt-version", ["5", "3.1.1"], "default: 5"),
     ...common
@@ -69,14 +69,14 @@ const shovel = Command.make(
   {
     name,
     fromUrl: text("from-url", "amqp:// or amqps:// of the source; default: this broker"),
-    fromQueue: text("from-queue", "the queue to empty"),
+    fromQueue: text("from-queue", "the source queue"),
     fromExchange: text("from-exchange", "or an exchange of the other broker"),
     fromKey: text("from-key", "the binding key for --from-exchange"),
     toUrl: text("to-url", "of the destination; default: this broker"),
-    toQueue: text("to-queue", "the queue to fill"),
+    toQueue: text("to-queue", "the destination queue"),
     toExchange: text("to-exchange", "or an exchange; default: that of the message"),
     toKey: text("to-key", "the routing key; default: that of the message"),
-    prefetch: integer("prefetch", "messages under way at most; default: 200"),
+    prefetch: integer("prefetch", "maximum unacknowledged messages; default: 200"),
     ...common
   },
   (options) => {
@@ -98,7 +98,7 @@ const parquet = Command.make(
     region: text("region", "of S3; default: us-east-1"),
     schema: text("schema", "the subject that gives the columns; default: that of the topic"),
     partitionBy: choice("partition-by", ["hour", "day"], "default: hour"),
-    flushSeconds: integer("flush", "seconds that records gather for one file; default: 60"),
+    flushSeconds: integer("flush", "seconds of records per file; default: 60"),
     ...common
   },
   ({ flushSeconds, partitionBy, region = "us-east-1", schema, target, ...options }) => {

@@ -10,7 +10,7 @@ import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
 import { type Cell, done, json, line, table } from "../Output.js"
 
-const wait = Options.boolean("wait").pipe(Options.withDescription("return when all data of all nodes have the newest key"))
+const wait = Options.boolean("wait").pipe(Options.withDescription("wait until all data on all nodes uses the newest key"))
 
 const look = (target: AdminTarget) =>
   Effect.gen(function* () {
@@ -55,7 +55,7 @@ const show = (options: AdminTarget & { readonly json: boolean; readonly wait: bo
   })
 
 const status = Command.make("status", { wait, ...nodeOptions }, (options) => show(options, 1)).pipe(
-  Command.withDescription("show how far each node is with encrypting its data")
+  Command.withDescription("show each node's encryption progress")
 )
 
 const rotate = Command.make("rotate", { wait, ...nodeOptions }, (options) =>
@@ -64,11 +64,11 @@ const rotate = Command.make("rotate", { wait, ...nodeOptions }, (options) =>
     if (options.wait) return yield* show(options, begun.generation)
     yield* done(
       options.json,
-      `All nodes change to keys of generation ${begun.generation}: see effectmq encryption status.`,
+      `All nodes are rotating to key generation ${begun.generation}: see effectmq encryption status.`,
       begun
     )
   })
-).pipe(Command.withDescription("make new keys under the current master key, and rewrite all data with them"))
+).pipe(Command.withDescription("generate new keys under the current master key, and re-encrypt all data"))
 
 export const encryption = Command.make("encryption").pipe(
   Command.withDescription("encryption at rest"),

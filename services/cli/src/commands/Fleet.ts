@@ -29,7 +29,7 @@ export const devices = Command.make(
       Options.withDescription("with --count: names are this and a number"),
       Options.withDefault("device-")
     ),
-    count: Options.integer("count").pipe(Options.withDescription("so many devices, numbered from 1"), Options.optional),
+    count: Options.integer("count").pipe(Options.withDescription("number of devices, numbered from 1"), Options.optional),
     rotate: Options.boolean("rotate").pipe(Options.withDescription("devices that exist get a new secret")),
     ...adminOptions
   },
@@ -61,7 +61,7 @@ export const hashing = Command.make(
   {
     cost: Options.text("cost").pipe(Options.withDescription("scrypt's N = 2^cost, from 4 to 16, or standard"), Options.optional),
     imported: Options.choice("imported", ["keep", "replace"]).pipe(
-      Options.withDescription("what a login does to a hash from another broker"),
+      Options.withDescription("whether a login rehashes an imported password"),
       Options.optional
     ),
     ...adminOptions

@@ -25,10 +25,10 @@ export const texts = (flag: string, description: string) =>
   Options.text(flag).pipe(Options.withDescription(description), Options.repeated)
 
 export const jobOptions = {
-  start: text("start", "where a stored topic is first read: earliest, latest, an offset, or a time such as 2026-01-31T09:00Z"),
+  start: text("start", "where to start in a stored topic: earliest, latest, an offset, or a time such as 2026-01-31T09:00Z"),
   user: text("user", "act with this user's rights; default: all rights in the tenant"),
-  deadLetterTopic: text("dead-letter", "the topic for messages that are given up"),
-  replace: Options.boolean("replace").pipe(Options.withDescription("replace one of that name")),
+  deadLetterTopic: text("dead-letter", "the dead-letter topic"),
+  replace: Options.boolean("replace").pipe(Options.withDescription("replace an existing one with that name")),
   ...adminOptions
 }
 

@@ -11,7 +11,7 @@ import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { date, done, line, list, payloadOf, record } from "../Output.js"
 
-const limit = Options.integer("limit").pipe(Options.withDescription("how many at most"), Options.withDefault(100))
+const limit = Options.integer("limit").pipe(Options.withDescription("maximum number to list"), Options.withDefault(100))
 const topic = Args.text({ name: "topic" })
 const heads = ["topic", "qos", "bytes", "publisher", "published", "expires"]
 
@@ -56,9 +56,9 @@ const showRetained = Command.make("show", { topic, ...adminOptions }, (options) 
 const deleteRetained = Command.make("delete", { topic, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["retained", options.topic] }, Schema.Undefined),
-    done(options.json, `${options.topic} has no retained message any more.`)
+    done(options.json, `Deleted the retained message of ${options.topic}.`)
   )
-).pipe(Command.withDescription("forget the retained message of a topic"))
+).pipe(Command.withDescription("delete the retained message of a topic"))
 
 export const retained = Command.make("retained").pipe(
   Command.withDescription("retained MQTT messages"),
@@ -78,16 +78,16 @@ const listDelayed = Command.make("list", { limit, ...adminOptions }, (options) =
     ])
     yield* more(answer.more, options.json)
   })
-).pipe(Command.withDescription("list messages that are published later"))
+).pipe(Command.withDescription("list delayed messages"))
 
 const cancelDelayed = Command.make("cancel", { id: Args.text({ name: "id" }), ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["delayed", options.id] }, Schema.Undefined),
-    done(options.json, `Message ${options.id} is not published.`)
+    done(options.json, `Cancelled message ${options.id}.`)
   )
-).pipe(Command.withDescription("do not publish one of them"))
+).pipe(Command.withDescription("cancel a delayed message"))
 
 export const delayed = Command.make("delayed").pipe(
-  Command.withDescription("messages that are published later"),
+  Command.withDescription("delayed MQTT messages"),
   Command.withSubcommands([listDelayed, cancelDelayed])
 )

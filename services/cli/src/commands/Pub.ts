@@ -93,7 +93,7 @@ export const pub = Command.make(
       Options.withDescription("publish all of standard input as one message")
     ),
     qos: Options.integer("qos").pipe(Options.withAlias("q"), Options.withDescription("0, 1 or 2"), Options.withDefault(0)),
-    retain: Options.boolean("retain").pipe(Options.withAlias("r"), Options.withDescription("keep it for later subscribers")),
+    retain: Options.boolean("retain").pipe(Options.withAlias("r"), Options.withDescription("retain the message")),
     property: Options.text("property").pipe(Options.withDescription(propertyHelp), Options.repeated),
     ...mqttOptions
   },
@@ -127,7 +127,7 @@ export const pub = Command.make(
       // At QoS 0 nobody would wait for the broker's refusal.
       const send = (message: string | Buffer) =>
         Buffer.byteLength(message) + Buffer.byteLength(options.topic) >= bytesMax
-          ? Effect.fail(failed(`the message is too large: the broker takes packets of ${bytesMax} bytes at most`))
+          ? Effect.fail(failed(`message too large: the broker's maximum packet size is ${bytesMax} bytes`))
           : publish(client, options.topic, message, how)
       yield* Effect.raceFirst(connectionLost(client), options.lines ? Stream.runForEach(lines, send) : send(payload))
     }).pipe(Effect.scoped)

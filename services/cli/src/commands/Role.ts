@@ -47,7 +47,7 @@ const set = Command.make(
       const hint = role.ruleIds.length === 0 ? ` Give it rules with effectmq acl add ... --role ${role.name}.` : ""
       yield* done(
         options.json,
-        `Role ${role.name} is set (${validityText(role.validity)}; admin role: ${role.adminRole ?? "none"}).${hint}`,
+        `Set role ${role.name} (${validityText(role.validity)}; admin role: ${role.adminRole ?? "none"}).${hint}`,
         role
       )
     })
@@ -64,7 +64,7 @@ const grant = Command.make("grant", { name, ...granteeOptions, ...validityOption
     )
     yield* done(options.json, `The ${grantee.join(" ")} has the role ${options.name} (${validityText(validity)}).`)
   })
-).pipe(Command.withDescription("give a role to a user or a group"))
+).pipe(Command.withDescription("grant a role to a user or a group"))
 
 const revoke = Command.make("revoke", { name, ...granteeOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -72,7 +72,7 @@ const revoke = Command.make("revoke", { name, ...granteeOptions, ...adminOptions
     yield* call(options, { method: "DELETE", path: ["roles", options.name, "grants", ...grantee] }, Schema.Undefined)
     yield* done(options.json, `The role ${options.name} is revoked from the ${grantee.join(" ")}.`)
   })
-).pipe(Command.withDescription("take a role away"))
+).pipe(Command.withDescription("revoke a role"))
 
 const listRoles = Command.make("list", adminOptions, (options) =>
   Effect.gen(function* () {
@@ -105,12 +105,12 @@ const show = Command.make("show", { name, ...adminOptions }, (options) =>
     const grantRows = role.grants.map((each) => [each.kind, each.name, validityText(each.validity), each.isInForce])
     yield* line(`\n${table(["granted to", "name", "when", "in force"], grantRows)}`)
   })
-).pipe(Command.withDescription("a role with its rules and grants"))
+).pipe(Command.withDescription("show a role with its rules and grants"))
 
 const deleteRole = Command.make("delete", { name, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["roles", options.name] }, Schema.Undefined),
-    done(options.json, `Role ${options.name} is deleted.`)
+    done(options.json, `Deleted role ${options.name}.`)
   )
 ).pipe(Command.withDescription("delete a role that has no rules, with its grants"))
 

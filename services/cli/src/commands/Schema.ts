@@ -61,7 +61,7 @@ const bodyOf = (options: { file: string; type: Option.Option<SchemaType>; refere
   Effect.gen(function* () {
     const { file } = options
     const type = given(options.type) ?? typeByExtension[extname(file)]
-    if (type === undefined) return yield* usage(`${file} is no .avsc, .proto or .json file: give --type`)
+    if (type === undefined) return yield* usage(`${file} is not a .avsc, .proto or .json file: give --type`)
     const references = yield* Effect.forEach(options.references, (reference) => {
       const [, name, subject, version = "-1"] = /^(.+?)=(.+?)(?:@(\d+))?$/.exec(reference) ?? []
       return name === undefined
@@ -77,9 +77,9 @@ const register = Command.make(
   "register",
   {
     ...schemaOptions,
-    normalize: flag("normalize", "store it in normal form"),
-    id: integer("id", "in the mode IMPORT: the id that it had"),
-    version: version("in the mode IMPORT: the version that it had"),
+    normalize: flag("normalize", "normalize the schema"),
+    id: integer("id", "in IMPORT mode: its original id"),
+    version: version("in IMPORT mode: its original version"),
     ...adminOptions
   },
   (options) =>
@@ -103,7 +103,7 @@ const check = Command.make("check", { ...schemaOptions, ...adminOptions }, (opti
     if (answer.problems.length > 0) return yield* failed(`the schema is incompatible: ${answer.problems.join("; ")}`)
     if (!options.json) yield* line(`The schema is compatible with ${options.subject}.`)
   })
-).pipe(Command.withDescription("fail unless a schema could be the next version"))
+).pipe(Command.withDescription("check that a schema is compatible as the next version"))
 
 const listSubjects = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -132,7 +132,7 @@ const remove = Command.make(
   {
     subject,
     version: version("only this one"),
-    permanent: flag("permanent", "for good, what was deleted before"),
+    permanent: flag("permanent", "permanently delete what was soft-deleted"),
     ...adminOptions
   },
   (options) =>
@@ -211,7 +211,7 @@ const bind = Command.make(
       const binding = yield* call(options, { method: "PUT", path: ["schema-bindings", target, name], body }, SchemaBinding)
       yield* done(
         options.json,
-        `Messages for the ${target} ${name} must fit ${binding.subject}; others are ${fateOf(binding)}.`,
+        `Messages for the ${target} ${name} must match ${binding.subject}; others are ${fateOf(binding)}.`,
         binding
       )
     })

@@ -20,22 +20,22 @@ const destination = {
 
 const add = Command.make("add", destination, ({ name, target, ...options }) =>
   Effect.flatMap(call(options, { method: "PUT", path: ["sealed", target, name] }, SealedDestination), (added) =>
-    done(options.json, `The ${target} ${name} takes only sealed payloads.`, added)
+    done(options.json, `The ${target} ${name} now accepts only sealed payloads.`, added)
   )
 ).pipe(Command.withDescription("refuse unsealed payloads there, from all protocols"))
 
 const remove = Command.make("remove", destination, ({ name, target, ...options }) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["sealed", target, name] }, Schema.Undefined),
-    done(options.json, `The ${target} ${name} takes any payload.`)
+    done(options.json, `The ${target} ${name} now accepts any payload.`)
   )
-).pipe(Command.withDescription("take any payload again"))
+).pipe(Command.withDescription("accept any payload again"))
 
 const listAll = Command.make("list", adminOptions, (options) =>
   Effect.flatMap(call(options, { path: ["sealed"] }, Schema.Array(SealedDestination)), (all) =>
     list(options.json, all, ["target", "name"], ({ name, target }) => [target, name])
   )
-).pipe(Command.withDescription("list what takes only sealed payloads"))
+).pipe(Command.withDescription("list destinations that require sealed payloads"))
 
 export const sealed = Command.make("sealed").pipe(
   Command.withDescription("destinations for payloads that are encrypted end to end"),

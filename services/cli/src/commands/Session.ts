@@ -29,14 +29,14 @@ const expiryToString = (seconds: number): string => (seconds === neverExpires ? 
 const listSessions = Command.make(
   "list",
   {
-    limit: Options.integer("limit").pipe(Options.withDescription("how many at most"), Options.withDefault(100)),
-    prefix: Options.text("prefix").pipe(Options.withDescription("only client ids that begin so"), Options.optional),
+    limit: Options.integer("limit").pipe(Options.withDescription("maximum number to list"), Options.withDefault(100)),
+    prefix: Options.text("prefix").pipe(Options.withDescription("only client ids with this prefix"), Options.optional),
     ...nameOptions,
     after: Options.text("after").pipe(
-      Options.withDescription("only client ids behind this one, in the order of names: the next page"),
+      Options.withDescription("only client ids after this one, for the next page"),
       Options.optional
     ),
-    connected: Options.boolean("connected").pipe(Options.withDescription("only those whose client is connected")),
+    connected: Options.boolean("connected").pipe(Options.withDescription("only connected sessions")),
     ...adminOptions
   },
   (options) =>
@@ -121,36 +121,36 @@ const listErrors = Command.make("errors", { ...nameOptions, ...adminOptions }, (
     const rows = clients.flatMap(({ clientId, errors }) => errors.map((error) => ({ clientId, ...error })))
     yield* list(options.json, rows, ["client id", ...errorHeads], (row) => [row.clientId, ...errorCells(row)])
   })
-).pipe(Command.withDescription("list what went wrong for clients of late, also for those that were not let in"))
+).pipe(Command.withDescription("list recent client errors, including refused logins"))
 
 const clear = Command.make("clear", { clientId, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const path = ["sessions", options.clientId, "clear"]
     const cleared = yield* call(options, { method: "POST", path }, SessionCleared)
-    yield* done(options.json, `${cleared.messages} messages that waited for ${options.clientId} are dropped.`, cleared)
+    yield* done(options.json, `Dropped ${cleared.messages} queued messages of ${options.clientId}.`, cleared)
   })
-).pipe(Command.withDescription("drop the messages that wait for a client; its session and subscriptions stay"))
+).pipe(Command.withDescription("drop a client's queued messages; keeps its session and subscriptions"))
 
 const kick = Command.make("kick", { clientId, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "POST", path: ["sessions", options.clientId, "kick"] }, Schema.Undefined),
-    done(options.json, `The connection of ${options.clientId} is ended.`)
+    done(options.json, `Disconnected ${options.clientId}.`)
   )
-).pipe(Command.withDescription("end a client's connection; its session stays"))
+).pipe(Command.withDescription("disconnect a client; keeps its session"))
 
 const deleteSession = Command.make("delete", { clientId, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["sessions", options.clientId] }, Schema.Undefined),
-    done(options.json, `The session of ${options.clientId} is deleted.`)
+    done(options.json, `Deleted the session of ${options.clientId}.`)
   )
-).pipe(Command.withDescription("end a client's connection and forget its session"))
+).pipe(Command.withDescription("disconnect a client and delete its session"))
 
 const listSubscriptions = Command.make(
   "subscriptions",
   {
     clientId: Options.text("client-id").pipe(Options.withDescription("only of this client"), Options.optional),
     filter: Options.text("filter").pipe(Options.withDescription("only this filter, as the client wrote it"), Options.optional),
-    limit: Options.integer("limit").pipe(Options.withDescription("how many at most"), Options.withDefault(100)),
+    limit: Options.integer("limit").pipe(Options.withDescription("maximum number to list"), Options.withDefault(100)),
     ...adminOptions
   },
   (options) =>
@@ -183,7 +183,7 @@ const listSlow = Command.make("slow", adminOptions, (options) =>
       date(each.lastAtMs)
     ])
   })
-).pipe(Command.withDescription("list who was slow to take messages of late"))
+).pipe(Command.withDescription("list recent slow subscribers"))
 
 export const session = Command.make("session").pipe(
   Command.withDescription("MQTT sessions"),

@@ -55,7 +55,7 @@ export const lossText = ({ lostGroups, partitions, reducedGroups, virtualHosts }
     ...listing(virtualHosts, "the queued AMQP messages of the tenants"),
     ...listing(reducedGroups, "perhaps the newest writes of the shard groups")
   ]
-  return lines.length === 0 ? "No data is lost without it." : `Without it the cluster loses:\n${lines.join("\n")}`
+  return lines.length === 0 ? "No data is lost by removing it." : `Without it the cluster loses:\n${lines.join("\n")}`
 }
 
 const pollMs = 250
@@ -92,20 +92,24 @@ const begin = (target: AdminTarget & { readonly json: boolean }, command: string
     return target.json || rows.length === 0 ? Effect.void : line(table(["group", "owner", "replicas"], rows))
   })
 
-export const dryRun = Options.boolean("dry-run").pipe(Options.withDescription("only say what would happen"))
+export const dryRun = Options.boolean("dry-run").pipe(Options.withDescription("only show what would happen"))
 
 export const drain = Command.make(
   "drain",
   {
-    nodeId: Args.integer({ name: "node" }).pipe(Args.withDescription("number of the node")),
-    cancel: Options.boolean("cancel").pipe(Options.withDescription("let the node be given groups again")),
+    nodeId: Args.integer({ name: "node" }).pipe(Args.withDescription("node id")),
+    cancel: Options.boolean("cancel").pipe(Options.withDescription("make the node eligible for groups again")),
     ...nodeOptions
   },
   ({ cancel, nodeId, ...target }) =>
     Effect.gen(function* () {
       const moves = yield* begin(target, "drain", { nodeId, cancel })
       if (cancel)
-        return yield* done(target.json, `Node ${nodeId} takes groups again. effectmq cluster balance gives it its share.`, moves)
+        return yield* done(
+          target.json,
+          `Node ${nodeId} accepts groups again. Run effectmq cluster balance to give it its share.`,
+          moves
+        )
       const kept = (yield* follow(target, ({ owner, primary }) => owner === nodeId || primary === nodeId)).filter(
         ({ replicas }) => replicas.includes(nodeId)
       )
@@ -128,7 +132,7 @@ export const balance = Command.make("balance", { dryRun, ...nodeOptions }, ({ dr
 export const replicate = Command.make(
   "replicate",
   {
-    replicas: Options.integer("replicas").pipe(Options.withDescription("copies of all data"), Options.withDefault(3)),
+    replicas: Options.integer("replicas").pipe(Options.withDescription("number of replicas"), Options.withDefault(3)),
     ...nodeOptions
   },
   ({ replicas, ...target }) =>
@@ -141,4 +145,4 @@ export const replicate = Command.make(
         moves
       )
     })
-).pipe(Command.withDescription("change how many nodes keep a copy of the data, under load"))
+).pipe(Command.withDescription("change the replication factor, under load"))

@@ -12,12 +12,12 @@ import { ownPart, runProcesses } from "../ServerProcesses.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
 const processes = Options.integer("processes").pipe(
-  Options.withDescription("how many processes share the work, about one for each core; to clients they are one broker"),
+  Options.withDescription("number of processes, about one per core; clients see one broker"),
   Options.withDefault(1)
 )
 
 const roles = Options.text("roles").pipe(
-  Options.withDescription("of meta, journal and broker, with commas between; short for --set node.roles=ROLES"),
+  Options.withDescription("comma-separated list of meta, journal and broker; short for --set node.roles=ROLES"),
   Options.optional
 )
 
@@ -29,7 +29,8 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     const part = ownPart()
     if (part === undefined) {
       const count = options.processes
-      if (count < 1 || count > processesMax) return yield* Effect.fail(usage(`--processes is a number from 1 to ${processesMax}`))
+      if (count < 1 || count > processesMax)
+        return yield* Effect.fail(usage(`--processes must be a number from 1 to ${processesMax}`))
       const files = yield* FileSystem.FileSystem
       const inDataDir = yield* Effect.orElseSucceed(files.readDirectory(settings.settings["data.dir"]), () => [])
       const problem = misfit(settings.settings, count, inDataDir)

@@ -29,4 +29,4 @@ export const status = Command.make("status", nodeOptions, (options) =>
       ...answer.listeners.map((listener) => [listener.name, `${listener.host}:${listener.port}`] as const)
     ])
   })
-).pipe(Command.withDescription("what the node is and does"))
+).pipe(Command.withDescription("show the node's status"))

@@ -12,11 +12,11 @@ const open = Command.make("open", nodeOptions, (options) =>
     const wish = { method: "POST", path: ["storage", "open"], answerMsMax: 600_000 } as const
     const topics = yield* call(options, wish, OpenedTopicList)
     if (options.json) return yield* json(topics)
-    if (topics.length === 0) return yield* line("No topic lies in a store that this node has.")
+    if (topics.length === 0) return yield* line("No topics found in this node's object stores.")
     const rows = topics.map(({ engine, name, reason, state, tenant }) => [tenant, name, engine, state, reason])
     yield* line(table(["tenant", "topic", "engine", "state", "why"], rows))
   })
-).pipe(Command.withDescription("open the topics that another cluster left in the S3 bucket or the HDFS folder of this broker"))
+).pipe(Command.withDescription("recover the topics that another cluster left in this broker's S3 bucket or HDFS folder"))
 
 export const storage = Command.make("storage").pipe(
   Command.withDescription("topics in stores that outlive a cluster"),

@@ -57,16 +57,16 @@ export const sub = Command.make(
     qos: Options.integer("qos").pipe(Options.withAlias("q"), Options.withDescription("0, 1 or 2"), Options.withDefault(0)),
     count: Options.integer("count").pipe(
       Options.withAlias("C"),
-      Options.withDescription("end after so many messages"),
+      Options.withDescription("exit after this many messages"),
       Options.optional
     ),
     timeout: Options.float("timeout").pipe(
       Options.withAlias("W"),
-      Options.withDescription("end after so many seconds; a failure where --count has not been reached"),
+      Options.withDescription("exit after this many seconds; fails if --count was not reached"),
       Options.optional
     ),
     sessionExpiry: Options.integer("session-expiry").pipe(
-      Options.withDescription("go on with the session of --id, and let it live so many seconds after"),
+      Options.withDescription("resume the session of --id, with this session expiry in seconds"),
       Options.optional
     ),
     verbose: Options.boolean("verbose").pipe(
@@ -114,8 +114,8 @@ export const sub = Command.make(
         reason = disconnectReason(reasonCode ?? 0)
       })
       const closed = () => {
-        if (!reason.passes) return end(Effect.fail(failed(`the connection was ended: ${reason.words}`)))
-        if (!lost) process.stderr.write(`effectmq: the connection is lost: ${reason.words}; trying again\n`)
+        if (!reason.passes) return end(Effect.fail(failed(`disconnected: ${reason.words}`)))
+        if (!lost) process.stderr.write(`effectmq: connection lost: ${reason.words}; reconnecting\n`)
         lost = true
         reason = disconnectReason(0)
       }
@@ -123,7 +123,7 @@ export const sub = Command.make(
       // The end of this command is no loss.
       yield* Effect.addFinalizer(() => Effect.sync(() => client.off("close", closed)))
       client.on("connect", () => {
-        if (lost) process.stderr.write("effectmq: connected again\n")
+        if (lost) process.stderr.write("effectmq: reconnected\n")
         lost = false
       })
       // A number is the broker's own refusal; anything else is a network that may come back.
@@ -147,9 +147,9 @@ export const sub = Command.make(
         onSome: (seconds) =>
           Effect.flatMap(Effect.timeoutOption(all, seconds * 1000), (outcome) =>
             Option.isNone(outcome) && Option.isSome(options.count)
-              ? Effect.fail(failed(`fewer than ${wanted} messages came within ${seconds} s`))
+              ? Effect.fail(failed(`fewer than ${wanted} messages arrived within ${seconds} s`))
               : Effect.void
           )
       })
     }).pipe(Effect.scoped)
-).pipe(Command.withDescription("subscribe over MQTT and print what comes"))
+).pipe(Command.withDescription("subscribe over MQTT and print the messages"))

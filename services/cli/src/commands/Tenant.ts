@@ -19,14 +19,14 @@ const limit = (option: string, description: string) =>
   Options.text(option).pipe(Options.withDescription(`${description}; none is no limit`), Options.optional)
 
 const limits = {
-  connectionsMax: limit("connections-max", "clients that may be connected"),
-  subscriptionsMax: limit("subscriptions-max", "subscriptions of all clients together"),
-  publishMessagesPerSecondMax: limit("messages-per-second-max", "publishes a second by all clients together"),
-  publishBytesPerSecondMax: limit("bytes-per-second-max", "bytes a second received from all clients together")
+  connectionsMax: limit("connections-max", "maximum connected clients"),
+  subscriptionsMax: limit("subscriptions-max", "maximum subscriptions of all clients"),
+  publishMessagesPerSecondMax: limit("messages-per-second-max", "maximum publishes per second of all clients"),
+  publishBytesPerSecondMax: limit("bytes-per-second-max", "maximum bytes per second received from all clients")
 }
 
 const queueType = Options.choice("default-queue-type", QueueType.literals).pipe(
-  Options.withDescription("of durable AMQP queues that name no type"),
+  Options.withDescription("for durable AMQP queues declared without a type"),
   Options.optional
 )
 
@@ -66,12 +66,12 @@ const create = Command.make("create", { name, ...limits, queueType, ...nodeOptio
     const body = yield* bodyOf(options)
     const known = yield* call(options, { path: ["tenants"] }, TenantList)
     if (known.some((tenant) => tenant.name === options.name)) {
-      return yield* Effect.fail(failed(`tenant ${options.name} exists already: see effectmq tenant alter`))
+      return yield* Effect.fail(failed(`tenant ${options.name} already exists: see effectmq tenant alter`))
     }
     const tenant = yield* call(options, { method: "PUT", path: ["tenants", options.name], body }, TenantSummary)
     yield* done(
       options.json,
-      `Tenant ${tenant.name} is made. Add a user with effectmq user add NAME --tenant ${tenant.name}; its client connects as ${tenant.name}:NAME.`,
+      `Created tenant ${tenant.name}. Add a user with effectmq user add NAME --tenant ${tenant.name}; its clients connect as ${tenant.name}:NAME.`,
       tenant
     )
   })
@@ -83,7 +83,7 @@ const alter = Command.make("alter", { name, ...limits, queueType, ...nodeOptions
     yield* call(options, { path: ["tenants", options.name] }, TenantSummary)
     yield* show(options.json, yield* call(options, { method: "PUT", path: ["tenants", options.name], body }, TenantSummary))
   })
-).pipe(Command.withDescription("change what may be used within a tenant"))
+).pipe(Command.withDescription("change a tenant's limits"))
 
 const listTenants = Command.make("list", nodeOptions, (options) =>
   Effect.gen(function* () {
@@ -102,11 +102,11 @@ const listTenants = Command.make("list", nodeOptions, (options) =>
 const deleteTenant = Command.make("delete", { name, ...nodeOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["tenants", options.name] }, Schema.Undefined),
-    done(options.json, `Tenant ${options.name} is deleted.`)
+    done(options.json, `Deleted tenant ${options.name}.`)
   )
 ).pipe(Command.withDescription("delete a tenant that has no users and no topics"))
 
 export const tenant = Command.make("tenant").pipe(
-  Command.withDescription("namespaces, and what may be used within them"),
+  Command.withDescription("manage tenants and their limits"),
   Command.withSubcommands([create, listTenants, alter, deleteTenant])
 )

@@ -28,10 +28,10 @@ const changeable = {
     Options.optional
   ),
   replicas: Options.integer("replicas").pipe(
-    Options.withDescription("nodes that keep a copy of each partition; by default as many as for the cluster's other data"),
+    Options.withDescription("replicas of each partition; default: the cluster's"),
     Options.optional
   ),
-  retentionMs: limit("retention-ms", "oldest age kept, ms; none keeps all"),
+  retentionMs: limit("retention-ms", "retention time in ms; none keeps all"),
   retentionBytes: limit("retention-bytes", "bytes kept per partition; none keeps all"),
   cleanup: Options.choice("cleanup", TopicCleanup.literals).pipe(
     Options.withDescription("delete by age and size, or keep the newest of every key"),
@@ -42,22 +42,22 @@ const changeable = {
     Options.optional
   ),
   mqttFilter: Options.text("mqtt-filter").pipe(
-    Options.withDescription("MQTT messages whose topic matches are stored here; none binds nothing"),
+    Options.withDescription("store MQTT messages that match this filter; none removes the binding"),
     Options.optional
   ),
   timestampType: Options.choice("timestamp-type", ["CreateTime", "LogAppendTime"]).pipe(
-    Options.withDescription("whether a record of a Kafka producer has the time that it says, or that of its coming"),
+    Options.withDescription("whether Kafka records carry the producer's timestamp or the append time"),
     Options.optional
   ),
-  maxMessageBytes: limit("max-message-bytes", "largest batch taken from Kafka producers; none is as kafka.maxBatchBytes"),
+  maxMessageBytes: limit("max-message-bytes", "largest batch accepted from Kafka producers; none uses kafka.maxBatchBytes"),
   tier: Options.choice("tier", ["on", "off", "default"]).pipe(
-    Options.withDescription("whether closed segments go to the storage tier; default: as the broker has it"),
+    Options.withDescription("whether closed segments move to the storage tier; default: the broker's setting"),
     Options.optional
   ),
-  localRetentionMs: limit("local-retention-ms", "how long the disk keeps what is in the tier too; none is as the broker has it"),
+  localRetentionMs: limit("local-retention-ms", "how long tiered data also stays on disk; none uses the broker's setting"),
   localRetentionBytes: limit(
     "local-retention-bytes",
-    "bytes per partition that the disk keeps of it; none is as the broker has it"
+    "bytes per partition of tiered data that also stay on disk; none uses the broker's setting"
   )
 }
 
@@ -141,7 +141,7 @@ const show = (asJson: boolean, topic: Topic) =>
 
 const engine = Options.text("engine").pipe(
   Options.withSchema(EngineName),
-  Options.withDescription(`where it is stored: ${engineNames.join(", ")}, or an engine of your own; the broker must have it`),
+  Options.withDescription(`storage engine: ${engineNames.join(", ")}, or your own; it must be configured`),
   Options.optional
 )
 
@@ -160,7 +160,7 @@ const create = Command.make(
       const topic = yield* call(options, { method: "PUT", path: ["topics", options.name], body }, Topic)
       yield* done(
         options.json,
-        `Topic ${topic.name} is made: ${topic.partitions} ${topic.partitions === 1 ? "partition" : "partitions"}, engine ${topic.engine}${topic.replicas === undefined ? "" : `, replicas: ${topic.replicas}`}.`,
+        `Created topic ${topic.name}: ${topic.partitions} ${topic.partitions === 1 ? "partition" : "partitions"}, engine ${topic.engine}${topic.replicas === undefined ? "" : `, replicas: ${topic.replicas}`}.`,
         topic
       )
     })
@@ -209,7 +209,7 @@ const showTopic = Command.make("show", { name, ...adminOptions }, (options) =>
     const titles = ["partition", "start offset", "end offset", "bytes", ...(hasTier ? ["on disk from"] : [])]
     yield* line(`\n${table(titles, rows)}`)
   })
-).pipe(Command.withDescription("show one topic, and what each of its partitions holds"))
+).pipe(Command.withDescription("show a topic and its partitions"))
 
 const wholeNumber = (option: string, value: number, least: number) =>
   value >= least ? Effect.void : Effect.fail(usage(`--${option} ${value}: expected ${least} or more`))
@@ -219,17 +219,17 @@ const readTopic = Command.make(
   {
     name,
     partition: Options.integer("partition").pipe(
-      Options.withDescription("only this one; else all, one after another"),
+      Options.withDescription("only this partition; default: all in turn"),
       Options.optional
     ),
     from: Options.integer("from").pipe(Options.withDescription("offset to begin at, in each partition"), Options.withDefault(0)),
     count: Options.integer("count").pipe(
       Options.withAlias("C"),
-      Options.withDescription("messages at most, from each partition"),
+      Options.withDescription("maximum messages per partition"),
       Options.withDefault(100)
     ),
     key: Options.text("key").pipe(
-      Options.withDescription("only those with this key (MQTT: topic); + is any part of it, # all that follow"),
+      Options.withDescription("only messages with this key (MQTT: topic); + and # are wildcards"),
       Options.optional
     ),
     ...adminOptions
@@ -262,14 +262,14 @@ const readTopic = Command.make(
         each.encoding === "base64" ? `base64:${each.payload}` : each.payload
       ])
     })
-).pipe(Command.withDescription("print what a topic holds"))
+).pipe(Command.withDescription("print a topic's messages"))
 
 const deleteTopic = Command.make("delete", { name, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["topics", options.name] }, Schema.Undefined),
-    done(options.json, `Topic ${options.name} is deleted.`)
+    done(options.json, `Deleted topic ${options.name}.`)
   )
-).pipe(Command.withDescription("delete a topic and what it holds"))
+).pipe(Command.withDescription("delete a topic and its data"))
 
 export const topic = Command.make("topic").pipe(
   Command.withDescription("stored topics"),

@@ -42,7 +42,7 @@ const save = (content: ReadableStream<Uint8Array>, file: string) =>
   Effect.gen(function* () {
     const files = yield* FileSystem.FileSystem
     const partial = `${file}.partial`
-    const brokeOff = () => failed("the export broke off: the broker's log says why")
+    const brokeOff = () => failed("the export was aborted: see the broker's log")
     return yield* Stream.run(Stream.fromReadableStream({ evaluate: () => content, onError: brokeOff }), files.sink(partial)).pipe(
       Effect.zipRight(files.rename(partial, file)),
       Effect.zipRight(Effect.map(files.stat(file), ({ size }) => Number(size))),
@@ -55,26 +55,26 @@ export const exportTopic = Command.make(
   "export",
   {
     name: Args.text({ name: "name" }).pipe(Args.withDescription("name of the topic")),
-    file: Args.text({ name: "file" }).pipe(Args.withDescription("to write: .parquet, .arrow or .jsonl")),
+    file: Args.text({ name: "file" }).pipe(Args.withDescription("output file: .parquet, .arrow or .jsonl")),
     format: Options.choice("format", ExportFormat.literals).pipe(
-      Options.withDescription("where the file's extension does not say"),
+      Options.withDescription("needed if the file extension does not give it"),
       Options.optional
     ),
     partition: integer("partition", "only this one"),
     from: integer("from", "first offset, in each partition"),
-    to: integer("to", "the offset behind the last"),
+    to: integer("to", "end offset, exclusive"),
     since: text("since", "from this time on, such as 2026-01-31T09:00:00Z"),
     until: text("until", "up to this time"),
     range: text("range", "exactly these offsets, as an earlier export printed them"),
-    subject: text("subject", "that gives the columns; default: the bound one, else NAME-value"),
-    version: integer("schema-version", "of that subject; default: the latest; 0: no columns from a schema"),
+    subject: text("subject", "the subject that defines the columns; default: the bound one, else NAME-value"),
+    version: integer("schema-version", "version of that subject; default: the latest; 0: no schema columns"),
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
       const { file, name } = options
       const format = given(options.format) ?? formatByExtension[extname(file)]
-      if (format === undefined) return yield* usage(`${file} is no .parquet, .arrow or .jsonl file: give --format`)
+      if (format === undefined) return yield* usage(`${file} is not a .parquet, .arrow or .jsonl file: give --format`)
       const query = {
         partition: given(options.partition),
         from: given(options.from),
@@ -88,6 +88,6 @@ export const exportTopic = Command.make(
       const plan = yield* call(options, { path: ["topics", name, "export", "plan"], query }, ExportPlan)
       const bytes = yield* save(yield* receive(options, { path: ["topics", name, "export"], query: { ...plan, format } }), file)
       const again = `--range ${plan.range}${plan.subject === undefined ? "" : ` --subject ${plan.subject}`} --schema-version ${plan.version}`
-      yield* done(options.json, `${file} has ${bytes} bytes. For the same file again: ${again}`, { file, format, bytes, ...plan })
+      yield* done(options.json, `Wrote ${file} (${bytes} bytes). To reproduce it: ${again}`, { file, format, bytes, ...plan })
     })
 ).pipe(Command.withDescription("write a range of a topic as Parquet, Arrow or JSON Lines"))

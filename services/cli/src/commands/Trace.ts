@@ -28,7 +28,7 @@ const show = (told: TraceLine, seconds: number): Effect.Effect<void> => {
     case "missed":
       return note(`${told.count} packets on node ${told.nodeId} are not shown: the client is faster than the trace`)
     case "unreachable":
-      return note(`node ${told.nodeId} does not take part: packets there are not shown`)
+      return note(`node ${told.nodeId} is not tracing: its packets are not shown`)
     case "ended":
       return Effect.void
   }
@@ -58,7 +58,7 @@ export const trace = Command.make(
         Stream.filter((text) => text !== ""),
         Stream.runForEach((text) =>
           Effect.gen(function* () {
-            const told = yield* Effect.mapError(decodeLine(text), () => failed("the answer of the admin API is not understood"))
+            const told = yield* Effect.mapError(decodeLine(text), () => failed("unexpected response from the admin API"))
             hasEnded = told.event === "ended"
             yield* json ? line(text) : show(told, seconds)
           })
@@ -66,4 +66,4 @@ export const trace = Command.make(
       )
       if (!hasEnded) yield* Effect.fail(cutOff())
     })
-).pipe(Command.withDescription("show one client's packets as they come and go"))
+).pipe(Command.withDescription("show one client's packets live"))

@@ -34,12 +34,10 @@ const role = Options.choice("role", roles).pipe(
 const tellOfFirst = (before: Status) => {
   if (before.authentication === "open") {
     return line(
-      "It is the first one: clients now need a name and password. Restart the broker to let it listen beyond this machine."
+      "This is the first user: clients of all protocols must now log in. Restart the broker to let it listen beyond this machine."
     )
   }
-  return before.users === 0 && before.authentication === "users"
-    ? line("Clients can log in again: there was no user left.")
-    : Effect.void
+  return before.users === 0 && before.authentication === "users" ? line("Clients can log in again.") : Effect.void
 }
 
 /** What follows where the last user is gone. */
@@ -56,7 +54,7 @@ const add = Command.make(
     name,
     ...passwordOptions,
     noScram: Options.boolean("no-scram").pipe(
-      Options.withDescription("no SCRAM logins: their keys are cheaper to guess than a password's hash")
+      Options.withDescription("disable SCRAM, whose keys are cheaper to crack than the password hash")
     ),
     superuser: Options.boolean("superuser").pipe(Options.withDescription("no ACL rule applies to this user")),
     role,
@@ -65,13 +63,13 @@ const add = Command.make(
   (options) =>
     Effect.gen(function* () {
       if (!isUserName(options.name)) {
-        return yield* Effect.fail(usage("a user's name has 1 to 256 characters, none of them a colon or a control character"))
+        return yield* Effect.fail(usage("invalid user name: use 1 to 256 characters, without colons or control characters"))
       }
       yield* oneAtMost(options)
       const before = yield* call(options, { path: ["status"] }, Status)
       const known = yield* call(options, { path: ["users"] }, UserList)
       if (known.some((user) => user.name === options.name)) {
-        return yield* Effect.fail(failed(`user ${options.name} is known already: see effectmq user passwd`))
+        return yield* Effect.fail(failed(`user ${options.name} already exists: see effectmq user passwd`))
       }
       const password = yield* passwordOf(options)
       const body = {
@@ -81,7 +79,7 @@ const add = Command.make(
         ...(Option.isSome(options.role) ? { role: options.role.value } : {})
       }
       const user = yield* call(options, { method: "PUT", path: ["users", options.name], body, mustBeNew: true }, UserSummary)
-      yield* done(options.json, `User ${user.name} is added.`, user)
+      yield* done(options.json, `Added user ${user.name}.`, user)
       if (!options.json) yield* tellOfFirst(before)
     })
 ).pipe(Command.withDescription("add a user"))
@@ -90,7 +88,7 @@ const importFile = Command.make(
   "import",
   {
     file: Args.fileContent({ name: "file" }).pipe(
-      Args.withDescription("a password file of Mosquitto, as mosquitto_passwd writes it")
+      Args.withDescription("a Mosquitto password file, as mosquitto_passwd writes it")
     ),
     ...adminOptions
   },
@@ -102,12 +100,12 @@ const importFile = Command.make(
       const report = yield* call(options, wish, UserImportReport)
       if (options.json) return yield* json(report)
       const { added, known, skipped } = report
-      yield* line(`Users taken over with their passwords: ${added}. Already here, and left as they are: ${known}.`)
-      for (const each of skipped) yield* line(`Not taken over: ${each}`)
+      yield* line(`Users imported with their passwords: ${added}. Already present and unchanged: ${known}.`)
+      for (const each of skipped) yield* line(`Not imported: ${each}`)
       if (added > 0) yield* tellOfFirst(before)
       if (added + known === 0) yield* Effect.fail(failed(`no user of ${options.file[0]} could be imported`))
     })
-).pipe(Command.withDescription("take over users with their passwords from Mosquitto"))
+).pipe(Command.withDescription("import users and passwords from Mosquitto"))
 
 const passwd = Command.make("passwd", { name, ...passwordOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -115,7 +113,7 @@ const passwd = Command.make("passwd", { name, ...passwordOptions, ...adminOption
     yield* call(options, { path: ["users", options.name] }, UserSummary)
     const body = { password: yield* passwordOf(options) }
     const user = yield* call(options, { method: "PUT", path: ["users", options.name], body }, UserSummary)
-    yield* done(options.json, `User ${user.name} has a new password.`, user)
+    yield* done(options.json, `Password changed for ${user.name}.`, user)
   })
 ).pipe(Command.withDescription("change a user's password"))
 
@@ -127,7 +125,7 @@ const setRole = Command.make(
       [...roles, "none" as const].map((each) => [each, each] as const),
       { name: "role" }
     ).pipe(
-      Args.withDescription("viewer looks, operator also looks after clients, messages and topics, administrator does everything")
+      Args.withDescription("viewer reads; operator also manages clients, messages and topics; administrator does everything")
     ),
     ...adminOptions
   },
@@ -139,7 +137,7 @@ const setRole = Command.make(
       const now = user.role === undefined ? "no role" : `the role ${user.role}`
       yield* done(options.json, `User ${user.name} has ${now} in the dashboard and the admin API.`, user)
     })
-).pipe(Command.withDescription("what a user may do in the dashboard and the admin API"))
+).pipe(Command.withDescription("set a user's role in the dashboard and the admin API"))
 
 const listUsers = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -167,14 +165,14 @@ const listUsers = Command.make("list", { ...nameOptions, ...adminOptions }, (opt
 const deleteUser = Command.make("delete", { name, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     yield* call(options, { method: "DELETE", path: ["users", options.name] }, Schema.Undefined)
-    yield* done(options.json, `User ${options.name} is deleted.`)
+    yield* done(options.json, `Deleted user ${options.name}.`)
     if (options.json) return
     const { authentication, users } = yield* call(options, { path: ["status"] }, Status)
-    if (users === 0) yield* line(`It was the last one. ${withoutUsers[authentication]}`)
+    if (users === 0) yield* line(`That was the last user. ${withoutUsers[authentication]}`)
   })
 ).pipe(Command.withDescription("delete a user"))
 
 export const user = Command.make("user").pipe(
-  Command.withDescription("who may connect"),
+  Command.withDescription("manage users"),
   Command.withSubcommands([add, listUsers, passwd, setRole, deleteUser, importFile, devices, hashing])
 )

@@ -19,7 +19,7 @@ const isOff = (value: unknown): boolean =>
 /** Its options and the virtual host of its local ends, or why it cannot run here. */
 const shovelOf = (value: Readonly<Record<string, unknown>>) => {
   const unknown = Object.keys(value).find((key) => !understood.test(key) && !isOff(value[key]))
-  if (unknown !== undefined) return `${unknown} has no counterpart here`
+  if (unknown !== undefined) return `${unknown} is not supported`
   const textAt = (key: string) => [value[key]].flat().find((one) => typeof one === "string") as string | undefined
   const hosts = new Set<string>()
   const ends = []
@@ -27,7 +27,7 @@ const shovelOf = (value: Readonly<Record<string, unknown>>) => {
     if ((textAt(`${side}-protocol`) ?? "amqp091") !== "amqp091") return "only AMQP 0.9.1 is shovelled"
     const uri = textAt(`${side}-uri`) ?? ""
     const local = /^amqp:\/\/(?:[^/@]*@)?(?:\/([^/?]*))?$/.exec(uri)
-    if (local === null && !(/^amqps?:\/\/[^/]/.test(uri) && URL.canParse(uri))) return `${side}-uri is no AMQP URI`
+    if (local === null && !(/^amqps?:\/\/[^/]/.test(uri) && URL.canParse(uri))) return `${side}-uri is not an AMQP URI`
     if (local !== null) hosts.add(new URLSearchParams(`host=${local[1]?.replaceAll("+", "%2B") || "/"}`).get("host") as string)
     const queue = textAt(`${side}-queue`)
     const named =
@@ -39,7 +39,7 @@ const shovelOf = (value: Readonly<Record<string, unknown>>) => {
   if (from.queue === undefined && (from.url === undefined || !from.exchange))
     return "its source must be a queue, or an exchange of another broker"
   const isCircle = to.queue === undefined ? (to.exchange ?? to.routingKey) === undefined : to.queue === from.queue
-  if (from.url === to.url && isCircle) return "it would put messages back where it takes them"
+  if (from.url === to.url && isCircle) return "its source and destination are the same"
   const count = value["src-prefetch-count"] ?? value["prefetch-count"]
   const prefetch = Number.isInteger(count) && Number(count) > 0 ? Math.min(Number(count), 65_535) : undefined
   const options: OptionsOf<"shovel"> = { type: "shovel", from, to, prefetch, isPaused: (from.url ?? to.url) !== undefined }

@@ -39,7 +39,7 @@ const importLimits = (tenant: string, limits: object, report: Report) =>
   Effect.gen(function* () {
     for (const [limit, value] of Object.entries(limits)) {
       if (value === null || value < 0) continue
-      if (limit !== "max-connections") report.list("limits", tenant, `${limit} has no counterpart here`)
+      if (limit !== "max-connections") report.list("limits", tenant, `${limit} is not supported`)
       else if (!Number.isSafeInteger(value)) report.list("limits", tenant, `${limit} must be a whole number`)
       else {
         const quota = { ...(yield* Metadata).image().tenantsById.get(tenant)?.quota, connectionsMax: value }
@@ -53,7 +53,7 @@ const importDefaultType = (tenant: string, type: string, report: Report) =>
     const known = (yield* Metadata).image().tenantsById.get(tenant)
     if (known === undefined || type === (known.defaultQueueType ?? "classic")) return
     const defaultQueueType = QueueType.literals.find((one) => one === type)
-    if (defaultQueueType === undefined) report.list("default_queue_type", tenant, `${type} is no queue type here`)
+    if (defaultQueueType === undefined) report.list("default_queue_type", tenant, `unsupported queue type ${type}`)
     else
       yield* report.try(
         "default_queue_type",
@@ -76,7 +76,7 @@ export const importTenants = (given: RabbitDefinitions, report: Report, tenantOf
     for (const { component, name, value, vhost } of given.parameters) {
       if (component === "operator_policy" || component === "shovel") continue
       if (component === "vhost-limits" && isRecord(value)) addLimits(tenantOf(vhost), value)
-      else report.list("parameters", nameIn(name, vhost), `${component || "it"} has no counterpart here`)
+      else report.list("parameters", nameIn(name, vhost), `${component || "it"} is not supported`)
     }
     for (const [tenant, limits] of limitsByTenant) yield* importLimits(tenant, limits, report)
     for (const [tenant, type] of defaultTypesOf(given, tenantOf)) yield* importDefaultType(tenant, type, report)

@@ -24,7 +24,7 @@ const operatorPoliciesOf = (given: RabbitDefinitions, report: Report): ReadonlyA
   ...given.parameters.flatMap(({ component, name, value, vhost }) => {
     if (component !== "operator_policy") return []
     const policy = Schema.decodeUnknownOption(RabbitPolicy)({ ...(value as object), name, vhost })
-    if (Option.isNone(policy)) report.list("operator_policies", nameIn(name, vhost), "its value is no policy")
+    if (Option.isNone(policy)) report.list("operator_policies", nameIn(name, vhost), "its value is not a policy")
     return Option.toArray(policy)
   })
 ]
@@ -34,7 +34,7 @@ const definitionOf = (policy: Policy, list: (why: string) => void) =>
   Effect.gen(function* () {
     const definition = new Map(tableFromJson(policy.definition))
     for (const [key, field] of definition) {
-      const problem = isIgnoredPolicyKey(key) ? `${key} has no counterpart here` : yield* policyProblem(key, field)
+      const problem = isIgnoredPolicyKey(key) ? `${key} is not supported` : yield* policyProblem(key, field)
       if (problem === undefined) continue
       list(problem)
       definition.delete(key)

@@ -119,7 +119,7 @@ export const importUsers = (file: RabbitDefinitions, report: Report, tenantOf: T
     for (const user of given.users) {
       const list = (why: string) => report.list("users", user.name, why)
       for (const tag of tagsOf(user)) if (tag !== "" && tag !== "administrator") list(`the tag ${tag} gives no rights here`)
-      for (const limit of Object.keys(user.limits)) list(`the limit ${limit} has no counterpart here`)
+      for (const limit of Object.keys(user.limits)) list(`the limit ${limit} is not supported`)
       const tenants = new Set(given.permissions.filter((one) => one.user === user.name).map(({ vhost }) => tenantOf(vhost)))
       if (tenants.size === 0 && isAdministrator(user)) {
         tenants.add(tenantOf("/"))

@@ -182,7 +182,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     else if (frame.kind === "attach") session.onAttach(frame, sizeBytes)
     else if (frame.kind === "flow") session.onFlow(frame)
     else if (frame.kind === "detach") session.onDetach(frame)
-    else throw connectionError("amqp:illegal-state", `${frame.kind} does not come now`)
+    else throw connectionError("amqp:illegal-state", `unexpected ${frame.kind}`)
   }
 
   begin(opened: OpenedHost, open: Composite<"open">): void {
@@ -236,7 +236,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
 
   onIdle(): void {
     this.context.counters.missedHeartbeats++
-    this.failConnection(connectionError("amqp:resource-limit-exceeded", "nothing came within the idle time-out"), true)
+    this.failConnection(connectionError("amqp:resource-limit-exceeded", "idle timeout expired"), true)
     this.output.close("idle-timeout")
   }
 

@@ -45,7 +45,7 @@ type Stage = "header" | "init" | "response" | "login" | "second-header" | "open"
 const SaslCode = { ok: 0, auth: 1 } as const
 const hostPrefix = "vhost:"
 
-const outOfTurn = (what: string) => new Amqp10Error("amqp:illegal-state", `${what} does not come now`, "connection")
+const outOfTurn = (what: string) => new Amqp10Error("amqp:illegal-state", `unexpected ${what}`, "connection")
 
 export class Opening {
   private stage: Stage = "header"

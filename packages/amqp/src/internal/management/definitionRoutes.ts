@@ -97,7 +97,7 @@ const imported = (request: ViewRequest) =>
       return yield* new AdminError({
         status: 403,
         error: "Forbidden",
-        message: "that takes the role administrator in the admin API"
+        message: "this requires the role administrator in the admin API"
       })
     }
     const file = yield* bodyOf(File, fileBytesMax)

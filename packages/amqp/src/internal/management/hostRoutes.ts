@@ -60,7 +60,7 @@ const putHost = (request: ViewRequest) =>
   Effect.gen(function* () {
     const { host } = request
     const { default_queue_type: type, tracing, ...labels } = yield* bodyOf(PutBody)
-    if (tracing === true || tracing === "true") return yield* badRequest("tracing has no counterpart here: see effectmq trace")
+    if (tracing === true || tracing === "true") return yield* badRequest("tracing is not supported: see effectmq trace")
     const defaultQueueType = type === "" || type === "undefined" ? undefined : type
     const answer = yield* put(request.tenants, request.call("PUT", pathOf(host), { defaultQueueType }))
     const known = yield* host.get<AmqpLabels>("/amqp-labels")
@@ -77,7 +77,7 @@ const deleteHost = (request: ViewRequest) =>
       return yield* new AdminError({
         status: 403,
         error: "Forbidden",
-        message: "that takes the role administrator in the admin API"
+        message: "this requires the role administrator in the admin API"
       })
     }
     if (host.tenant === defaultTenant || host.vhost === "/") return yield* badRequest(`vhost '${host.vhost}' cannot be deleted`)
@@ -109,7 +109,7 @@ const setLimit = (request: ViewRequest, value: number) =>
     const name = request.part("name")
     if (name === "max-connections")
       return yield* request.call("PUT", pathOf(request.host), { connectionsMax: value < 0 ? null : value })
-    return name === "max-queues" && value < 0 ? undefined : yield* badRequest(`the limit ${name} has no counterpart here`)
+    return name === "max-queues" && value < 0 ? undefined : yield* badRequest(`the limit ${name} is not supported`)
   })
 
 export const hostRoutes: ViewRoutes = {

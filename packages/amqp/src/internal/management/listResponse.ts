@@ -69,7 +69,7 @@ const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
       )
     }
     const matches = nameFilter(query)
-    if (matches === undefined) return yield* badRequest("name is no regular expression")
+    if (matches === undefined) return yield* badRequest("name is not a valid regular expression")
     const { items: found } = yield* firstOf(items, (item) => matches(String(valueAt(item, ["name"]) ?? "")), items.length)
     const pageCount = Math.ceil(found.length / size)
     if (page > Math.max(1, pageCount))

@@ -163,7 +163,7 @@ const quorumCritical = check((request) =>
 )
 
 const none = (request: ViewRequest) => Effect.as(request.tenants, [])
-const refused = (what: string) => () => Effect.fail(badRequest(`${what} have no counterpart here`))
+const refused = (what: string) => () => Effect.fail(badRequest(`${what} are not supported`))
 const missing = () => Effect.fail(notFound("there is no such parameter"))
 
 export const nodeRoutes: ViewRoutes = {

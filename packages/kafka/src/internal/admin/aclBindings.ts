@@ -38,7 +38,7 @@ export const filterFields = {
 
 export type BindingFilter = Received<typeof filterFields>
 
-export const unknownFilter = failed(ErrorCode.invalidRequest, "the filter has a type, operation or permission that is not known")
+export const unknownFilter = failed(ErrorCode.invalidRequest, "the filter has an unknown type, operation or permission")
 
 const any = 1
 const pattern = { match: 2, literal: 3, prefixed: 4 } as const
@@ -111,7 +111,7 @@ const nameProblem = (resource: Resource, { patternType, resourceName }: Binding)
     return resourceName === clusterName && patternType === pattern.literal ? undefined : `the cluster is named ${clusterName}`
   }
   if (resourceName === "*" && patternType === pattern.literal) return undefined
-  if (resource === topic) return topicName.test(resourceName) ? undefined : "no topic can have that name"
+  if (resource === topic) return topicName.test(resourceName) ? undefined : "invalid topic name"
   return resourceName === "" || special.test(resourceName) ? "a name must not be empty, or have +, #, %c or %u" : undefined
 }
 

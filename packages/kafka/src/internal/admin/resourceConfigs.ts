@@ -28,7 +28,7 @@ interface Wish extends Resource {
 type Changes = ReadonlyMap<string, string | null>
 
 const otherResource = failed(ErrorCode.invalidRequest, "only topics, groups and brokers have configs here: see effectmq config")
-const groupDenied = failed(ErrorCode.groupAuthorizationFailed, "no right to the configs of this group")
+const groupDenied = failed(ErrorCode.groupAuthorizationFailed, "not authorized to access this group's configs")
 const invalid = (message: string) => failed(ErrorCode.invalidConfig, message)
 
 export const resourceConfigs = Effect.gen(function* () {
@@ -106,15 +106,14 @@ export const resourceConfigs = Effect.gen(function* () {
     if (!admin.mayAdministerCluster(call.client)) {
       return failed(
         ErrorCode.clusterAuthorizationFailed,
-        "settings of brokers hold for all tenants: they need the role administrator"
+        "broker settings apply to all tenants: they require the role administrator"
       )
     }
     if (name !== "" && (name !== String(nodeId) || nodesById.size > 1)) {
-      return failed(ErrorCode.invalidRequest, "a setting holds for all brokers: change it with --entity-default")
+      return failed(ErrorCode.invalidRequest, "a setting applies to all brokers: change it with --entity-default")
     }
     const { judgeSetting } = admin
-    if (judgeSetting === undefined)
-      return failed(ErrorCode.invalidRequest, "this server has the settings that it was composed with")
+    if (judgeSetting === undefined) return failed(ErrorCode.invalidRequest, "this server's settings are fixed in code")
     const stored = new Map(configByKey)
     const steps: Array<Effect.Effect<Outcome>> = []
     for (const { config, configName, text } of wanted) {
@@ -140,7 +139,8 @@ export const resourceConfigs = Effect.gen(function* () {
 
   const outcomeOf = ({ configs, resourceName, resourceType }: Wish, isWhole: boolean, validateOnly: boolean, call: Call) => {
     if (resourceType !== resource.group && resourceType !== resource.broker) return otherResource
-    if (configs.some(repeatsIn(configs, ({ name }) => name))) return failed(ErrorCode.invalidRequest, "a config is named twice")
+    if (configs.some(repeatsIn(configs, ({ name }) => name)))
+      return failed(ErrorCode.invalidRequest, "duplicate config in the request")
     if (
       configs.some(
         ({ configOperation = operation.set }) => configOperation !== operation.set && configOperation !== operation.delete

@@ -57,20 +57,20 @@ const lockConfig = whole(
   30_000,
   100,
   3_600_000,
-  "A record that is not acknowledged for so long is given out again."
+  "A record that is not acknowledged within this time is redelivered."
 )
-const deliveriesConfig = whole("share.delivery.count.limit", 5, 2, 1000, "A record is given up after so many deliveries.")
+const deliveriesConfig = whole("share.delivery.count.limit", 5, 2, 1000, "A record is archived after this many deliveries.")
 const locksConfig = whole(
   "share.partition.max.record.locks",
   2000,
   100,
   10_000,
-  "Records of a partition that are given out and not settled."
+  "Maximum acquired, unacknowledged records per partition."
 )
 const isolationConfig = choice(
   "share.isolation.level",
   ["read_uncommitted", "read_committed"],
-  "Whether records of open and aborted transactions are given out."
+  "Whether records of open and aborted transactions are delivered."
 )
 const renewConfig = {
   ...choice("share.renew.acknowledge.enable", ["true", "false"], "Whether members may renew their locks."),
@@ -116,7 +116,7 @@ export const groupConfigs = (limits: GroupCoordinatorLimits): ReadonlyArray<Grou
       max,
       "Time between heartbeats; at most a third of the timeout."
     ),
-    whole(`${type}.session.timeout.ms`, memberTimeoutMs, min, max, "A member is removed when it was silent for so long.")
+    whole(`${type}.session.timeout.ms`, memberTimeoutMs, min, max, "A member is removed after this long without a heartbeat.")
   ])
   return [...times, ...shareConfigs]
 }

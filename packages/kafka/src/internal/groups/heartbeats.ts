@@ -38,14 +38,15 @@ export const accessRefusal = (call: Call, groupId: string, topicNames: ReadonlyA
   const { client } = call
   const errorCode = groupProblem(client, groupId)
   if (errorCode === ErrorCode.notCoordinator) return { errorCode }
-  if (errorCode !== undefined) return refuseHeartbeat(call, groupId, errorCode, `no right to subscribe to $groups/${groupId}`)
+  if (errorCode !== undefined)
+    return refuseHeartbeat(call, groupId, errorCode, `not authorized to subscribe to $groups/${groupId}`)
   const denied = topicNames?.find((name) => {
     const topic = client.topics.get(name)
     return topic !== undefined && !mayRead(client, topic)
   })
   return denied === undefined
     ? undefined
-    : refuseHeartbeat(call, groupId, ErrorCode.topicAuthorizationFailed, `no right to read the topic ${denied}`)
+    : refuseHeartbeat(call, groupId, ErrorCode.topicAuthorizationFailed, `not authorized to read the topic ${denied}`)
 }
 
 export const answerHeartbeat = (

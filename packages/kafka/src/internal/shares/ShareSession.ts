@@ -134,7 +134,7 @@ export const sessionOf = (
   const { groupId, memberId, shareSessionEpoch: epoch } = request
   if (!groupId || !memberId) return failed(ErrorCode.invalidRequest, "the request must name its group and member")
   if (!mayUseGroup(client, groupId))
-    return failed(ErrorCode.groupAuthorizationFailed, `no right to subscribe to $groups/${groupId}`)
+    return failed(ErrorCode.groupAuthorizationFailed, `not authorized to subscribe to $groups/${groupId}`)
   const key = JSON.stringify([groupId, memberId])
   connection.shares ??= new Map()
   const known = connection.shares.get(key) as ShareSession | undefined

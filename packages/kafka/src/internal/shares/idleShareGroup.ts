@@ -15,7 +15,10 @@ export const notStored = failed(ErrorCode.coordinatorNotAvailable, "the group ca
 export const idleShareGroup = (client: Client, groupId: string, intent: "alter" | "delete"): Group | Outcome => {
   const errorCode = groupProblem(client, groupId, intent === "delete" ? intent : undefined)
   if (errorCode !== undefined)
-    return failed(errorCode, errorCode === ErrorCode.notCoordinator ? "another node has the group" : "no right to the group")
+    return failed(
+      errorCode,
+      errorCode === ErrorCode.notCoordinator ? "another node has the group" : "not authorized to access the group"
+    )
   if (groupId === "") return failed(ErrorCode.invalidGroupId, "the group has no id")
   const group = client.groups.group(groupId) ?? (intent === "alter" ? client.groups.beginShareGroup(groupId) : undefined)
   if (group?.modern?.type !== "share") return failed(ErrorCode.groupIdNotFound, "there is no share group of that id")
@@ -23,6 +26,6 @@ export const idleShareGroup = (client: Client, groupId: string, intent: "alter" 
 }
 
 export const topicOutcome = (client: Client, topic: Topic | undefined): Outcome => {
-  if (topic === undefined) return failed(ErrorCode.unknownTopicOrPartition, "there is no such topic")
-  return mayRead(client, topic) ? succeeded : failed(ErrorCode.topicAuthorizationFailed, "no right to read the topic")
+  if (topic === undefined) return failed(ErrorCode.unknownTopicOrPartition, "unknown topic")
+  return mayRead(client, topic) ? succeeded : failed(ErrorCode.topicAuthorizationFailed, "not authorized to read the topic")
 }

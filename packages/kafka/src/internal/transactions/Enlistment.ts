@@ -45,9 +45,9 @@ const problemOf = (errorCode: number, version: number): BatchProblem => {
     case ErrorCode.invalidProducerIdMapping:
       return problem(errorCode, "the transactional id has another producer id")
     case ErrorCode.policyViolation:
-      return problem(errorCode, "transactions are at one of their limits")
+      return problem(errorCode, "a transaction limit is reached")
     case ErrorCode.concurrentTransactions:
-      return version >= addsSince ? problem(errorCode, "the transaction before has not ended yet") : unreachable
+      return version >= addsSince ? problem(errorCode, "the previous transaction has not ended yet") : unreachable
     default:
       return unreachable
   }

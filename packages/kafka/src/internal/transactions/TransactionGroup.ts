@@ -99,7 +99,7 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
 
     const insist = <A>(effect: Effect.Effect<A, StorageError | OffsetOutOfRange>) =>
       effect.pipe(
-        Effect.tapError((error) => Effect.logError("stored transactions cannot be opened; trying again", error)),
+        Effect.tapError((error) => Effect.logError("stored transactions cannot be opened; retrying", error)),
         Effect.retry(Schedule.spaced(reopenMs))
       )
     let stored: ReadonlySet<string> | undefined

@@ -109,7 +109,7 @@ export const deliverOutcome = Effect.fnUntraced(function* (
     if (first === undefined) return
     if (isLogged(round)) {
       const fields = { tenant, transactionalId, count: failures.length, ...first.participant, reason: first.reason }
-      yield* Effect.annotateLogs(Effect.logWarning("a transaction cannot end yet; trying again"), fields)
+      yield* Effect.annotateLogs(Effect.logWarning("a transaction cannot end yet; retrying"), fields)
     }
     left = failures.map(({ participant }) => participant)
     yield* Effect.sleep(Math.min(pauseMsMin * 2 ** round, pauseMsMax))

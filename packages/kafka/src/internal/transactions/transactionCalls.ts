@@ -30,7 +30,7 @@ export const coordinate = (
   if (transactionalId === "") return Effect.succeed(ErrorCode.invalidRequest)
   return Effect.map(transactions.submit(client.principal.tenant, transactionalId, command, session.connection.id), (reply) => {
     if (typeof reply !== "string") return reply
-    if (reply === "policyViolation") call.log("warn", "transactions are at one of their limits", { transactionalId })
+    if (reply === "policyViolation") call.log("warn", "a transaction limit is reached", { transactionalId })
     else call.log("info", "a transactional request is refused", { transactionalId, request: command.kind, reason: reply })
     return reply === "producerFenced" && version < fencedSince ? ErrorCode.invalidProducerEpoch : ErrorCode[reply]
   })

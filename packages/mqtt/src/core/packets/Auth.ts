@@ -23,19 +23,20 @@ export const handleAuth = (machine: ConnectionMachine, packet: AuthPacket): void
   const data = packet.authenticationData ?? nothing
   if (machine.state === "authenticating") {
     // [MQTT-4.12.0-3]
-    if (packet.reasonCode !== ReasonCode.continueAuthentication) machine.protocolError("AUTH that does not continue")
+    if (packet.reasonCode !== ReasonCode.continueAuthentication) machine.protocolError("AUTH with an unexpected reason code")
     else continueLogin(machine, data)
     return
   }
   if (packet.reasonCode === ReasonCode.reAuthenticate) reAuthenticate(machine, data)
-  else if (machine.exchange === undefined || machine.exchangeBusy) machine.protocolError("AUTH that continues nothing")
+  else if (machine.exchange === undefined || machine.exchangeBusy)
+    machine.protocolError("AUTH without an authentication in progress")
   else step(machine, data)
 }
 
 /** [MQTT-4.12.1-1]: other packets go on meanwhile, under the old identity [MQTT-4.12.1-2]. */
 const reAuthenticate = (machine: ConnectionMachine, data: Uint8Array): void => {
   if (machine.exchange !== undefined || machine.exchangeBusy) {
-    machine.protocolError("AUTH while authentication goes on")
+    machine.protocolError("AUTH while authentication is in progress")
     return
   }
   machine.exchangeBusy = true

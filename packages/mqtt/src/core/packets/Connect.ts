@@ -227,12 +227,12 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   if (will !== undefined) {
     const verdict = context.rules.publish(will.topic, clientId, user)
     if (verdict.reasonCode !== 0 || verdict.dueMs !== undefined) {
-      refuseLogin(machine, { reasonCode: ReasonCode.topicNameInvalid, message: "the topic of the will is not valid" })
+      refuseLogin(machine, { reasonCode: ReasonCode.topicNameInvalid, message: "invalid will topic" })
       return
     }
     will = { ...will, topic: verdict.topic }
     if (!admission.permissions.publish(will.topic, will.retain)) {
-      refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "the will may not be published" })
+      refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "not authorized to publish the will" })
       return
     }
   }
@@ -241,21 +241,21 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   const known = registry.get(clientId)
   const takesOver = known?.client !== undefined
   if (connectionsMax !== undefined && registry.connectedCount >= connectionsMax && !takesOver) {
-    refuseLogin(machine, { reasonCode: ReasonCode.quotaExceeded, message: "the tenant has as many clients as it may" })
+    refuseLogin(machine, { reasonCode: ReasonCode.quotaExceeded, message: "the tenant's client limit is reached" })
     return
   }
   const isOneMore = machine.connectExpirySeconds > 0 && known?.durable !== true
   if (isOneMore && registry.persistentCount >= context.options.persistentSessionsMax) {
     refuseLogin(machine, {
       reasonCode: ReasonCode.quotaExceeded,
-      message: "the tenant has as many persistent sessions as it may"
+      message: "the tenant's persistent session limit is reached"
     })
     return
   }
   if (known?.belongsToAnother(user) === true) {
     const { remoteAddress: address } = machine.connection
     const fields = { clientId, address, user, was: known.user }
-    context.log("info", "a session has ended: another user came with its client id", fields, admission.principal.tenant)
+    context.log("info", "ended a session: another user connected with its client id", fields, admission.principal.tenant)
   }
   if (takesOver) {
     const fields = { clientId, address: machine.connection.remoteAddress, from: known.address }

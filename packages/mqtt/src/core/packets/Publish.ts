@@ -99,7 +99,7 @@ const hasRoom = (machine: ConnectionMachine): boolean => {
     return true
   }
   if (machine.answers.owedPubacks + inbound < receiveMaximum) return true
-  machine.protocolError("more publishes unacknowledged than the receive maximum", ReasonCode.receiveMaximumExceeded)
+  machine.protocolError("receive maximum exceeded", ReasonCode.receiveMaximumExceeded)
   return false
 }
 
@@ -110,7 +110,7 @@ const resolveAlias = (machine: ConnectionMachine, publish: ParsedPublish): strin
     // [MQTT-3.3.2-9]
     machine.protocolError("a topic alias over the maximum", ReasonCode.topicAliasInvalid)
   } else {
-    machine.protocolError("a topic alias that stands for nothing")
+    machine.protocolError("unknown topic alias")
   }
   return undefined
 }

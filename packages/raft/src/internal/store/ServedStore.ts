@@ -76,7 +76,7 @@ export const serve = (options: ServedStoreOptions, { database, content, wal, wit
       const problem = problemOf()
       if (problem !== undefined) return Effect.dieMessage(problem)
       if (fencedBy !== undefined) {
-        const what = `it failed before and takes no more writes until the node starts again (${fencedBy})`
+        const what = `it failed earlier and rejects writes until the node restarts (${fencedBy})`
         return Effect.fail(storeError(doing, filename, "io", what))
       }
       return Effect.tapError(guarded(doing, filename, effect), (error) =>

@@ -82,7 +82,7 @@ const tellsOfDevice = (finding: string): boolean => {
 export const checkTables = (database: Database): Effect.Effect<void, SqlError | Refusal> =>
   Effect.gen(function* () {
     if ((yield* pragma<number>(database, "application_id")) !== applicationId) {
-      return yield* refuse("damaged", "it is no Raft store")
+      return yield* refuse("damaged", "it is not a Raft store")
     }
     const version = (yield* pragma<number>(database, "user_version")) ?? 0
     if (version > formatVersion && version <= formatVersionMax) {

@@ -21,12 +21,12 @@ export class Refusal {
 export const refuse = (reason: Reason, what: string): Effect.Effect<never, Refusal> => Effect.fail(new Refusal(reason, what))
 
 const adviceOf = (filename: string): { readonly [R in Reason]: string } => ({
-  io: "Check the device and the permissions of the directory, then start the node again.",
+  io: "Check the device and the permissions of the directory, then restart the node.",
   full: "Free some space.",
   locked: "Another process has it open: stop that one, or use another data directory.",
   damaged:
     "In a cluster: remove this node from it, move the files " +
-    `${filename}* away and add the node anew; it gets everything from the others. A node alone: restore all files ` +
+    `${filename}* away and add the node again; it gets everything from the others. For a single node: restore all files ` +
     `${filename}* together from one backup.`,
   newer: "Start the release that wrote it, or a later one."
 })

@@ -119,7 +119,7 @@ export const makeCallers = (gate: Gate, cacheSeconds: number) =>
       Effect.gen(function* () {
         const request = yield* HttpServerRequest.HttpServerRequest
         // A browser adds the Basic credentials that it remembers to the requests of any page.
-        if (request.headers["origin"] !== undefined) return yield* forbidden("this API does not answer web pages")
+        if (request.headers["origin"] !== undefined) return yield* forbidden("this API refuses requests from browsers")
         const address = addressOf(request)
         const basic = /^Basic +(.*)$/i.exec(request.headers["authorization"] ?? "")?.[1]
         // Clients that are given no credentials may send empty ones.

@@ -52,19 +52,22 @@ export class RestRequest {
 
   /** The first part of the path, which the caller may read. */
   readable(subject = this.parts[0]): string {
-    if (!this.caller.mayRead(subject)) throw refusal("Forbidden", `No right to read the subject ${subject}.`)
+    if (!this.caller.mayRead(subject)) throw refusal("Forbidden", `Not authorized to read the subject ${subject}.`)
     return subject
   }
 
   managed(subject: string | undefined): void {
     if (this.caller.mayManage(subject)) return
-    throw refusal("Forbidden", `That takes the role operator, or a rule with the operation alter for $schemas/${subject ?? "#"}.`)
+    throw refusal(
+      "Forbidden",
+      `This requires the role operator, or a rule with the operation alter for $schemas/${subject ?? "#"}.`
+    )
   }
 
   /** Whoever could loosen a bound subject could publish anything, so that takes more. */
   changeable(catalog: SubjectCatalog, subject: string | undefined): void {
     if (subject === undefined || catalog.bindings(subject).length > 0) this.managed(subject)
-    else if (!this.caller.mayWrite(subject)) throw refusal("Forbidden", `No right to write the subject ${subject}.`)
+    else if (!this.caller.mayWrite(subject)) throw refusal("Forbidden", `Not authorized to write the subject ${subject}.`)
   }
 
   input(): SchemaInput {

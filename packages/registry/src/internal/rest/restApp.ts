@@ -53,7 +53,7 @@ const parsedBody = (text: string): Fields => {
     const json: unknown = isDeeper(Buffer.from(text), 0, limits.schemaDepthMax) ? undefined : JSON.parse(text || "{}")
     if (isFields(json)) return json
   } catch {}
-  throw refusal("BadRequest", "The body is no JSON object.")
+  throw refusal("BadRequest", "The body is not a JSON object.")
 }
 
 const bodyOf = (request: HttpServerRequest.HttpServerRequest) =>

@@ -67,7 +67,8 @@ const readableId = (request: RestRequest, id = Number(request.parts[0])): number
   catalog.schema(id)
   if (caller.admin.role !== undefined) return id
   const uses = catalog.uses(id)
-  if (!uses.some(({ subject }) => caller.mayRead(subject, true))) throw refusal("Forbidden", `No right to read schema ${id}.`)
+  if (!uses.some(({ subject }) => caller.mayRead(subject, true)))
+    throw refusal("Forbidden", `Not authorized to read schema ${id}.`)
   return id
 }
 

@@ -8,7 +8,7 @@ const plain = "abs acos acosh asin asinh atan atanh ceil cos cosh exp floor log 
 
 const toNumber = (value: unknown): number => {
   const number = typeof value === "string" ? numberOfText(value) : typeof value === "boolean" ? Number(value) : asNumber(value)
-  return Number.isFinite(number) ? number : fail(`${shown(value)} is no number`)
+  return Number.isFinite(number) ? number : fail(`${shown(value)} is not a number`)
 }
 
 /** A number where that is exact. */
@@ -77,7 +77,7 @@ export const numberFunctions: Builtins = {
   ),
   bool: unary((value) => {
     if (value === true || value === "true" || value === 1) return true
-    return value === false || value === "false" || value === 0 ? false : fail(`${shown(value)} is no boolean`)
+    return value === false || value === "false" || value === 0 ? false : fail(`${shown(value)} is not a boolean`)
   }),
   coalesce: builtin(1, 64, (values) =>
     (values.length === 1 && Array.isArray(values[0]) ? values[0] : values).find((value) => value !== undefined && value !== null)

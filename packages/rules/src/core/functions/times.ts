@@ -21,7 +21,7 @@ const offsetSeconds = (offset: unknown): number => {
   if (typeof offset === "number") return asInteger(offset)
   if (/^(z|local)$/i.test(asText(offset))) return 0
   const [, sign, hours, minutes, seconds = "0"] =
-    /^([+-])(\d\d):?(\d\d)(?::(\d\d))?$/.exec(asText(offset)) ?? fail(`${shown(offset)} is no offset from UTC`)
+    /^([+-])(\d\d):?(\d\d)(?::(\d\d))?$/.exec(asText(offset)) ?? fail(`${shown(offset)} is not a valid UTC offset`)
   return (sign === "-" ? -1 : 1) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds))
 }
 

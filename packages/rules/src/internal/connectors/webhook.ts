@@ -17,7 +17,7 @@ const retryAfterMsMax = 300_000
 const answerBytesMax = 64 * 1024
 
 const inUrl = (value: string): string =>
-  /^\.{0,2}$/.test(value) ? fail(`"${value}" cannot stand in a URL`) : encodeURIComponent(value)
+  /^\.{0,2}$/.test(value) ? fail(`"${value}" is not allowed in a URL`) : encodeURIComponent(value)
 const inHeader = (value: string): string => value.replace(/[^ -~]+|%/g, encodeURIComponent)
 
 /** Read to its end, a short answer leaves the connection open for the next request. */

@@ -150,7 +150,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       return known
     }
     if (shardIdFromString(name) === undefined)
-      throw new StorageError({ reason: "malformed", message: `${name} is no shard's name` })
+      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
     if (!this.#goOn()) throw this.wal.error as StorageError
     const shard = this.add(id, this.nextShardNumber, options)
     // Whatever is appended to it comes later in the log: there is nothing to wait for.

@@ -63,7 +63,7 @@ const replayFile = async (disk: DiskService, found: FoundFile, next: WalHeader |
   const path = found.file.path
   const part = { path, sequence: header.sequence, bytes: whole }
   const scan = await scanWal(whole, header, next?.previousEnd, (frame) => replay.frame(part, frame))
-  if (scan.damagedAt !== undefined) throw corrupt(`${path} is damaged at ${scan.damagedAt}, in what was once synced`)
+  if (scan.damagedAt !== undefined) throw corrupt(`${path} is damaged at ${scan.damagedAt}, in data that was synced`)
   // The end of the last file may be in the system's cache only, left by a process that was killed before a sync, or by a sync that
   // failed, after which the system takes it for synced. It is written once more and synced before anything is built upon it.
   if (next === undefined) {

@@ -110,7 +110,7 @@ export class Replay {
     for (const missing of this.#missing) {
       const isLogSynced = sequence > missing.sequence || durable > missing.position
       if (referencesSynced || (missing.reference.isSynced && isLogSynced)) {
-        throw corrupt(`${missing.path} is damaged at ${missing.reference.position}, in what was once synced`)
+        throw corrupt(`${missing.path} is damaged at ${missing.reference.position}, in data that was synced`)
       }
     }
   }

@@ -76,7 +76,7 @@ export class WalFiles {
   /** What a log that found no room waits for. */
   get needs(): string {
     const { directory, fileBytes } = this.options
-    return `no room for the write-ahead log: it goes on once ${Math.ceil(fileBytes / 1024 / 1024)} MiB are free on the disk of ${directory}`
+    return `no room for the write-ahead log: it resumes once ${Math.ceil(fileBytes / 1024 / 1024)} MiB are free on the disk of ${directory}`
   }
 
   /** How many files there are or soon will be. */

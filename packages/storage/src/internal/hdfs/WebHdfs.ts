@@ -88,7 +88,7 @@ const errorOf = (what: string, { body, status }: Answer): ObjectStoreError => {
   if (status === 401)
     return failed(
       "refused",
-      `${said}. It asks for Kerberos, which is not spoken here: use a cluster or an HttpFS with simple authentication`
+      `${said}. It requires Kerberos, which is not supported: use a cluster or an HttpFS with simple authentication`
     )
   if (status === 429 || passing.has(exception) || /safe mode/i.test(text)) return failed("throttled", said)
   const isIoFailure = status === 403 && exception !== "" && !lasting.test(exception)

@@ -123,7 +123,7 @@ export class MovableShard extends ForwardingShard {
       problem !== undefined
         ? new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
         : held.bytes > heldBytesMax
-          ? new StorageError({ reason: "full", message: "the shard is being moved, and too much waits for that already" })
+          ? new StorageError({ reason: "full", message: "the shard is being moved, and its write buffer is full" })
           : undefined
     if (error !== undefined) {
       queueMicrotask(() => done(error, -1))

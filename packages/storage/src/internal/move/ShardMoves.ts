@@ -168,7 +168,7 @@ export class ShardMoves {
         return yield* Effect.as(this.forget(engine, marker), engine)
       }
       if (older === undefined && (isPart || (partly.length > 0 && !here.has(name)))) {
-        const message = `${name} was being moved to ${engine.name}, and the rest of it lies in ${options.formerEngines?.join(" or ")}, which this node does not have`
+        const message = `${name} was being moved to ${engine.name}, and the rest of it is in ${options.formerEngines?.join(" or ")}, which this node does not have`
         return yield* Effect.fail(new StorageError({ reason: "no-engine", message }))
       }
       // Copies that were begun on the way to an engine that is not wanted any more.
@@ -246,7 +246,7 @@ export class ShardMoves {
           onSuccess: () => (place.home === to ? Effect.logInfo(`moved from ${from.name} to ${to.name}`) : Effect.void),
           onFailure: (error) =>
             Effect.zipRight(
-              Effect.logWarning(`the move from ${from.name} to ${to.name} is tried again: ${error.message}`),
+              Effect.logWarning(`retrying the move from ${from.name} to ${to.name}: ${error.message}`),
               Effect.sleep(retryAfterMs)
             )
         })

@@ -163,15 +163,15 @@ export class ObjectLog implements ShardHost, GroupHost {
     const message = error instanceof Error ? error.message : String(error)
     if (this.trouble === undefined)
       this.calls.tell(
-        Effect.logWarning("the object store takes nothing; appends wait").pipe(Effect.annotateLogs({ error: message }))
+        Effect.logWarning("the object store rejects writes; appends are waiting").pipe(Effect.annotateLogs({ error: message }))
       )
-    this.trouble = new StorageError({ reason: "io", message: `the object store takes nothing: ${message}`, cause: error })
+    this.trouble = new StorageError({ reason: "io", message: `the object store rejects writes: ${message}`, cause: error })
   }
 
   committed(group: Group): void {
     if (this.trouble !== undefined) {
       this.trouble = undefined
-      this.calls.tell(Effect.logInfo("the object store takes appends again"))
+      this.calls.tell(Effect.logInfo("the object store accepts writes again"))
     }
     const nowMs = this.hooks.now()
     this.writtenAtMs = nowMs
@@ -225,7 +225,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     const name = shardIdToString(id)
     if (this.isClosed) throw closedError()
     if (shardIdFromString(name) === undefined || keyProblem(manifestKey(id)) !== undefined)
-      throw new StorageError({ reason: "malformed", message: `${name} is no shard's name` })
+      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
     const known = this.shardsByName.get(name)
     if (known?.isReleased === true) {
       // Storing its manifest shows whether another node has had it.

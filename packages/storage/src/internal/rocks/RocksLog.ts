@@ -98,7 +98,7 @@ export class RocksLog implements RocksHost {
       return known
     }
     if (shardIdFromString(name) === undefined)
-      throw new StorageError({ reason: "malformed", message: `${name} is no shard's name` })
+      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
     if (this.error !== undefined) throw this.error
     const shard = new RocksShard(this, id, this.nextShardNumber++, options)
     this.shardsByName.set(name, shard)
@@ -391,7 +391,7 @@ export class RocksLog implements RocksHost {
 
   /** A database that could not write may have done so in part: only a new start tells. */
   #fence(cause: Error, group: Group): void {
-    const message = `RocksDB takes no more writes, restart the node when that is mended: ${cause.message}`
+    const message = `RocksDB rejects writes; fix the cause and restart the node: ${cause.message}`
     this.#end(new StorageError({ reason: "fenced", message, cause }), group)
   }
 

@@ -51,7 +51,7 @@ const fieldProblem = (groupId: string, request: HeartbeatRequest): string | unde
     return "a name is too long"
   }
   if (epoch < (type === "share" ? memberEpochs.leave : memberEpochs.away)) return `${epoch} is not a member epoch`
-  if (epoch === memberEpochs.away && instanceId === undefined) return "only a static member can leave for a while"
+  if (epoch === memberEpochs.away && instanceId === undefined) return "only a static member can leave temporarily"
   if (epoch !== memberEpochs.join) return undefined
   if (type === "share") return (topicNames?.length ?? 0) === 0 ? "the first request must name topics" : undefined
   if (rebalanceTimeoutMs === undefined) return "the first request must have a rebalance timeout"

@@ -30,12 +30,12 @@ export const settlementsOf = (
   const settlements: Array<Settlement> = []
   for (const { acknowledgeTypes: types, firstOffset, lastOffset } of batches) {
     if (firstOffset < (settlements.at(-1)?.to ?? 0) || lastOffset < firstOffset)
-      return "offsets must rise, and batches not overlap"
+      return "offsets must ascend, and batches must not overlap"
     if (types.length !== 1 && types.length !== lastOffset - firstOffset + 1) return "a batch has one type, or one for each offset"
     for (const [at, type] of types.entries()) {
       const outcome = outcomes[type]
       if (outcome === undefined || (outcome === "renew" && !mayRenew))
-        return `${type} is no type of acknowledgement of this request`
+        return `invalid acknowledgement type ${type} for this request`
       const from = firstOffset + at
       settlements.push({ from, to: types.length === 1 ? lastOffset + 1 : from + 1, outcome })
     }
