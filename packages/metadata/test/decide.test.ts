@@ -1,5 +1,6 @@
 /** The rules of the decider, one command at a time. */
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
+import { streamSetting } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
 import { describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
@@ -7,6 +8,7 @@ import { decide } from "../src/core/decide.js"
 import { aclRulesOf, emptyImage, type Image, topicOf, userOf } from "../src/core/Image.js"
 import { isAddressOrBlock } from "../src/core/address.js"
 import { limits } from "../src/core/limits.js"
+import { amqpHomesTopic, hostGroupOf } from "../src/core/Placement.js"
 import { generationMax, reachesBackTo } from "../src/core/RecentCommands.js"
 import { command, tenant } from "./commands.js"
 
@@ -102,6 +104,25 @@ describe("cluster, nodes, configuration", () => {
     expect(owners(after(shared, wished), "u")).toEqual([3, 1])
     expect(refusal(shared, { ...wished, owners: [3] })).toMatchObject({ field: "owners" })
     expect(refusal(shared, { ...wished, owners: [3, 9] })).toMatchObject({ field: "owners" })
+  })
+
+  it.each([1, 2, 3])("keeps streams with their virtual host as nodes begin to share: node %i has records", (nodeId) => {
+    const names = ["written", "a", "b", "c", "d"]
+    const streams = names.flatMap((name) => [
+      command("ChangeAmqp", { tenant, put: [{ kind: "queue", name, autoDelete: false, arguments: "" }], deleted: [] }),
+      command("CreateTopic", { tenant, name, settings: [{ key: streamSetting, value: name }] })
+    ])
+    const place = (name: string) => command("PlaceTopic", { tenant, name })
+    const claimed = after(
+      begun,
+      ...streams,
+      ...[1, 2, 3].map((one) => register({ nodeId: one, version: "0.4.0" })),
+      command("CreateTopic", { tenant, name: amqpHomesTopic, partitions: 3, owners: [0, 0, 0] }),
+      command("PlaceTopic", { tenant, name: "written", nodeId, partitions: [0] })
+    )
+    const placed = after(claimed, ...names.map(place), place(amqpHomesTopic), ...names.map(place))
+    expect(hostGroupOf(placed, tenant)).toBe(nodeId)
+    expect(names.map((name) => topicOf(placed, tenant, name)?.owners)).toEqual(names.map(() => [nodeId]))
   })
 
   it("keeps the settings of a topic, each once and in order", () => {

@@ -31,6 +31,7 @@ import {
   resized
 } from "./TopicReplicas.js"
 import { checkFilter, checkInt, checkText, checkTopicName, invalid } from "./validate.js"
+import { withStreams } from "./withStreams.js"
 
 const checkSettings = (settings: TopicConfig["settings"] = []) => {
   if (settings.length > limits.settingsPerTopicMax) {
@@ -172,7 +173,7 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeI
   const fitting = groupsFor(image, topic.replicas)
   const wished =
     nodeId === undefined
-      ? spread(image, name, 0, topic.partitions, fitting?.length === 0 ? undefined : fitting)
+      ? withStreams(image, topic, spread(image, name, 0, topic.partitions, fitting?.length === 0 ? undefined : fitting))
       : Array.from({ length: topic.partitions }, (_, index) => (partitions?.includes(index) === true ? nodeId : 0))
   const movable = new Set(sharedEngine === topic.engine ? partitions : [])
   const owners = wished.map((wish, index) =>

@@ -1,0 +1,34 @@
+/**
+ * Keeps an AMQP stream and its topic in one shard group where either is placed late: as a node becomes a cluster, or after a group is retired.
+ */
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
+import { groupOf } from "./Groups.js"
+import { type Image, nameKey, topicOf } from "./Image.js"
+import { amqpHomesTopic, hostGroupOf, hostSlot, ownerOf } from "./Placement.js"
+
+/** A queue with the name of a topic may be a stream. */
+const queueOf = (image: Image, topic: Topic) => {
+  const stored = image.amqpByKey.get(nameKey(topic.tenant, `queue/${streamOfTopic(topic) ?? topic.name}`))
+  return stored?.kind === "queue" && topic.partitions === 1 ? stored : undefined
+}
+
+/** Corrects the groups that `spread` has chosen for the topic's partitions. 0: it waits for its virtual host. */
+export const withStreams = (image: Image, topic: Topic, chosen: ReadonlyArray<number>): ReadonlyArray<number> => {
+  const slots = topicOf(image, defaultTenant, amqpHomesTopic)
+  if (slots === undefined) return chosen
+  if (topic === slots) {
+    const groups = [...chosen]
+    for (const one of image.topicsByName.values()) {
+      const [queue, owner] = [queueOf(image, one), ownerOf(image, one, 0)]
+      if (queue !== undefined && queue.placement === undefined && owner !== undefined)
+        groups[hostSlot(one.tenant, slots.partitions)] = owner
+    }
+    return groups
+  }
+  const queue = topic.replicas === undefined ? queueOf(image, topic) : undefined
+  if (queue === undefined) return chosen
+  if (queue.placement === undefined) return [hostGroupOf(image, topic.tenant) ?? 0]
+  // The queues of a retired group begin again in that of the default tenant.
+  return [groupOf(image, queue.placement.group)?.groupId ?? hostGroupOf(image, defaultTenant) ?? 0]
+}
