@@ -34,6 +34,7 @@ export const longest = [
   "test/conformance/amqp/large.test.ts",
   "test/conformance/amqp/outages.test.ts",
   "test/conformance/amqp/spread.test.ts",
+  "test/conformance/amqp10/unsettled.test.ts",
   "test/conformance/audit.test.ts",
   "test/conformance/encryption.test.ts",
   "test/conformance/kafka/copy.test.ts",
