@@ -6,6 +6,12 @@ export const limits = {
   schemaLengthMax: 256 * 1024,
   /** Levels of objects and arrays in a schema, or of braces in a `.proto` file. */
   schemaDepthMax: 100,
+  /** Characters of a type's name with its namespace or package: each use of the type repeats them. */
+  nameLengthMax: 500,
+  /** Of a JSON Schema with its references: keywords and their entries, characters of a pattern, instructions of all patterns. */
+  keywordsMax: 20_000,
+  patternLengthMax: 2000,
+  patternInstructionsMax: 100_000,
   /** All schemas that one refers to, directly or not, and their characters together. */
   dependenciesMax: 200,
   dependenciesLengthMax: 2 * 1024 * 1024,
@@ -13,9 +19,15 @@ export const limits = {
   versionsPerSubjectMax: 5000,
   payloadBytesMax: 4 * 1024 * 1024,
   payloadDepthMax: 100,
-  /** Steps of one comparison of two schemas. */
-  comparisonStepsMax: 200_000
+  /** Steps of one comparison of two schemas: a pair of types, and each of their members. */
+  comparisonStepsMax: 500_000
 } as const
 
-/** Values or references that a payload may visit: a few bytes must not stand for millions. */
-export const payloadStepsMax = (sizeBytes: number): number => 2000 + 16 * sizeBytes
+/** Values that a payload may stand for: a few bytes must not stand for millions, nor any payload for gigabytes of memory. */
+export const payloadStepsMax = (sizeBytes: number): number => Math.min(2000 + 16 * sizeBytes, limits.payloadBytesMax)
+
+/** Keywords of a JSON Schema, and their entries, that are applied to a payload. */
+export const keywordStepsMax = (sizeBytes: number): number => Math.min(200_000 + 16 * sizeBytes, 2 ** 24)
+
+/** Characters times instructions, of all patterns that are matched against a payload. */
+export const patternStepsMax = (sizeBytes: number): number => Math.min(2 ** 20 + 2048 * sizeBytes, 2 ** 26)

@@ -9,13 +9,13 @@ import { InvalidSchema, type ParsedSchema, type SchemaSource } from "./ParsedSch
 
 const classByType = { AVRO: AvroSchema, JSON: JsonSchema, PROTOBUF: ProtobufSchema }
 
-/** Throws `InvalidSchema`. */
-export const parseSchema = (source: SchemaSource): ParsedSchema => {
+/** Throws `InvalidSchema`. A stored schema keeps working if a limit that it passes was added later, so those hold only with `isNew`. */
+export const parseSchema = (source: SchemaSource, isNew = false): ParsedSchema => {
   if (source.descriptor === undefined && source.schema.length > limits.schemaLengthMax) {
     throw new InvalidSchema(`a schema has at most ${limits.schemaLengthMax} characters`)
   }
   try {
-    return new classByType[source.type](source)
+    return new classByType[source.type](source, isNew)
   } catch (error) {
     // The libraries throw plain errors.
     throw error instanceof InvalidSchema ? error : new InvalidSchema((error as Error).message, { cause: error })

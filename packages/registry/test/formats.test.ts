@@ -9,11 +9,14 @@ import { PayloadError } from "../src/PayloadError.js"
 import { parseSchema } from "../src/parseSchema.js"
 
 const parse = (type: SchemaType, schema: unknown, dependencies: Record<string, string> = {}): ParsedSchema => {
-  const parsed = parseSchema({
-    type,
-    schema: type === "PROTOBUF" ? String(schema) : JSON.stringify(schema),
-    dependencies: Object.entries(dependencies).map(([name, text]) => ({ name, schema: text }))
-  })
+  const parsed = parseSchema(
+    {
+      type,
+      schema: type === "PROTOBUF" ? String(schema) : JSON.stringify(schema),
+      dependencies: Object.entries(dependencies).map(([name, text]) => ({ name, schema: text }))
+    },
+    true
+  )
   parsed.verify?.()
   return parsed
 }

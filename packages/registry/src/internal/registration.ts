@@ -76,7 +76,7 @@ export const candidateOf = (catalog: SubjectCatalog, subject: string, input: Sch
       `the reference ${reference.name} is to version ${reference.version} of ${reference.subject}, which is not there`
     )
   })
-  const parsed = parseSchema(sourceOf(catalog.image, catalog.tenant, { type, schema, references }))
+  const parsed = parseSchema(sourceOf(catalog.image, catalog.tenant, { type, schema, references }), true)
   const text = (input.normalize ?? catalog.config(subject).normalize) === true ? parsed.normalText() : parsed.text
   if (text.schema.length > limits.schemaLengthMax) throw refusal("SchemaTooLarge", "As text, the schema is too large.")
   const [metadata, ruleSet] = [input.metadata, input.ruleSet].map((json) => (json === undefined ? undefined : stableJson(json)))
@@ -98,7 +98,7 @@ export const lookUp = (
 
 /** Throws `InvalidSchema` where what would be stored could not be used. */
 export const verify = ({ image, tenant }: SubjectCatalog, { stored }: Candidate): void =>
-  parseSchema(sourceOf(image, tenant, stored)).verify?.()
+  parseSchema(sourceOf(image, tenant, stored), true).verify?.()
 
 /** By the subject's level. `only`: against this version, whatever the level says of others. */
 export const problemsOf = (

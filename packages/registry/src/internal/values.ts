@@ -53,6 +53,22 @@ export const isDeeper = (bytes: Uint8Array, start: number, depthMax: number): bo
 
 export const schemaTooDeep = (): InvalidSchema => new InvalidSchema(`a schema has at most ${limits.schemaDepthMax} levels`)
 
+export const checkNameLength = (name: string): void => {
+  if (name.length > limits.nameLengthMax) throw new InvalidSchema(`a full name has at most ${limits.nameLengthMax} characters`)
+}
+
+/** What is left of the work that one payload may cause. */
+export class Steps {
+  constructor(
+    public left: number,
+    private readonly refusal: string
+  ) {}
+
+  take(count: number): void {
+    if ((this.left -= count) < 0) throw new PayloadError(this.refusal)
+  }
+}
+
 export const parseSchemaJson = (text: string): unknown => {
   if (isDeeper(Buffer.from(text), 0, limits.schemaDepthMax)) throw schemaTooDeep()
   try {
@@ -100,11 +116,16 @@ export class Comparison<Node extends object> {
   private depth = 0
   private readonly known = new Map<Node, Map<Node, ReadonlyArray<string>>>()
 
-  /** Problems are `path: reason`, the path relative to these nodes. A pair that is being compared further up has none. */
-  of(reader: Node, writer: Node, compare: () => ReadonlyArray<string>): ReadonlyArray<string> {
-    if (++this.steps > limits.comparisonStepsMax || this.depth > 5 * limits.schemaDepthMax) {
+  /** For work that grows with a node's members. */
+  take(steps: number): void {
+    if ((this.steps += steps) > limits.comparisonStepsMax || this.depth > 5 * limits.schemaDepthMax) {
       throw new InvalidSchema("the schemas are too complex to compare: set the compatibility NONE")
     }
+  }
+
+  /** Problems are `path: reason`, the path relative to these nodes. A pair that is being compared further up has none. */
+  of(reader: Node, writer: Node, compare: () => ReadonlyArray<string>): ReadonlyArray<string> {
+    this.take(1)
     const byWriter = this.known.get(reader) ?? new Map<Node, ReadonlyArray<string>>()
     this.known.set(reader, byWriter)
     const known = byWriter.get(writer)
@@ -118,10 +139,10 @@ export class Comparison<Node extends object> {
   }
 }
 
-export const problem = (reason: string): ReadonlyArray<string> => [`: ${reason}`]
+export const problem = (reason: string): ReadonlyArray<string> => [`: ${reason.slice(0, 1200)}`]
 
 export const below = (key: string, problems: ReadonlyArray<string>): ReadonlyArray<string> =>
-  problems.map((one) => `/${key}${one}`)
+  problems.map((one) => `/${key.slice(0, 200)}${one}`)
 
 export const fromRoot = (problems: ReadonlyArray<string>): ReadonlyArray<string> =>
   problems.map((one) => (one.startsWith(":") ? `/${one}` : one))

@@ -83,7 +83,7 @@ export class AvroReader {
   }
 
   private value(type: AvroType, depth: number): unknown {
-    if (--this.steps < 0) throw new PayloadError("the payload holds too many values for its size")
+    if (type.kind !== "union" && --this.steps < 0) throw new PayloadError("the payload holds too many values for its size")
     switch (type.kind) {
       case "null":
         return null

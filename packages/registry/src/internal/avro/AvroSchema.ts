@@ -43,8 +43,8 @@ export class AvroSchema implements ParsedSchema {
   private readonly root: AvroType
   private readonly normal: string
 
-  constructor({ dependencies, schema }: SchemaSource) {
-    const parser = new AvroParser()
+  constructor({ dependencies, schema }: SchemaSource, isNew: boolean) {
+    const parser = new AvroParser(isNew)
     for (const text of new Set(dependencies.map((one) => one.schema))) parser.parse(parseSchemaJson(text))
     const [root, normal] = parser.parse(parseSchemaJson(schema))
     this.root = root

@@ -2,7 +2,7 @@
  * Avro's types, parsed from their JSON [Avro 1.12, Schema Declaration]. Defaults are not checked, as by Confluent's registry.
  */
 import { InvalidSchema } from "../../ParsedSchema.js"
-import { type Fields, isFields } from "../values.js"
+import { checkNameLength, type Fields, isFields } from "../values.js"
 
 const primitives = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"] as const
 type Primitive = (typeof primitives)[number]
@@ -29,6 +29,21 @@ export type AvroType =
 
 export const nameOf = (type: AvroType): string => ("name" in type ? type.name : type.kind)
 
+const widths = new WeakMap<AvroType, number>()
+
+/** Its aliases, fields or symbols; of a union, those of all branches. */
+export const widthOf = (type: AvroType): number => {
+  let width = widths.get(type)
+  if (width === undefined) {
+    width = 1 + ("aliases" in type ? type.aliases.length : 0)
+    if (type.kind === "enum") width += type.symbols.length
+    if (type.kind === "record") for (const { aliases } of type.fields) width += 1 + aliases.length
+    if (type.kind === "union") for (const branch of type.branches) width += widthOf(branch)
+    widths.set(type, width)
+  }
+  return width
+}
+
 const isPrimitive = (name: unknown): name is Primitive => primitives.includes(name as Primitive)
 const isName = (name: unknown): name is string => typeof name === "string" && /^[A-Za-z_]\w*$/.test(name)
 const qualified = (name: string, namespace: string) =>
@@ -45,6 +60,8 @@ type Parsed = readonly [type: AvroType, normal: unknown]
 
 export class AvroParser {
   private readonly typesByName = new Map<string, AvroType>()
+
+  constructor(private readonly limitsNames: boolean) {}
 
   parse(json: unknown, namespace = ""): Parsed {
     if (isPrimitive(json)) return [{ kind: json }, json]
@@ -86,6 +103,7 @@ export class AvroParser {
       throw new InvalidSchema(`${JSON.stringify(given)} is no name for a ${kind}`)
     }
     const name = qualified(given, typeof own === "string" ? own : outer)
+    if (this.limitsNames) checkNameLength(name)
     if (this.typesByName.has(name)) throw new InvalidSchema(`the type ${name} is defined twice`)
     const namespace = name.slice(0, Math.max(0, name.lastIndexOf(".")))
     const named = { name, aliases: aliasesOf(json) }

@@ -4,10 +4,22 @@
  */
 import { limits } from "../../limits.js"
 import { PayloadError, within } from "../../PayloadError.js"
-import { bytesOf, expected, type Fields, isFields, isInteger, own, tooDeep } from "../values.js"
-import { type AvroField, type AvroType, nameOf } from "./AvroType.js"
+import { bytesOf, expected, type Fields, isFields, isInteger, own, Steps, tooDeep } from "../values.js"
+import { type AvroField, type AvroType, nameOf, widthOf } from "./AvroType.js"
 
-const mayBeAbsent = ({ default: given, type }: AvroField): boolean => given !== undefined || fits(type, null)
+const nullable = new WeakMap<AvroType, boolean>()
+
+const isNullable = (type: AvroType): boolean => {
+  if (type.kind !== "union") return type.kind === "null"
+  if (!nullable.has(type))
+    nullable.set(
+      type,
+      type.branches.some(({ kind }) => kind === "null")
+    )
+  return nullable.get(type) === true
+}
+
+const mayBeAbsent = ({ default: given, type }: AvroField): boolean => given !== undefined || isNullable(type)
 
 /** Looks one level deep. */
 const fits = (type: AvroType, value: unknown): boolean => {
@@ -50,7 +62,7 @@ const defaultOf = ({ default: given, type }: AvroField): unknown => {
 export class AvroWriter {
   private buffer = Buffer.allocUnsafe(256)
   private at = 0
-  private steps = limits.payloadBytesMax
+  private readonly steps = new Steps(limits.payloadBytesMax, "the value has too many parts")
 
   whole(type: AvroType, value: unknown): Buffer {
     this.value(type, value, 0)
@@ -98,7 +110,8 @@ export class AvroWriter {
   }
 
   private value(type: AvroType, given: unknown, depth: number): void {
-    if (--this.steps < 0) throw new PayloadError("the value has too many parts")
+    // A branch or a symbol is searched for.
+    this.steps.take(type.kind === "union" || type.kind === "enum" ? 1 + (widthOf(type) >> 5) : 1)
     const value = given ?? null
     if (type.kind === "union") {
       const { branches } = type

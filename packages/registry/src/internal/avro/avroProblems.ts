@@ -2,7 +2,7 @@
  * Why a reader's schema cannot resolve what a writer's wrote [Avro 1.12, Schema Resolution].
  */
 import { below, Comparison, problem } from "../values.js"
-import { type AvroType, nameOf } from "./AvroType.js"
+import { type AvroType, nameOf, widthOf } from "./AvroType.js"
 
 const promotions: Readonly<Record<string, ReadonlyArray<string>>> = {
   int: ["long", "float", "double"],
@@ -28,10 +28,14 @@ export const avroProblems = (
     const compare = (readerPart: AvroType, writerPart: AvroType) => avroProblems(readerPart, writerPart, comparison)
     if (writer.kind === "union") return writer.branches.flatMap((branch) => compare(reader, branch))
     if (reader.kind === "union") {
+      comparison.take(
+        reader.branches.reduce((sum, branch) => sum + 1 + ("aliases" in branch ? branch.aliases.length : 0), 0) >> 2
+      )
       const results = reader.branches.filter((branch) => matches(branch, writer)).map((branch) => compare(branch, writer))
       if (results.length === 0) return problem(`the reader's union lacks ${nameOf(writer)}`)
       return results.some(({ length }) => length === 0) ? [] : results[0]
     }
+    comparison.take((widthOf(reader) + widthOf(writer)) >> 2)
     if (!matches(reader, writer)) return problem(`${nameOf(writer)} cannot be read as ${nameOf(reader)}`)
     if ("of" in reader && "of" in writer) return below("*", compare(reader.of, writer.of))
     if (reader.kind === "fixed" && writer.kind === "fixed" && reader.size !== writer.size) {

@@ -1,7 +1,7 @@
 /**
  * The subschemas of a JSON Schema with `$ref` followed, for comparing schemas and for finding columns.
  */
-import { type Fields, isFields, own } from "../values.js"
+import { type Fields, isFields, own, setOwn } from "../values.js"
 
 export const anything: Fields = {}
 export const nothing: Fields = { not: anything }
@@ -40,21 +40,30 @@ export const link = (root: unknown, dependencies: ReadonlyMap<string, unknown>):
 export const listOf = (value: unknown): ReadonlyArray<unknown> => (Array.isArray(value) ? value : [])
 export const propertiesOf = ({ properties }: Fields): Fields => (isFields(properties) ? properties : anything)
 
-/** Accepts at least what both accept: of a keyword that both have, the second counts. */
-export const merged = (first: Fields, second: Fields): Fields => ({
-  ...first,
-  ...second,
-  properties: { ...propertiesOf(first), ...propertiesOf(second) },
-  required: [...listOf(first["required"]), ...listOf(second["required"])]
-})
+const assign = (target: Fields, source: Fields): void => {
+  for (const key of Object.keys(source)) setOwn(target, key, source[key])
+}
+
+/** Accepts at least what all accept: of a keyword that several have, the last counts. `take` is told the work. */
+export const merged = (parts: ReadonlyArray<Fields>, take: (steps: number) => void): Fields => {
+  const [whole, properties, required]: [Fields, Fields, Set<unknown>] = [{}, {}, new Set()]
+  for (const part of parts) {
+    take(Object.keys(part).length + Object.keys(propertiesOf(part)).length + listOf(part["required"]).length)
+    assign(whole, part)
+    assign(properties, propertiesOf(part))
+    for (const name of listOf(part["required"])) required.add(name)
+  }
+  return { ...whole, properties, required: [...required] }
+}
 
 /** The subschema as an object; a reference with keywords beside it becomes `allOf`. The same object each time. */
 export const nodeOf = (schema: unknown): Fields => {
   let node = schema
   for (let hops = 0; hops < 100 && isFields(node) && targets.has(node); hops++) {
+    if (flattened.has(node)) return flattened.get(node) as Fields
     if (Object.keys(node).some((key) => !annotations.has(key))) {
       const { $ref: _, ...rest } = node
-      if (!flattened.has(node)) flattened.set(node, { ...rest, allOf: [targets.get(node), ...listOf(rest["allOf"])] })
+      flattened.set(node, { ...rest, allOf: [targets.get(node), ...listOf(rest["allOf"])] })
       return flattened.get(node) as Fields
     }
     node = targets.get(node)
@@ -65,14 +74,18 @@ export const nodeOf = (schema: unknown): Fields => {
 const joinedNodes = new WeakMap<Fields, Fields>()
 
 /** With the parts of `allOf` merged into it. */
-export const joined = (node: Fields, depth = 0): Fields => {
+export const joined = (node: Fields, take: (steps: number) => void, depth = 0): Fields => {
   if (node["allOf"] === undefined) return node
-  const { allOf, ...rest } = node
   if (!joinedNodes.has(node)) {
+    const { allOf, ...rest } = node
     joinedNodes.set(node, rest)
-    const parts = depth > 50 ? [] : listOf(allOf).map((part) => joined(nodeOf(part), depth + 1))
-    const whole = [...parts, rest].reduce(merged)
-    joinedNodes.set(node, { ...whole, required: [...new Set(listOf(whole["required"]))] })
+    try {
+      const parts = depth > 50 ? [] : listOf(allOf).map((part) => joined(nodeOf(part), take, depth + 1))
+      joinedNodes.set(node, merged([...parts, rest], take))
+    } catch (error) {
+      joinedNodes.delete(node)
+      throw error
+    }
   }
   return joinedNodes.get(node) as Fields
 }

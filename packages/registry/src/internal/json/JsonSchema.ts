@@ -14,7 +14,8 @@ import { jsonProblems } from "./jsonProblems.js"
 const scalars: Readonly<Record<string, ScalarType>> = { boolean: "boolean", integer: "int64", number: "double", string: "string" }
 
 const shapeOf = (schema: unknown, builder: ShapeBuilder, isBranch = false): Shape => {
-  const node = joined(nodeOf(schema))
+  // In the encoder's thread, where the size of the schema is bound enough.
+  const node = joined(nodeOf(schema), () => {})
   const branches = listOf(node["anyOf"] ?? node["oneOf"]).filter((branch) => typesOf(nodeOf(branch))?.join() !== "null")
   if (branches.length === 1 && !isBranch && node["type"] === undefined) return shapeOf(branches[0], builder, true)
   const properties = Object.entries(propertiesOf(node))
@@ -39,7 +40,10 @@ export class JsonSchema implements ParsedSchema {
   private readonly dependencies: ReadonlyMap<string, unknown>
   private validate: Validate | undefined
 
-  constructor({ dependencies, schema }: SchemaSource) {
+  constructor(
+    { dependencies, schema }: SchemaSource,
+    private readonly isNew: boolean
+  ) {
     this.root = parseSchemaJson(schema)
     this.dependencies = new Map(dependencies.map(({ name, schema }) => [name, parseSchemaJson(schema)]))
     this.text = { schema: compactJson(schema) }
@@ -55,7 +59,7 @@ export class JsonSchema implements ParsedSchema {
   }
 
   verify(): Validate {
-    this.validate ??= compileJsonSchema(this.root, this.dependencies)
+    this.validate ??= compileJsonSchema(this.root, this.dependencies, this.isNew)
     return this.validate
   }
 

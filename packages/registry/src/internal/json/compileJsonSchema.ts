@@ -1,14 +1,12 @@
 /**
- * Compiles a JSON Schema with ajv so that no schema or payload can hold the event loop: patterns match in linear time, `uniqueItems`
- * hashes, and references are counted. Formats and unknown keywords are annotations. Nothing is ever fetched.
+ * Compiles a JSON Schema with ajv, within the bounds of `JsonBudget`. Formats and unknown keywords are annotations. Nothing is ever fetched.
  */
-import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
-import type { Ajv, AnySchema, CodeKeywordDefinition, ErrorObject, Options } from "ajv"
-import { payloadStepsMax } from "../../limits.js"
+import type { Ajv, AnySchema, ErrorObject, Options } from "ajv"
 import { InvalidSchema } from "../../ParsedSchema.js"
 import { PayloadError } from "../../PayloadError.js"
 import * as libraries from "../schemaLibraries.js"
 import { isFields } from "../values.js"
+import { JsonBudget, withLinearUniqueItems } from "./JsonBudget.js"
 
 /** Throws `PayloadError`. */
 export type Validate = (value: unknown, sizeBytes: number) => void
@@ -36,47 +34,6 @@ const checkAgainstDraft = (Class: AjvClass, schema: unknown): void => {
   if (checker.validateSchema(rest) !== true) throw new InvalidSchema(checker.errorsText(checker.errors, { dataVar: "schema" }))
 }
 
-const linearRegExp = Object.assign(
-  (pattern: string) => {
-    const { RE2JS } = libraries.re2()
-    try {
-      const compiled = RE2JS.compile(RE2JS.translateRegExp(pattern))
-      // ajv tells patterns apart by `toString`.
-      return { test: (text: string) => compiled.test(text), toString: () => pattern }
-    } catch (error) {
-      throw new InvalidSchema(`the pattern ${pattern} is not supported (no lookaround or backreferences): ${String(error)}`)
-    }
-  },
-  { code: "re2" }
-)
-
-const keyOf = (item: unknown): string =>
-  typeof item === "number" ? String(item) : typeof item === "object" ? stableJson(item as Json) : JSON.stringify(item)
-
-const withLinearUniqueItems = (ajv: Ajv): Ajv =>
-  ajv.removeKeyword("uniqueItems").addKeyword({
-    keyword: "uniqueItems",
-    type: "array",
-    errors: false,
-    error: { message: "must NOT have duplicate items" },
-    validate: (isUnique: unknown, items: ReadonlyArray<unknown>) =>
-      isUnique !== true || new Set(items.map(keyOf)).size === items.length
-  })
-
-const countReferences = (ajv: Ajv, step: () => void): void => {
-  const { _ } = libraries.ajv()
-  for (const keyword of ["$ref", "$dynamicRef", "$recursiveRef"]) {
-    // Each instance has its own copy of a definition.
-    const definition = ajv.getKeyword(keyword) as CodeKeywordDefinition | false
-    if (definition === false) continue
-    const { code } = definition
-    definition.code = (context, ruleType) => {
-      context.gen.code(_`${context.gen.scopeValue("keyword", { ref: step })}()`)
-      code(context, ruleType)
-    }
-  }
-}
-
 /** Of the branches of `anyOf`, the one that got furthest says most. */
 const errorOf = (errors: ReadonlyArray<ErrorObject>): PayloadError => {
   const deepest = errors.reduce((best, one) => (one.instancePath.length > best.instancePath.length ? one : best))
@@ -90,25 +47,29 @@ const errorOf = (errors: ReadonlyArray<ErrorObject>): PayloadError => {
 }
 
 /** Throws `InvalidSchema`. */
-export const compileJsonSchema = (schema: unknown, dependencies: ReadonlyMap<string, unknown>): Validate => {
+export const compileJsonSchema = (schema: unknown, dependencies: ReadonlyMap<string, unknown>, isNew: boolean): Validate => {
   const Class = classOf(schema)
-  let steps = 0
+  const budget = new JsonBudget(isNew)
   try {
     checkAgainstDraft(Class, schema)
     // Slower, and needed only for a property such as `constructor`, which every object inherits.
     const text = JSON.stringify([schema, ...dependencies.values()])
     const ownProperties = Object.getOwnPropertyNames(Object.prototype).some((name) => text.includes(`"${name}"`))
-    const options = { meta: false, validateSchema: false, ownProperties, inlineRefs: 8, code: { regExp: linearRegExp } }
-    const ajv = withLinearUniqueItems(new Class({ ...common, ...options }))
+    const options = {
+      meta: false,
+      validateSchema: false,
+      ownProperties,
+      inlineRefs: 8,
+      code: { regExp: budget.regExp, optimize: false }
+    }
+    const ajv = withLinearUniqueItems(new Class({ ...common, ...options }), budget)
     ajv.removeKeyword("id")
-    countReferences(ajv, () => {
-      if (--steps < 0) throw new PayloadError("checking the payload takes too many steps")
-    })
+    budget.countKeywords(ajv)
     for (const [name, dependency] of dependencies) ajv.addSchema(dependency as AnySchema, name)
     const validate = ajv.compile(schema as AnySchema)
     if ("$async" in validate) throw new InvalidSchema("$async is not supported")
     return (value, sizeBytes) => {
-      steps = payloadStepsMax(sizeBytes)
+      budget.begin(sizeBytes)
       let isValid: boolean
       try {
         isValid = validate(value) === true

@@ -55,6 +55,20 @@ const boundProblems = (keywords: ReadonlyArray<string>, sign: 1 | -1, reader: Fi
       : narrowed(keyword, reader)
   })
 
+const compared = [...Object.values(opaque).flat(), "enum", "const", "required"]
+const widths = new WeakMap<Fields, number>()
+
+/** The work of comparing a node's own keywords. */
+const widthOf = (node: Fields): number => {
+  let width = widths.get(node)
+  if (width === undefined) {
+    const members = Object.keys(propertiesOf(node)).length + itemsOf(node).first.length
+    width = 4 + members + (compared.reduce((sum, keyword) => sum + textOf(node[keyword]).length, 0) >> 4)
+    widths.set(node, width)
+  }
+  return width
+}
+
 const branchesOf = (node: Fields): ReadonlyArray<unknown> | undefined =>
   (node["anyOf"] ?? node["oneOf"]) as Array<unknown> | undefined
 
@@ -66,11 +80,12 @@ const itemsOf = (node: Fields): { readonly first: ReadonlyArray<unknown>; readon
 class JsonComparison {
   private readonly comparison = new Comparison<Fields>()
   private readonly casesByNode = new Map<Fields, ReadonlyArray<Fields>>()
+  private readonly take = (steps: number) => this.comparison.take(steps)
 
   constructor(private readonly isStrict: boolean) {}
 
   of(readerSchema: unknown, writerSchema: unknown): Problems {
-    const [reader, writer] = [nodeOf(readerSchema), joined(nodeOf(writerSchema))]
+    const [reader, writer] = [nodeOf(readerSchema), joined(nodeOf(writerSchema), this.take)]
     if (reader === anything || writer === nothing) return []
     if (reader === nothing) return problem("the reader does not allow it")
     return this.comparison.of(reader, writer, () => {
@@ -90,13 +105,15 @@ class JsonComparison {
     if (!this.casesByNode.has(writer)) {
       const { anyOf: _any, oneOf: _one, ...rest } = writer
       const cases =
-        branches?.map((branch) => merged(rest, joined(nodeOf(branch)))) ?? listOf(types).map((type) => ({ ...writer, type }))
+        branches?.map((branch) => merged([rest, joined(nodeOf(branch), this.take)], this.take)) ??
+        listOf(types).map((type) => ({ ...writer, type }))
       this.casesByNode.set(writer, cases)
     }
     return this.casesByNode.get(writer)
   }
 
   private ofKeywords(reader: Fields, writer: Fields): Problems {
+    this.take(widthOf(reader) + widthOf(writer))
     const [read, written] = [typesOf(reader), typesOf(writer)]
     const isRead = (type: string) => read === undefined || read.includes(type) || (type === "integer" && read.includes("number"))
     if (!(written ?? ["any type"]).every(isRead)) {

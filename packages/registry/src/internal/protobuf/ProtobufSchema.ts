@@ -34,8 +34,8 @@ export class ProtobufSchema implements ParsedSchema {
   private readonly linked: LinkedProto
   private readonly file: DescFile
 
-  constructor(source: SchemaSource) {
-    this.linked = linkProto(source)
+  constructor(source: SchemaSource, isNew: boolean) {
+    this.linked = linkProto(source, isNew)
     const { customOptions, descriptor, file } = this.linked
     this.file = file
     // The descriptor is kept only for the options that its text cannot show.

@@ -3,8 +3,10 @@
  */
 import type { DescFile, JsonObject } from "@bufbuild/protobuf"
 import type { DescriptorProto, FieldDescriptorProto, FileDescriptorProto } from "@bufbuild/protobuf/wkt"
+import { limits } from "../../limits.js"
 import { InvalidSchema, type SchemaSource, type SchemaText } from "../../ParsedSchema.js"
 import { protobuf, wellKnown } from "../schemaLibraries.js"
+import { checkNameLength, schemaTooDeep } from "../values.js"
 import { parseProto } from "./parseProto.js"
 
 /** Imports that Confluent's clients do not register, besides `google/protobuf`. */
@@ -41,14 +43,21 @@ const unknownFieldsOf = (node: unknown, path: string): ReadonlyArray<string> => 
   ]
 }
 
-const read = ({ schema, descriptor = isDescriptor(schema) ? schema : undefined }: SchemaText) => {
+const checkScopes = (messages: ReadonlyArray<DescriptorProto>, scope: string, depth: number): void => {
+  checkNameLength(scope)
+  if (depth > limits.schemaDepthMax) throw schemaTooDeep()
+  for (const { name, nestedType } of messages) checkScopes(nestedType, `${scope}.${name}`, depth + 1)
+}
+
+const read = ({ schema, descriptor = isDescriptor(schema) ? schema : undefined }: SchemaText, isNew = false) => {
   const { FileDescriptorProtoSchema } = wellKnown()
   if (descriptor !== undefined) {
     const proto = protobuf().fromBinary(FileDescriptorProtoSchema, Buffer.from(descriptor, "base64"))
     if (proto.syntax === "editions") throw new InvalidSchema("editions are not supported: use proto2 or proto3")
+    if (isNew) checkScopes(proto.messageType, proto.package, 0)
     return { proto, descriptor, customOptions: unknownFieldsOf(proto, "") }
   }
-  const { customOptions, json } = parseProto(schema)
+  const { customOptions, json } = parseProto(schema, isNew)
   const proto = protobuf().fromJson(FileDescriptorProtoSchema, json as JsonObject, { ignoreUnknownFields: true })
   return { proto, descriptor, customOptions }
 }
@@ -105,8 +114,8 @@ const qualify = (files: ReadonlyArray<FileDescriptorProto>, builtInFiles: Readon
   }
 }
 
-export const linkProto = (source: SchemaSource): LinkedProto => {
-  const { customOptions, descriptor, proto } = read(source)
+export const linkProto = (source: SchemaSource, isNew: boolean): LinkedProto => {
+  const { customOptions, descriptor, proto } = read(source, isNew)
   const given = new Map(source.dependencies.map((one) => [one.name, one]))
   const own = new Map<string, FileDescriptorProto>()
   const known = new Map<string, FileDescriptorProto>()

@@ -6,7 +6,7 @@ import type { Enum, Field, MapField, NamespaceBase, ReflectionObject, Service, T
 import { limits } from "../../limits.js"
 import { InvalidSchema } from "../../ParsedSchema.js"
 import { protoParser } from "../schemaLibraries.js"
-import { type Fields, schemaTooDeep } from "../values.js"
+import { checkNameLength, type Fields, schemaTooDeep } from "../values.js"
 
 const scalars = new Set(
   "double float int64 uint64 int32 fixed64 fixed32 bool string bytes uint32 sfixed32 sfixed64 sint32 sint64".split(" ")
@@ -19,14 +19,19 @@ export interface ParsedProto {
 }
 
 /** What the parser does not report. */
-const scan = (text: string) => {
+const scan = (text: string, limitsNames: boolean) => {
   const tokens = protoParser().tokenize(text, false)
   const publicImports = new Set<string>()
   const last = ["", "", ""]
+  /** The full names of the package and of the blocks that are open. */
+  const scopes = [""]
   let [depth, syntax] = [0, "proto2"]
   for (let token = tokens.next(); token !== null; token = tokens.next()) {
     if (token === "{" && ++depth > limits.schemaDepthMax) throw schemaTooDeep()
     if (token === "}") depth--
+    if (depth === 0 && token === ";" && last[1] === "package") scopes[0] = last[2]
+    if (token === "{") scopes[depth] = `${scopes[depth - 1]}.${last[2]}`
+    if (limitsNames) checkNameLength(scopes[depth] ?? "")
     const before = depth === 0 ? `${last[0]} ${last[1]}` : ""
     if (before === "edition =") throw new InvalidSchema("editions are not supported: use proto2 or proto3")
     if (before === "syntax =") syntax = token
@@ -141,8 +146,8 @@ class Converter {
   }
 }
 
-export const parseProto = (text: string): ParsedProto => {
-  const { publicImports, syntax } = scan(text)
+export const parseProto = (text: string, limitsNames: boolean): ParsedProto => {
+  const { publicImports, syntax } = scan(text, limitsNames)
   const parsed = protoParser().parse(text, { keepCase: true })
   const namespace = parsed.package === undefined ? parsed.root : parsed.root.define(parsed.package)
   const converter = new Converter()

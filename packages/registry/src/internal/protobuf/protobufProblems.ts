@@ -29,6 +29,7 @@ function* allOf(messages: ReadonlyArray<DescMessage>): Generator<DescMessage> {
 
 const messageProblems = (reader: DescMessage, writer: DescMessage, comparison: Comparison<DescMessage>): ReadonlyArray<string> =>
   comparison.of(reader, writer, () => {
+    comparison.take((reader.fields.length + writer.fields.length) >> 2)
     const written = new Map(writer.fields.map((field) => [field.number, field]))
     const read = new Set(reader.fields.map(({ number }) => number))
     const ofField = (field: DescField): ReadonlyArray<string> => {
@@ -46,9 +47,9 @@ const messageProblems = (reader: DescMessage, writer: DescMessage, comparison: C
       const sources = new Set(fields.flatMap(({ number }) => written.get(number)?.oneof ?? written.get(number) ?? []))
       return sources.size > 1 ? below(name, problem("the writer may set several fields of this oneof")) : []
     }
-    const lost = writer.fields.filter(
-      ({ number, oneof }) => !read.has(number) && oneof?.fields.some((one) => read.has(one.number))
-    )
+    const lost = writer.oneofs
+      .filter(({ fields }) => fields.some(({ number }) => read.has(number)))
+      .flatMap(({ fields }) => fields.filter(({ number }) => !read.has(number)))
     return [
       ...reader.fields.flatMap((field) => below(field.name, ofField(field))),
       ...reader.oneofs.flatMap(ofOneof),

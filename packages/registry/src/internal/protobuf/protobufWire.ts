@@ -10,12 +10,13 @@ import type { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire"
 import { limits, payloadStepsMax } from "../../limits.js"
 import { PayloadError, within } from "../../PayloadError.js"
 import { wire } from "../schemaLibraries.js"
-import { bytesOf, expected, type Fields, isFields, isInteger, narrowed, own, setOwn, tooDeep } from "../values.js"
+import { bytesOf, expected, type Fields, isFields, isInteger, narrowed, own, Steps, setOwn, tooDeep } from "../values.js"
 import { isRequired, scalarName } from "./printProto.js"
 
 type Scalar = Exclude<keyof BinaryReader & keyof BinaryWriter, "tag">
 
 const delimited = 2
+const noBytes = Buffer.alloc(0)
 
 /** The type of one value of a field. */
 interface Item {
@@ -60,7 +61,7 @@ const membersOf = (message: DescMessage): ReadonlyMap<number, Member> => {
 const zeroOf = ({ enum: values, message, scalar }: Item): unknown => {
   if (message !== undefined) return null
   if (values !== undefined) return values.values[0]?.name
-  return scalar === "string" ? "" : scalar === "bytes" ? Buffer.alloc(0) : scalar === "bool" ? false : 0
+  return scalar === "string" ? "" : scalar === "bytes" ? noBytes : scalar === "bool" ? false : 0
 }
 
 /** `FeatureSet.FieldPresence.IMPLICIT`: an absent field has its zero value. */
@@ -76,13 +77,12 @@ const checkWireType = (found: number, wanted: number): void => {
 }
 
 class Decoder {
-  constructor(private steps: number) {}
+  constructor(private readonly steps: Steps) {}
 
   message(type: DescMessage, bytes: Uint8Array, depth: number): Fields {
     if (depth >= limits.payloadDepthMax) throw tooDeep()
     const members = membersOf(type)
-    this.steps -= members.size
-    if (this.steps < 0) throw new PayloadError("the payload holds too many values for its size")
+    this.steps.take(members.size)
     const value: Fields = {}
     for (const member of members.values()) setOwn(value, member.field.name, absent(member))
     const reader = new (wire().BinaryReader)(bytes)
@@ -91,6 +91,7 @@ class Decoder {
       const member = members.get(number)
       if (member === undefined) {
         const ranges = [...type.proto.reservedRange, ...type.proto.extensionRange]
+        this.steps.take(ranges.length >> 2)
         if (!ranges.some(({ end, start }) => number >= start && number < end)) {
           throw new PayloadError(`${type.typeName} has no field ${number}`)
         }
@@ -129,6 +130,7 @@ class Decoder {
         while (packed.pos < packed.len) items.push(this.item(member, packed, member.wireType, depth))
       }
     } else {
+      this.steps.take(field.oneof?.fields.length ?? 0)
       for (const other of field.oneof?.fields ?? []) setOwn(into, other.name, null)
       setOwn(into, field.name, this.item(member, reader, wireType, depth))
     }
@@ -163,7 +165,8 @@ export const decodeMessage = (messages: ReadonlyArray<DescMessage>, bytes: Uint8
     const count = hasIndexes ? reader.sint32() : 0
     for (let at = 0; at < count && type !== undefined; at++) type = (at === 0 ? messages : type.nestedMessages)[reader.sint32()]
     if (type === undefined || count < 0) throw new PayloadError("the payload names no message of its schema")
-    return new Decoder(4 * payloadStepsMax(bytes.length)).message(type, bytes.subarray(reader.pos), 0)
+    const steps = new Steps(payloadStepsMax(1500 + 4 * bytes.length), "the payload holds too many values for its size")
+    return new Decoder(steps).message(type, bytes.subarray(reader.pos), 0)
   } catch (error) {
     throw asPayloadError(error)
   }
@@ -183,40 +186,49 @@ const checked = ({ enum: values, scalar }: Item, value: unknown): unknown => {
   return kind === undefined && bits === 32 ? Number(value) : value
 }
 
-const writeItem = (writer: BinaryWriter, item: Item, value: unknown, depth: number): BinaryWriter =>
-  item.message === undefined
+const writeItem = (writer: BinaryWriter, item: Item, value: unknown, depth: number, steps: Steps): BinaryWriter => {
+  steps.take(item.enum === undefined ? 1 : 1 + (item.enum.values.length >> 5))
+  return item.message === undefined
     ? writer[item.scalar](checked(item, value) as never)
-    : writeMessage(writer.fork(), item.message, value, depth + 1).join()
+    : writeMessage(writer.fork(), item.message, value, depth + 1, steps).join()
+}
 
-const writeField = (writer: BinaryWriter, member: Member, value: unknown, depth: number): void => {
+const writeField = (writer: BinaryWriter, member: Member, value: unknown, depth: number, steps: Steps): void => {
   const { field, key, wireType } = member
   if (key !== undefined) {
     if (!isFields(value)) throw expected("an object")
     for (const [name, item] of Object.entries(value)) {
       const isNumber = key.scalar !== "string" && /^-?\d+$/.test(name)
       const entry = writer.tag(field.number, delimited).fork()
-      writeItem(entry.tag(1, key.wireType), key, key.scalar === "bool" ? name === "true" : isNumber ? BigInt(name) : name, depth)
-      writeItem(entry.tag(2, wireType), member, item, depth).join()
+      writeItem(
+        entry.tag(1, key.wireType),
+        key,
+        key.scalar === "bool" ? name === "true" : isNumber ? BigInt(name) : name,
+        depth,
+        steps
+      )
+      writeItem(entry.tag(2, wireType), member, item, depth, steps).join()
     }
   } else if (field.fieldKind === "list") {
     if (!Array.isArray(value)) throw expected("an array")
     const isPacked = field.packed && wireType !== delimited && value.length > 0
     if (isPacked) writer.tag(field.number, delimited).fork()
-    for (const item of value) writeItem(isPacked ? writer : writer.tag(field.number, wireType), member, item, depth)
+    for (const item of value) writeItem(isPacked ? writer : writer.tag(field.number, wireType), member, item, depth, steps)
     if (isPacked) writer.join()
   } else if (field.presence !== implicit || !Object.is(value, zeroOf(member))) {
-    writeItem(writer.tag(field.number, wireType), member, value, depth)
+    writeItem(writer.tag(field.number, wireType), member, value, depth, steps)
   }
 }
 
-const writeMessage = (writer: BinaryWriter, type: DescMessage, value: unknown, depth: number): BinaryWriter => {
+const writeMessage = (writer: BinaryWriter, type: DescMessage, value: unknown, depth: number, steps: Steps): BinaryWriter => {
   if (depth >= limits.payloadDepthMax) throw tooDeep()
   if (!isFields(value)) throw expected(`a message ${type.typeName}`)
+  steps.take(type.fields.length)
   for (const member of membersOf(type).values()) {
     const { jsonName, name } = member.field
     const given = own(value, name) ?? own(value, jsonName) ?? null
     try {
-      if (given !== null) writeField(writer, member, given, depth)
+      if (given !== null) writeField(writer, member, given, depth, steps)
       else if (member.isRequired) throw new PayloadError("is required")
     } catch (error) {
       throw within(name, asPayloadError(error))
@@ -229,5 +241,6 @@ const writeMessage = (writer: BinaryWriter, type: DescMessage, value: unknown, d
 export const encodeMessage = ([type]: ReadonlyArray<DescMessage>, value: unknown, hasIndexes: boolean): Buffer => {
   if (type === undefined) throw new PayloadError("the schema has no message")
   const writer = new (wire().BinaryWriter)()
-  return Buffer.from(writeMessage(hasIndexes ? writer.sint32(0) : writer, type, value, 0).finish())
+  const steps = new Steps(limits.payloadBytesMax, "the value has too many parts")
+  return Buffer.from(writeMessage(hasIndexes ? writer.sint32(0) : writer, type, value, 0, steps).finish())
 }

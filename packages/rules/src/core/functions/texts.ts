@@ -17,9 +17,10 @@ const matcherOf = (pattern: unknown, text: string, frame: Frame) => {
     frame.charge(10_000)
     if (patternsBySource.size >= patternsMax) patternsBySource.clear()
     compiled = RE2JS.compile(source)
+    frame.charge(10 * compiled.programSize())
     patternsBySource.set(source, compiled)
   }
-  frame.charge(text.length * (4 + (source.length >> 4)))
+  frame.charge(text.length * (4 + (compiled.programSize() >> 4)))
   return compiled.matcher(text)
 }
 

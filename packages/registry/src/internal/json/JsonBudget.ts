@@ -1,0 +1,139 @@
+/**
+ * Bounds the work of a JSON Schema, so that no schema or payload holds the event loop for long. Each keyword pays for its own entries
+ * and for the part of the value that it walks; patterns match in linear time, and `uniqueItems` hashes.
+ */
+import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
+import type { Ajv, CodeKeywordDefinition, KeywordCxt } from "ajv"
+import { keywordStepsMax, limits, patternStepsMax } from "../../limits.js"
+import { InvalidSchema } from "../../ParsedSchema.js"
+import * as libraries from "../schemaLibraries.js"
+import { Steps } from "../values.js"
+
+const refusal = "checking the payload takes too many steps"
+
+const among = (keywords: string): ReadonlySet<string> => new Set(keywords.split(" "))
+const walkItems = among("items additionalItems unevaluatedItems contains")
+const walkKeys = among("additionalProperties unevaluatedProperties patternProperties propertyNames minProperties maxProperties")
+const walkText = among("minLength maxLength")
+const haveEntries = among(
+  "properties patternProperties required enum allOf anyOf oneOf prefixItems dependencies dependentRequired dependentSchemas"
+)
+
+const isComposite = (value: unknown): value is object => typeof value === "object" && value !== null
+
+/** The values in it, itself too. */
+const sizeOf = (value: unknown): number =>
+  isComposite(value) ? Object.values(value).reduce((sum: number, one) => sum + sizeOf(one), 1) : 1
+
+const entriesOf = ({ keyword, schema }: KeywordCxt): number => {
+  if (!isComposite(schema)) return 0
+  if (keyword === "const" || keyword === "enum" || keyword.startsWith("dependen")) return sizeOf(schema)
+  return haveEntries.has(keyword) || Array.isArray(schema) ? Object.keys(schema).length : 0
+}
+
+const keyOf = (item: unknown): string =>
+  typeof item === "number" ? String(item) : typeof item === "object" ? stableJson(item as Json) : JSON.stringify(item)
+
+export const withLinearUniqueItems = (ajv: Ajv, budget?: JsonBudget): Ajv =>
+  ajv.removeKeyword("uniqueItems").addKeyword({
+    keyword: "uniqueItems",
+    type: "array",
+    errors: false,
+    error: { message: "must NOT have duplicate items" },
+    validate: (isUnique: unknown, items: ReadonlyArray<unknown>) => {
+      if (isUnique !== true) return true
+      const keys = new Set<string>()
+      for (const item of items) {
+        const key = keyOf(item)
+        budget?.steps.take(8 + key.length)
+        if (keys.size === keys.add(key).size) return false
+      }
+      return true
+    }
+  })
+
+export class JsonBudget {
+  readonly steps = new Steps(0, refusal)
+  private readonly patternSteps = new Steps(0, refusal)
+  private readonly patterns = new Map<string, { test(text: string): boolean }>()
+  private keywords = 0
+  private instructions = 0
+
+  /** `limitsSchema`: the size of what is compiled is limited too. */
+  constructor(private readonly limitsSchema: boolean) {}
+
+  begin(sizeBytes: number): void {
+    this.steps.left = keywordStepsMax(sizeBytes)
+    this.patternSteps.left = patternStepsMax(sizeBytes)
+  }
+
+  /** For ajv's option `code.regExp`. */
+  readonly regExp = Object.assign(
+    (pattern: string) => {
+      const compiled = this.patterns.get(pattern) ?? this.compile(pattern)
+      this.patterns.set(pattern, compiled)
+      return compiled
+    },
+    { code: "re2" }
+  )
+
+  countKeywords(ajv: Ajv): void {
+    // Each instance has its own copy of a definition.
+    for (const [keyword, rule] of Object.entries(ajv.RULES.all)) {
+      const definition = typeof rule === "object" ? (rule.definition as Partial<CodeKeywordDefinition>) : {}
+      const { code } = definition
+      if (code === undefined) continue
+      definition.code = (context, ruleType) => {
+        this.charge(keyword, context)
+        code(context, ruleType)
+      }
+    }
+  }
+
+  private charge(keyword: string, context: KeywordCxt): void {
+    const { _ } = libraries.ajv()
+    const { data, gen, parentSchema, schema } = context
+    const entries = entriesOf(context)
+    const isValues = keyword === "enum" || keyword === "const"
+    this.keywords += isValues || keyword === "required" ? 1 : 1 + entries
+    this.limit(this.keywords, limits.keywordsMax, "a schema has at most % keywords and subschemas, with those of its references")
+    const own = 1 + (entries >> (isValues ? 3 : keyword === "properties" ? 2 : 0))
+    const take = _`${gen.scopeValue("keyword", { ref: this.steps })}.take`
+    if (walkItems.has(keyword)) gen.code(_`${take}(${own} + ${data}.length * ${keyword === "contains" ? 4 : 1})`)
+    else if (walkText.has(keyword)) gen.code(_`${take}(1 + (${data}.length >> 3))`)
+    else if (walkKeys.has(keyword)) {
+      // Each key is also compared with the declared names, one by one for `unevaluatedProperties`.
+      const names =
+        keyword === "unevaluatedProperties" ? this.keywords >> 8 : Object.keys(parentSchema["patternProperties"] ?? {}).length
+      gen.code(_`${take}(${own} + Object.keys(${data}).length * ${4 + names})`)
+    } else if (isValues && (keyword === "const" ? [schema] : (schema as Array<unknown>)).some(isComposite)) {
+      gen.code(_`${take}(${gen.scopeValue("keyword", { ref: sizeOf })}(${data}) * ${4 * own} + ${entries})`)
+    } else gen.code(_`${take}(${own})`)
+  }
+
+  private compile(pattern: string) {
+    this.limit(pattern.length, limits.patternLengthMax, "a pattern has at most % characters")
+    const { RE2JS } = libraries.re2()
+    let compiled: InstanceType<typeof RE2JS>
+    try {
+      compiled = RE2JS.compile(RE2JS.translateRegExp(pattern))
+    } catch (error) {
+      throw new InvalidSchema(`the pattern ${pattern} is not supported (no lookaround or backreferences): ${String(error)}`)
+    }
+    const size = compiled.programSize()
+    // A class of Unicode is one instruction, but takes long to build.
+    this.instructions += size + pattern.length + 100 * (pattern.match(/\\p/gi)?.length ?? 0)
+    this.limit(this.instructions, limits.patternInstructionsMax, "the patterns of a schema compile to at most % instructions")
+    const test = (text: string): boolean => {
+      this.patternSteps.take((text.length + 1) * size)
+      this.steps.take(4 + text.length)
+      return compiled.test(text)
+    }
+    // ajv tells patterns apart by `toString`.
+    return { test, toString: () => pattern }
+  }
+
+  private limit(count: number, most: number, message: string): void {
+    if (this.limitsSchema && count > most) throw new InvalidSchema(message.replace("%", String(most)))
+  }
+}
