@@ -84,7 +84,7 @@ describe("a binding", () => {
 
   it("stores a dead letter before it acknowledges, and fails the publish where it cannot", async () => {
     await clients.api("PUT", "topics/lenient", { mqttFilter: "lenient/#" })
-    await clients.api("PUT", "topics/rejects", {})
+    for (const name of ["rejects", "rejects-again"]) await clients.api("PUT", `topics/${name}`, {})
     await bind("topic", "lenient", { onInvalid: "dead-letter", deadLetterTopic: "rejects" })
     const [mqtt, amqp, kafka] = [await clients.mqtt(), await clients.amqp(), await clients.producer()]
     await mqtt.publishAsync("lenient/m", bad, { qos: 1 })
@@ -95,7 +95,17 @@ describe("a binding", () => {
     expect(letters[0]._headers).toContainEqual({ name: "dead-letter-reason", value: reason })
     expect(await exported("lenient")).toMatchObject([{ celsius: 21.5, _offset: 1 }])
 
-    await clients.api("PATCH", "topics/rejects", { mqttFilter: "lenient/+" })
+    // The dead-letter topic's own schema holds, and its dead letters are not passed on again.
+    await bind("topic", "rejects", { onInvalid: "dead-letter", deadLetterTopic: "rejects-again" })
+    await expect(mqtt.publishAsync("lenient/m", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x83 })
+    expect([(await exported("rejects")).length, await exported("rejects-again")]).toEqual([3, []])
+    await clients.api("DELETE", "schema-bindings/topic/rejects")
+
+    // Subscribers would get what the publisher may have no right to send them.
+    await clients.api("PATCH", "topics/rejects", { mqttFilter: "private/#" })
+    await expect(bind("filter", "other", { onInvalid: "dead-letter", deadLetterTopic: "rejects" })).rejects.toThrow(
+      "no MQTT filter"
+    )
     await expect(mqtt.publishAsync("lenient/m", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x99 })
     await clients.api("DELETE", "topics/rejects")
     await expect(mqtt.publishAsync("lenient/m", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x83 })
@@ -165,6 +175,28 @@ describe("a typed topic", () => {
         expect([yield* read("a", 4, 3), yield* read("a", 2), yield* read("b", 1)]).toEqual(["1234", "34", "1"])
       })
     ))
+})
+
+it("a group's positions in a topic in memory are emptied with it, or the group is refused", async () => {
+  const first = (name: string) =>
+    Effect.gen(function* () {
+      const topic = yield* TypedTopic.open(name, Schema.Int)
+      yield* topic.publish(1)
+      return Option.getOrThrow(yield* Stream.runHead(topic.subscribe("a"))).value
+    }).pipe(Effect.provide(broker.context), Effect.runPromise)
+  for (const name of ["passing", "mixed"]) await clients.api("PUT", `topics/${name}`, { engine: "memory" })
+  await clients.api("PUT", "topics/mixed.positions", {})
+  expect(await first("passing")).toBe(1)
+  expect(await clients.api("GET", "topics/passing.positions")).toMatchObject({ engine: "memory" })
+  await expect(first("mixed")).rejects.toThrow("in memory too")
+})
+
+it("a payload past the size limit is refused", async () => {
+  await bind("filter", "large")
+  const large = JSON.stringify({ celsius: 1, note: "x".repeat(4 * 1024 * 1024) })
+  expect(await confirmed(await clients.amqp(), "amq.topic", "large", large)).toBe(false)
+  const [{ lastError }] = (await clients.api("GET", "schema-checks")).filter(({ name }: { name: string }) => name === "large")
+  expect(lastError.reason).toContain("at most 4194304 bytes")
 })
 
 describe("an export", () => {

@@ -12,7 +12,7 @@ import { onTestFinished } from "vitest"
 import type { BrokerProcess } from "./BrokerProcess.js"
 import { until } from "./Until.js"
 
-export const adminOf = (broker: BrokerProcess) => {
+export const adminOf = (broker: Pick<BrokerProcess, "adminUrl">) => {
   const ask = async (method: string, path: string, body?: unknown) => {
     const answer = await fetch(`${broker.adminUrl}/api/v1/${path}`, {
       method,

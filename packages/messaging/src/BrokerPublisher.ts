@@ -48,7 +48,9 @@ export interface Sender {
   readonly user?: string | undefined
   /** Absent: it may write everything in its tenant that a client could be allowed to. */
   readonly permissions?: Permissions | undefined
-  /** For a message that an interceptor has refused, on its way to a dead-letter destination. */
+  /** As interceptors see a record for a stored topic. Absent: `publish`. */
+  readonly cause?: "dead-letter" | undefined
+  /** For the broker's own state, such as positions. */
   readonly skipsInterceptors?: boolean | undefined
 }
 

@@ -1,9 +1,9 @@
 /**
- * Reads the committed records of one partition of a stored topic, on whichever node it is.
+ * Reads the records of one partition of a stored topic, on whichever node it is, as a `read_committed` consumer sees them.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import { forEachRecord, type ReadHeader } from "@effectmq/schemas/record/RecordCursor"
+import { type ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -29,10 +29,20 @@ export interface RecordsRead {
   readonly records: ReadonlyArray<TopicRecord>
   /** Equal to where the read began at the end of the partition, and at an open transaction. */
   readonly nextOffset: number
+  /** A limit ended the read, so more may be there. */
+  readonly isFull: boolean
 }
 
-const readBytesMax = 512 * 1024
-const unpackedBytesMax = 4 * 1024 * 1024
+export interface ReadLimits {
+  readonly recordsMax?: number
+  /** The record that passes it is the last. Default: 1 MiB. */
+  readonly bytesMax?: number
+  /** In place of the other limits: all records before this offset. */
+  readonly end?: number
+}
+
+const fetchOptions = { bytesMax: 512 * 1024 }
+const recordOverheadBytes = 128
 
 /** undefined for a partition that nothing was stored in yet: looking must not make it. The ends of a remote one are those of this call. */
 export const shardOf = (topic: Topic, partition: number): Effect.Effect<Shard | undefined, StorageError, ShardEngines> =>
@@ -53,44 +63,106 @@ const unpacked = (batch: Uint8Array) =>
       new StorageError({ reason: "corrupt", message: `the batch at offset ${batchBaseOffset(batch)} cannot be unpacked`, cause })
   })
 
-export class TopicReader {
-  private open: { readonly shard: Shard; readonly reader: CommittedReader } | undefined
+/** An open shard, and what was fetched of it and is not taken yet. */
+interface Source {
+  readonly shard: Shard
+  readonly committed: CommittedReader
+  /** Before its next record. */
+  cursor: RecordCursor | undefined
+  batches: Array<Uint8Array>
+  fetchedUntil: number
+  /** Only a read from here can use what was fetched. */
+  position: number
+}
 
+const sourceOf = (shard: Shard): Source => ({
+  shard,
+  committed: new CommittedReader(shard),
+  cursor: undefined,
+  batches: [],
+  fetchedUntil: -1,
+  position: -1
+})
+
+/** For one read at a time. */
+export class TopicReader {
+  private source: Source | undefined
+
+  /** Without `shard` the partition is looked for, and again after a failure or at its end. */
   constructor(
     private readonly topic: Topic,
-    private readonly partition: number
-  ) {}
+    private readonly partition: number,
+    private readonly shard?: Shard
+  ) {
+    this.source = shard && sourceOf(shard)
+  }
+
+  /** Whether a read from there may give more of the shard that is open now. */
+  hasMore(from: number): boolean {
+    const { source } = this
+    return source !== undefined && ((from === source.position && from < source.fetchedUntil) || source.committed.hasMore(from))
+  }
 
   /** Some records from `from` on; it does not wait for more. Before the start of the partition it fails with `OffsetOutOfRange`. */
-  read(from: number, bytesMax = readBytesMax): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange, ShardEngines> {
+  read(from: number, limits: ReadLimits = {}): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange, ShardEngines> {
     return Effect.gen(this, function* () {
-      const { partition, topic } = this
-      let { open } = this
-      // After a failure, or without progress, the partition is looked at anew.
-      this.open = undefined
-      if (open === undefined || from >= open.shard.committedOffset()) {
-        const shard = yield* shardOf(topic, partition)
-        if (shard === undefined || from >= shard.committedOffset()) return { records: [], nextOffset: from }
-        open = { shard, reader: new CommittedReader(shard) }
+      let { source } = this
+      if (source === undefined || (this.shard === undefined && !this.hasMore(from))) {
+        const shard = yield* shardOf(this.topic, this.partition)
+        if (shard === undefined) return { records: [], nextOffset: from, isFull: false }
+        source = sourceOf(shard)
       }
-      const startOffset = open.shard.startOffset()
+      if (this.shard === undefined) this.source = undefined
+      const startOffset = source.shard.startOffset()
       if (from < startOffset) {
-        return yield* new OffsetOutOfRange({ offset: from, startOffset, committedOffset: open.shard.committedOffset() })
+        return yield* new OffsetOutOfRange({ offset: from, startOffset, committedOffset: source.shard.committedOffset() })
       }
-      const result = yield* open.reader.read(from, { bytesMax })
-      if (result.nextOffset > from) this.open = open
-      const records: Array<TopicRecord> = []
-      let bytes = 0
-      for (const batch of result.batches) {
-        if (bytes > unpackedBytesMax) return { records, nextOffset: batchBaseOffset(batch) }
-        const whole = yield* unpacked(batch)
-        bytes += whole.length
-        forEachRecord(whole, (record) => {
-          const { key, offset, timestampMs, value } = record
-          if (offset >= from) records.push({ partition, offset, timestampMs, key, value, headers: record.headers() })
-        })
+      if (from !== source.position) Object.assign(source, { cursor: undefined, batches: [], fetchedUntil: from })
+      source.position = -1
+      const read = yield* this.take(source, from, limits)
+      if (limits.end === undefined) source.position = read.nextOffset
+      this.source = source
+      return read
+    })
+  }
+
+  private take(source: Source, from: number, limits: ReadLimits): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange> {
+    const { bytesMax = 1024 * 1024, end, recordsMax = Number.POSITIVE_INFINITY } = limits
+    const { partition } = this
+    const records: Array<TopicRecord> = []
+    const full = (nextOffset: number): RecordsRead => ({ records, nextOffset, isFull: true })
+    let bytes = 0
+    const takeFrom = (cursor: RecordCursor): RecordsRead | undefined => {
+      while (cursor.next()) {
+        const { offset } = cursor
+        if (offset < from) continue
+        if (end !== undefined && offset >= end) return full(end)
+        const { key, timestampMs, value } = cursor
+        records.push({ partition, offset, timestampMs, key, value, headers: cursor.headers() })
+        bytes += cursor.end - cursor.start + recordOverheadBytes
+        if (end === undefined && (records.length >= recordsMax || bytes >= bytesMax)) return full(offset + 1)
       }
-      return { records, nextOffset: Math.max(from, result.nextOffset) }
+      return undefined
+    }
+    return Effect.gen(function* () {
+      for (;;) {
+        const read = source.cursor && takeFrom(source.cursor)
+        if (read !== undefined) return read
+        source.cursor = undefined
+        const batch = source.batches.shift()
+        if (batch !== undefined) source.cursor = new RecordCursor(yield* unpacked(batch))
+        else if (end !== undefined && source.fetchedUntil >= end) return full(end)
+        else if (!source.committed.hasMore(source.fetchedUntil))
+          return { records, nextOffset: source.fetchedUntil, isFull: false }
+        else {
+          const { batches, nextOffset } = yield* source.committed.read(source.fetchedUntil, fetchOptions)
+          if (batches.length === 0 && nextOffset <= source.fetchedUntil) {
+            return { records, nextOffset: source.fetchedUntil, isFull: false }
+          }
+          source.batches = [...batches]
+          source.fetchedUntil = nextOffset
+        }
+      }
     })
   }
 }

@@ -7,8 +7,6 @@
  */
 import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
-import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
-import { streamKeyOf } from "@effectmq/messaging/StreamRecord"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -21,7 +19,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { headerFrameOf, isWholeFrame, schemaIdHeader } from "./Frame.js"
-import { DeadLetters } from "./internal/DeadLetters.js"
+import { DeadLetters, deadLetterClientId } from "./internal/DeadLetters.js"
 import { type Bound, TenantBindings } from "./internal/TenantBindings.js"
 import { PayloadError } from "./PayloadError.js"
 import { SchemaCodecs } from "./SchemaCodecs.js"
@@ -90,13 +88,13 @@ const make = Effect.gen(function* () {
     }
   }
 
-  /** Whether the filter of the dead-letter topic would give the message to subscribers of a bound MQTT topic. */
-  const wouldReturn = (tenant: string, { deadLetterTopic = "" }: SchemaBinding, message: Interceptor.MessageView): boolean => {
-    const filter = topicOf(metadata.image(), tenant, deadLetterTopic)?.mqttFilter
-    if (filter === undefined) return false
-    const bounds = byTenant.get(tenant)?.ofMqttTopic(streamTopicOf(filter, deadLetterTopic, streamKeyOf(message))) ?? []
-    return bounds.some(({ binding }) => binding.onInvalid !== "count")
-  }
+  /** Not a dead letter again, which could go round; and not by a filter to subscribers, whom the publisher may have no right to reach. */
+  const mayDeadLetter = (
+    { cause, clientId, tenant }: Interceptor.MessageSource,
+    { deadLetterTopic = "" }: SchemaBinding
+  ): boolean =>
+    !(cause === "dead-letter" && clientId === deadLetterClientId) &&
+    topicOf(metadata.image(), tenant, deadLetterTopic)?.mqttFilter === undefined
 
   const check = (source: Interceptor.MessageSource, message: Interceptor.MessageView, bounds: ReadonlyArray<Bound>): void => {
     if (bounds.length === 0) return
@@ -119,8 +117,7 @@ const make = Effect.gen(function* () {
     }
     if (failed === undefined) return void valid.value++
     const { binding } = failed
-    const action =
-      binding.onInvalid === "dead-letter" && wouldReturn(source.tenant, binding, message) ? "refuse" : binding.onInvalid
+    const action = binding.onInvalid === "dead-letter" && !mayDeadLetter(source, binding) ? "refuse" : binding.onInvalid
     invalid[action].value++
     // The pipeline logs a refusal.
     if (action === "refuse") return message.refuse("invalid", reason)
@@ -131,7 +128,8 @@ const make = Effect.gen(function* () {
     if (count > 0) run(Effect.annotateLogs(Effect.logInfo("a message does not fit its schema"), fields))
   }
 
-  const explain = (tenant: string, message: Interceptor.MessageView, bound: Bound): Interceptor.Finding => {
+  const explain = (source: Interceptor.MessageSource, message: Interceptor.MessageView, bound: Bound): Interceptor.Finding => {
+    const { tenant } = source
     const { binding } = bound
     const { payload } = message
     const name = `schema ${binding.subject}`
@@ -140,7 +138,7 @@ const make = Effect.gen(function* () {
     const problem = problemOf(tenant, bound, payload, headerFrameOf(message.headers))?.slice(name.length + 2)
     if (problem === undefined) return { name, verdict: "passes", reason: "the payload is valid" }
     if (binding.onInvalid === "count") return { name, verdict: "passes", reason: `invalid, but only counted: ${problem}` }
-    const isDiverted = binding.onInvalid === "dead-letter" && !wouldReturn(tenant, binding, message)
+    const isDiverted = binding.onInvalid === "dead-letter" && mayDeadLetter(source, binding)
     return { name, verdict: "stops", reason: problem, deadLetterTopic: isDiverted ? binding.deadLetterTopic : undefined }
   }
 
@@ -158,7 +156,7 @@ const make = Effect.gen(function* () {
         const of = boundsOf(batch)
         if (of !== undefined) for (const message of batch.messages) check(batch, message, of(message))
       },
-      explain: (source, message) => boundsOf(source)?.(message).map((bound) => explain(source.tenant, message, bound)) ?? []
+      explain: (source, message) => boundsOf(source)?.(message).map((bound) => explain(source, message, bound)) ?? []
     },
     counts: (tenant) =>
       Array.from(byTenant.get(tenant)?.all.values() ?? [], ({ binding: { name, target }, invalid, lastError, valid }) => ({

@@ -5,7 +5,7 @@
  * The engine is loaded with the first definition.
  */
 import { type ProtocolAdmin, ServedProtocols } from "@effectmq/admin/Protocol"
-import type { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
 import type { Controller } from "@effectmq/metadata/Controller"
@@ -24,7 +24,8 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import * as Scope from "effect/Scope"
 import { resourcesOf } from "./internal/admin/resources.js"
-import { createTopic } from "./internal/admin/topics.js"
+import { createOwnTopic, createTopic } from "./internal/admin/topics.js"
+import { resignChains } from "./internal/chains.js"
 import type { LoadedEngine } from "./internal/Engine.js"
 import { NodeRules } from "./internal/NodeRules.js"
 import { Tallies } from "./internal/Tallies.js"
@@ -49,16 +50,19 @@ const make = Effect.gen(function* () {
   const tallies = new Tallies()
   addMeters(yield* Meters, tallies)
   const parts = {
+    metadata,
+    nodeSettings: (yield* ServerSettings).atStart.settings,
     publisher: yield* BrokerPublisher,
     authorizer: yield* Authorizer,
     authenticator: yield* Authenticator,
     run,
     tallies,
-    createTopic: (tenant: string, name: string) => Runtime.runPromise(runtime)(Effect.asVoid(createTopic(tenant, name)))
+    createTopic: (tenant: string, name: string, connector: string | undefined) =>
+      Runtime.runPromise(runtime)(connector === undefined ? createTopic(tenant, name) : createOwnTopic(tenant, name, connector))
   }
   const loaded = yield* Deferred.make<LoadedEngine>()
   const load = yield* Effect.promise(() => import("./internal/Engine.js")).pipe(
-    Effect.flatMap(({ start }) => Scope.extend(start(parts, metadata), scope)),
+    Effect.flatMap(({ start }) => Scope.extend(start(parts), scope)),
     Effect.tap((engine) => Deferred.succeed(loaded, engine)),
     Effect.cached,
     Effect.map(Effect.uninterruptible)
@@ -88,6 +92,9 @@ const make = Effect.gen(function* () {
 })
 
 export const layer = Layer.scoped(NodeRules, make)
+
+/** Goes directly above interceptors that may change payloads: without it, a loop of rules whose outputs they change is not stopped. */
+export const chains: Layer.Layer<never, never, Metadata> = Layer.unwrapEffect(Effect.map(Metadata, resignChains))
 
 /** A node without protocols passes such requests on to a broker. */
 export const admin = Layer.effect(

@@ -3,7 +3,7 @@ import { Rule } from "@effectmq/schemas/metadata/Rule"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { connectorProblem } from "../src/core/connectorProblem.js"
-import { withoutSecrets } from "../src/core/secrets.js"
+import { referencesIn, withoutSecrets, withSecrets } from "../src/core/secrets.js"
 import { byPeriod } from "../src/internal/connectors/parquet.js"
 
 const run = { run: "0123456789ab", startOffsets: { 3: [0, 17] } }
@@ -60,6 +60,15 @@ it("shows no secret, and does not take what it shows for one", () => {
     expect(JSON.stringify(withoutSecrets(options))).not.toContain("SECRET")
   }
   expect(connectorProblem(withoutSecrets(stored[0]))).toContain("provide it again")
+})
+
+it("takes a reference wherever a secret stands", () => {
+  for (const options of stored) {
+    const referring = JSON.parse(JSON.stringify(options).replaceAll("SECRET", "${env:A}"))
+    expect(withSecrets(referring, new Map(referencesIn(referring).map(({ text }) => [text, "SECRET"])))).toEqual(options)
+  }
+  const whole = { type: "mqtt", url: "${file:url}" } as const
+  expect(withSecrets(whole, new Map([[whole.url, "mqtt://u:p@h"]]))).toEqual({ ...whole, url: "mqtt://u:p@h" })
 })
 
 it.each<readonly [ConnectorOptions, string]>([

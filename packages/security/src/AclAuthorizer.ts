@@ -28,6 +28,7 @@ import {
   type SubjectRule
 } from "./core/AclRules.js"
 import { aclChanges } from "./core/aclChanges.js"
+import { isConnectorTopic, mayBeConnectorTopic } from "./core/connectorTopics.js"
 import { DecisionCache } from "./core/DecisionCache.js"
 import { KeyRules } from "./core/KeyRules.js"
 import type { ValidityClock } from "./core/ValidityClock.js"
@@ -94,9 +95,9 @@ class AclPermissions implements Permissions {
     const cache = retain ? this.retained : this.plain
     let allowed = cache.get(topic)
     if (allowed === undefined) {
-      const verdict = judgePublish(this.rules, publishedTopic(topic), retain, this.allowedByDefault)
+      const verdict = judgePublish(this.rules, publishedTopic(topic), retain, this.defaultFor(topic))
       allowed = verdict.allowed
-      cache.set(topic, allowed)
+      if (!mayBeConnectorTopic(topic)) cache.set(topic, allowed)
       if (!allowed) this.denied("publish", topic, verdict.rule)
     }
     if (!allowed) this.shared.deniedPublishes.value += 1
@@ -106,7 +107,7 @@ class AclPermissions implements Permissions {
   subscribe(filter: string): boolean {
     this.follow()
     if (this.superuser) return true
-    const verdict = judgeSubscribe(this.rules, deliveredFilter(filter), this.allowedByDefault)
+    const verdict = judgeSubscribe(this.rules, deliveredFilter(filter), this.defaultFor(filter))
     if (!verdict.allowed) {
       this.shared.deniedSubscribes.value += 1
       this.denied("subscribe", filter, verdict.rule)
@@ -167,14 +168,19 @@ class AclPermissions implements Permissions {
   /** Made where somebody asks: most clients have no need of it. */
   get quietly(): NonNullable<Permissions["quietly"]> {
     this.follow()
-    const { allowedByDefault, rules, superuser } = this
+    const { rules, superuser } = this
     return {
       operation: (operation, name) => superuser || judgeOperation(rules, operation, name),
       deniesTopic: (action, topic) => !superuser && !judgeOtherSide(rules, "topic", action, topic).allowed,
       deniesName: (action, name) => !superuser && !judgeOtherSide(rules, "name", action, name).allowed,
-      publish: (topic, retain) => superuser || judgePublish(rules, publishedTopic(topic), retain, allowedByDefault).allowed,
-      subscribe: (filter) => superuser || judgeSubscribe(rules, deliveredFilter(filter), allowedByDefault).allowed
+      publish: (topic, retain) => superuser || judgePublish(rules, publishedTopic(topic), retain, this.defaultFor(topic)).allowed,
+      subscribe: (filter) => superuser || judgeSubscribe(rules, deliveredFilter(filter), this.defaultFor(filter)).allowed
     }
+  }
+
+  /** Only a rule opens a connector's topics: what is written there is sent with its credentials, and what is read came from anywhere. */
+  private defaultFor(topic: string): boolean {
+    return this.allowedByDefault && !isConnectorTopic(this.image as Image, this.subject.principal.tenant, topic)
   }
 
   /** Takes over what changed in the metadata since the last call; costs one comparison where nothing did. */

@@ -106,6 +106,10 @@ export const atStartGroups: ReadonlyArray<Group> = [
   },
   { reason: "it is about the network that this node is in", keys: ["admin.signIn.plainHttp"] },
   { reason: "a secret does not stand in the cluster's metadata", keys: ["admin.token"] },
+  {
+    reason: "an administrator must not be able to choose what connectors can read",
+    keys: ["connectors.secrets.folder", "connectors.secrets.variables"]
+  },
   { reason: "it belongs to what this process writes to", keys: ["log.format"] },
   {
     reason: "sessions and messages are kept under it",

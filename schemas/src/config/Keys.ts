@@ -7,6 +7,7 @@ import { amqpKeys } from "./AmqpKeys.js"
 import { authKeys } from "./AuthKeys.js"
 import { auditKeys } from "./AuditKeys.js"
 import { clusterKeys } from "./ClusterKeys.js"
+import { connectorKeys } from "./ConnectorKeys.js"
 import { encryptionKeys } from "./EncryptionKeys.js"
 import { kafkaGroupKeys } from "./KafkaGroupKeys.js"
 import { kafkaKeys } from "./KafkaKeys.js"
@@ -38,6 +39,7 @@ export const keys = {
   ...kafkaTransactionKeys,
   ...amqpKeys,
   ...registryKeys,
+  ...connectorKeys,
   ...limitKeys,
   ...tracingKeys,
   ...alarmKeys

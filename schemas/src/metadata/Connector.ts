@@ -92,7 +92,15 @@ export type Connector = typeof Connector.Type
 
 export const connectors = definitionKind("connector", Connector, { countMax: 1000, valueLengthMax: 256 * 1024 })
 
-export const ownTopicOf = (connector: string): string => `connector.${connector}`
+export const ownTopicPrefix = "connector."
+
+export const ownTopicOf = (connector: string): string => ownTopicPrefix + connector
+
+/** Unless the connector names another. */
+export const ownDeadLetterTopicOf = (connector: string): string => `${ownTopicOf(connector)}.dead`
+
+/** The setting of both topics that names their connector. */
+export const connectorSetting = "effectmq.connector"
 
 /** The topic that it sends; undefined for one that only brings messages or moves those of a queue. */
 export const sentTopicOf = (name: string, options: ConnectorOptions): string | undefined => {

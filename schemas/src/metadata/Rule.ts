@@ -54,7 +54,7 @@ export const jobFields = {
 
 /** Set by the broker. */
 export const runFields = {
-  /** Random; positions are stored under it. It changes when reading starts anew. */
+  /** Random; positions are stored under it. It changes when reading starts anew. That of a rule is secret: it signs its outputs. */
   run: Schema.String,
   /** By topic id: where each partition is first read. Absent: at its beginning. */
   startOffsets: Schema.Record({ key: Schema.String, value: Schema.Array(Schema.Int) })

@@ -137,7 +137,9 @@ const roles = (
     Layer.provideMerge(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
     Layer.provideMerge(Layer.provideMerge(shared.following, Groups.layer(settings, shared))),
-    Layer.provideMerge(Layer.provideMerge(Layer.merge(AuditParts.logins(settings), SealedPayloads.layer), replaced)),
+    Layer.provideMerge(
+      Layer.provideMerge(Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains), replaced)
+    ),
     Layer.provideMerge(Security.layer(live)),
     Layer.provideMerge(Layer.merge(shared.layer, Encryption.rotation(live))),
     // From here upward the settings are those of the cluster.

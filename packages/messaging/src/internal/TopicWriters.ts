@@ -80,7 +80,7 @@ export class TopicWriters {
 
   append(sender: Sender, name: string, key: string | Uint8Array | undefined, content: Content, done: PublishDone): void {
     const { metadata, pipeline, recordRules } = this.parts
-    const { clientId, permissions, tenant, user } = sender
+    const { cause = "publish", clientId, permissions, tenant, user } = sender
     const topic = isReservedTopic(name) ? undefined : topicOf(metadata.image(), tenant, name)
     if (topic === undefined) return done({ code: "missing", reason: `there is no topic ${name}` })
     if (permissions !== undefined && !mayWriteTopic(permissions, topic)) {
@@ -90,7 +90,7 @@ export class TopicWriters {
     const record = new OwnRecord(topic, key === undefined ? undefined : headerBytes(key), content, mayPublish, done)
     let refusal = record.check()
     if (refusal === undefined && pipeline.isActive && sender.skipsInterceptors !== true) {
-      refusal = pipeline.intercept({ tenant, protocol: "kafka", cause: "publish", destination: name, clientId, user }, [record])
+      refusal = pipeline.intercept({ tenant, protocol: "kafka", cause, destination: name, clientId, user }, [record])
     }
     if (refusal !== undefined) return settleRefusal(refusal, done)
     const partition = record.key === undefined ? this.turn % topic.partitions : keyPartition(record.key, topic.partitions)

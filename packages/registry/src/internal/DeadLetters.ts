@@ -9,6 +9,8 @@ import type { SchemaBinding } from "@effectmq/schemas/metadata/Registry"
 const waitingBytesMax = 64 * 1024 * 1024
 const letterBytes = 512
 
+export const deadLetterClientId = "$schemas"
+
 export class DeadLetters {
   /** Set while the node can publish. */
   publisher: BrokerPublisherService | undefined
@@ -34,7 +36,7 @@ export class DeadLetters {
       (sum, { name, value }) => sum + name.length + (value?.length ?? 0),
       letterBytes + (key?.length ?? 0) + (payload?.length ?? 0)
     )
-    const sender = { tenant: source.tenant, clientId: "$schemas", skipsInterceptors: true }
+    const sender = { tenant: source.tenant, clientId: deadLetterClientId, cause: "dead-letter" } as const
     const destination = { to: "topic", topic: binding.deadLetterTopic ?? "", key } as const
     return () =>
       new Promise((resolve, reject) => {

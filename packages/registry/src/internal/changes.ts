@@ -113,6 +113,8 @@ export const bind = (catalog: SubjectCatalog, binding: SchemaBinding): Decision<
     throw wrong("deadLetterTopic goes with onInvalid dead-letter")
   if (deadLetterTopic !== undefined && !isTopic(deadLetterTopic))
     throw refusal("NotFound", `there is no topic ${deadLetterTopic}`)
+  if (deadLetterTopic !== undefined && topicOf(catalog.image, catalog.tenant, deadLetterTopic)?.mqttFilter !== undefined)
+    throw wrong("a dead-letter topic must have no MQTT filter: forward its records with a rule")
   if (target === "topic" && deadLetterTopic === name) throw wrong("dead letters need a topic of their own")
   return { result: binding, steps: [Definitions.put(schemaBindings, bindingName(binding), binding)] }
 }

@@ -6,9 +6,10 @@
  */
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { BrokerPublisher } from "@effectmq/messaging/BrokerPublisher"
-import { TopicReader, type TopicRecord } from "@effectmq/messaging/TopicReader"
+import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/messaging/TopicReader"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/Image"
+import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { InvalidField, UnknownTopic } from "@effectmq/schemas/errors/MetadataError"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
@@ -70,8 +71,8 @@ export const ensureTopic = (tenant: string, name: string, settings: TopicSetting
 const isPassing = ({ reason }: StorageError): boolean => reason === "io" || reason === "not-owner"
 
 /** Waits out a failover, and goes on behind what retention has removed. */
-const readOn = (reader: TopicReader, from: number) =>
-  reader.read(from).pipe(
+const readOn = (reader: TopicReader, from: number, limits: ReadLimits = {}) =>
+  reader.read(from, limits).pipe(
     Effect.catchTag("OffsetOutOfRange", ({ startOffset }) =>
       Effect.succeed({ records: [], nextOffset: Math.max(from, startOffset) })
     ),
@@ -117,14 +118,13 @@ class Cursor {
   readonly pull = Effect.gen(this, function* () {
     yield* this.hasRoom.await
     if (this.idleMs > 0) yield* Effect.sleep(this.idleMs)
-    const { nextOffset, records } = yield* readOn(this.reader, this.next)
+    const { nextOffset, records } = yield* readOn(this.reader, this.next, { recordsMax: this.openMax - this.open.size })
     this.idleMs = nextOffset > this.next ? 0 : Math.min(idleMsMax, 2 * this.idleMs + 2)
-    const taken = records.slice(0, this.openMax - this.open.size)
-    for (const { offset } of taken) this.open.add(offset)
-    this.next = records[taken.length]?.offset ?? nextOffset
+    for (const { offset } of records) this.open.add(offset)
+    this.next = nextOffset
     if (this.open.size >= this.openMax) this.hasRoom.unsafeClose()
     return Chunk.unsafeFromArray(
-      taken.map((record): Acknowledged => ({ record, ack: Effect.sync(() => this.ack(record.offset)) }))
+      records.map((record): Acknowledged => ({ record, ack: Effect.sync(() => this.ack(record.offset)) }))
     )
   })
 
@@ -142,7 +142,16 @@ export const subscription = ({ engine, group, name, partitions, tenant, unacknow
       const unknown = partitions?.find((partition) => !all.includes(partition))
       if (unknown !== undefined)
         return yield* new InvalidField({ field: "partitions", value: String(unknown), reason: "there is none such" })
-      const ofPositions = yield* ensureTopic(tenant, `${name}.positions`, { cleanup: "compact", engine })
+      const isInMemory = topic.engine === "memory"
+      const ofPositions = yield* ensureTopic(tenant, `${name}.positions`, {
+        cleanup: "compact",
+        engine: isInMemory ? "memory" : engine
+      })
+      // A log in memory uses its offsets again. Positions stay right only where the two are emptied together.
+      if (isInMemory && (ofPositions.engine !== "memory" || sharesPartitions((yield* Metadata).image()))) {
+        const reason = `a group can follow a topic in memory only on a single node, with ${ofPositions.name} in memory too`
+        return yield* new InvalidField({ field: "engine", value: topic.engine, reason })
+      }
       const stored = yield* storedPositions(ofPositions)
       const cursors = (partitions ?? all).map((partition) => {
         // A topic that was deleted and created again has another id.

@@ -9,8 +9,8 @@ import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
 import { headerName, isReservedHeader, userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import { chainHeader } from "./Chain.js"
 import type { Frame } from "./Frame.js"
-import { marksHeader } from "./Inputs.js"
 import { Template } from "./Template.js"
 import { fail, parseJson, toBytes, toJson } from "./Values.js"
 
@@ -19,6 +19,8 @@ export interface Outgoing {
   readonly content: Content
   /** The destination is the same for all messages. */
   readonly isFixed: boolean
+  /** No right is needed to write a connector's own topic: an administrator has joined the two. */
+  readonly isForConnector: boolean
 }
 
 export const sizeOf = ({ content: { headers, payload }, destination }: Outgoing): number =>
@@ -88,7 +90,7 @@ export class Action {
     this.address = compileAddress(action, hasUser)
     this.payload = action.payload === undefined ? undefined : new Template(action.payload)
     this.headers = Object.entries(action.headers ?? {}).map(([name, value]) => {
-      if (name === marksHeader || (isReservedHeader(name) && !properties.has(name)))
+      if (name === chainHeader || (isReservedHeader(name) && !properties.has(name)))
         fail(`only the broker sets the header ${name}`)
       return [properties.has(name) ? name : userHeaderToStored(name), new Template(value)]
     })
@@ -96,16 +98,18 @@ export class Action {
     this.fixedHeaders = isJson && action.headers?.[json.name] === undefined ? [json] : []
   }
 
-  /** For `frame.output`. @throws RuleError */
-  render(frame: Frame, marks: RecordHeader): Outgoing {
+  /** For `frame.output`. `sign` gives the chain's header for a payload. @throws RuleError */
+  render(frame: Frame, sign: (payload: Buffer) => string): Outgoing {
     const { action, address } = this
-    const headers = [...this.fixedHeaders, marks]
+    const payload = this.payloadOf(frame)
+    const headers = [...this.fixedHeaders, { name: chainHeader, value: sign(payload) }]
     for (const [name, value] of this.headers) headers.push({ name, value: value.bytes(frame) })
     const isDurable = action.to !== "mqtt" || (action.qos ?? frame.input.field("qos")) !== 0
     return {
       destination: address.of(frame),
-      content: { payload: this.payloadOf(frame), headers, isDurable },
-      isFixed: address.isFixed
+      content: { payload, headers, isDurable },
+      isFixed: address.isFixed,
+      isForConnector: action.to === "connector"
     }
   }
 

@@ -5,8 +5,8 @@
  */
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import { Action, type Outgoing, sizeOf } from "./Action.js"
+import { type Chain, isRejection, markOf, signChain } from "./Chain.js"
 import type { Frame } from "./Frame.js"
-import { marksHeader } from "./Inputs.js"
 import { Query } from "./Query.js"
 import { type Fields, fail, limits, RuleError } from "./Values.js"
 
@@ -17,26 +17,29 @@ export const messageOf = (error: unknown): string =>
 
 export class CompiledRule {
   readonly query: Query
+  /** Stands for the rule in chains. */
+  readonly mark: string
   private readonly actions: ReadonlyArray<Action>
 
   /** @throws RuleError */
   constructor(private readonly rule: Pick<Rule, "sql" | "actions" | "user" | "run">) {
     this.query = new Query(rule.sql)
+    this.mark = markOf(rule.run)
     this.actions = rule.actions.map((action) => new Action(action, rule.user !== undefined))
   }
 
-  /** `marks`: the header that the message came with. @throws RuleError */
-  render(frame: Frame, outputs: ReadonlyArray<Fields>, marks: string | undefined): ReadonlyArray<Outgoing> {
-    const { run } = this.rule
-    const before = marks?.split(",", chainMax) ?? []
-    if (before.includes(run)) fail("a loop is stopped: the message comes from this rule")
-    if (before.length >= chainMax) fail(`a loop is stopped: the message has come through ${chainMax} rules`)
-    const header = { name: marksHeader, value: [...before.map((mark) => mark.slice(0, run.length)), run].join(",") }
+  /** `before`: the verified chain that the message came with. @throws RuleError */
+  render(frame: Frame, outputs: ReadonlyArray<Fields>, before: Chain): ReadonlyArray<Outgoing> {
+    if (before.includes(this.mark)) fail("a loop is stopped: the message comes from this rule")
+    if (before.filter((mark) => !isRejection(mark)).length >= chainMax) {
+      fail(`a loop is stopped: the message has come through ${chainMax} rules`)
+    }
+    const sign = (payload: Buffer) => signChain([...before, this.mark], this.rule.run, payload)
     const outgoing: Array<Outgoing> = []
     for (const output of outputs) {
       frame.output = output
       for (const action of this.actions) {
-        const one = action.render(frame, header)
+        const one = action.render(frame, sign)
         frame.outgoingBytes += sizeOf(one)
         if (frame.outgoingBytes > limits.outgoingBytesMax) fail(`the outputs have more than ${limits.outgoingBytesMax} bytes`)
         outgoing.push(one)

@@ -5,11 +5,9 @@ import type { Message } from "@effectmq/messaging/Message"
 import { headerBytes, headersOfProperties } from "@effectmq/messaging/MessageHeaders"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import { chainHeader } from "./Chain.js"
 import type { Input } from "./Frame.js"
 import { type Fields, fail, getField, isMap, parseJson, setField, textOrBytes } from "./Values.js"
-
-/** Names the rules that a message came through. */
-export const marksHeader = "effectmq-rules"
 
 const messageFields =
   "event topic payload qos flags clientid username peerhost timestamp publish_received_at headers pub_props key partition offset exchange routing_key"
@@ -104,7 +102,7 @@ export abstract class PayloadInput implements Input {
   private named(nameOf: (stored: string) => string | undefined): Fields {
     const fields: Fields = {}
     for (const { name: stored, value } of this.headers) {
-      const name = stored === marksHeader ? undefined : nameOf(stored)
+      const name = stored === chainHeader ? undefined : nameOf(stored)
       if (name !== undefined) setField(fields, name, value === undefined ? null : textOrBytes(headerBytes(value)))
     }
     return fields

@@ -1,9 +1,44 @@
 /**
- * A connector as it may be shown: without passwords, keys, the values of headers, or the path and query of a webhook.
+ * The secrets of a connector: passwords, keys, and a webhook's header values, body, path and query. They are never shown, and may be
+ * references to a file or a variable of the broker, `${file:NAME}` or `${env:NAME}`.
  */
 import type { ConnectorOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 
 export const hidden = "***"
+
+export interface SecretReference {
+  /** As it is written. */
+  readonly text: string
+  readonly source: "env" | "file"
+  readonly name: string
+}
+
+const references = /\$\{(env|file):([^}]*)\}/g
+
+const isReference = (text: string): boolean => text.match(references)?.[0] === text
+
+/** `url`: only its login and query are secret. `secret-url`: its path too. */
+type Field = "url" | "secret-url" | "text"
+
+const mapSecrets = (options: ConnectorOptions, map: (text: string, field: Field) => string): ConnectorOptions => {
+  const ofEnd = (end: ShovelEnd): ShovelEnd => ({ ...end, url: end.url && map(end.url, "url") })
+  switch (options.type) {
+    case "webhook": {
+      const { body, headers, url } = options
+      const mapped = headers && Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, map(value, "text")]))
+      return { ...options, url: map(url, "secret-url"), headers: mapped, body: body && map(body, "text") }
+    }
+    case "mqtt":
+      return { ...options, url: map(options.url, "url") }
+    case "shovel":
+      return { ...options, from: options.from && ofEnd(options.from), to: ofEnd(options.to) }
+    case "parquet": {
+      if (options.s3 === undefined) return options
+      const [accessKeyId, secretAccessKey] = [options.s3.accessKeyId, options.s3.secretAccessKey].map((key) => map(key, "text"))
+      return { ...options, s3: { ...options.s3, endpoint: map(options.s3.endpoint, "url"), accessKeyId, secretAccessKey } }
+    }
+  }
+}
 
 const shownUrl = (text: string, keepsPath: boolean): string => {
   if (!URL.canParse(text)) return hidden
@@ -13,24 +48,28 @@ const shownUrl = (text: string, keepsPath: boolean): string => {
   return `${protocol}//${login}${host}${path}${search === "" ? "" : `?${hidden}`}`
 }
 
-const shownEnd = (end: ShovelEnd): ShovelEnd => ({ ...end, url: end.url && shownUrl(end.url, true) })
+/** A value that is only a reference is shown as it is. */
+export const withoutSecrets = (options: ConnectorOptions): ConnectorOptions =>
+  mapSecrets(options, (text, field) => {
+    if (isReference(text)) return text
+    return field === "text" ? hidden : shownUrl(text.replace(references, hidden), field === "url")
+  })
 
-export const withoutSecrets = (options: ConnectorOptions): ConnectorOptions => {
-  switch (options.type) {
-    case "webhook": {
-      const headers = options.headers && Object.fromEntries(Object.keys(options.headers).map((name) => [name, hidden]))
-      return { ...options, url: shownUrl(options.url, false), headers, body: options.body && hidden }
-    }
-    case "mqtt":
-      return { ...options, url: shownUrl(options.url, true) }
-    case "shovel":
-      return { ...options, from: options.from && shownEnd(options.from), to: shownEnd(options.to) }
-    case "parquet": {
-      const { s3 } = options
-      return {
-        ...options,
-        s3: s3 && { ...s3, endpoint: shownUrl(s3.endpoint, true), accessKeyId: hidden, secretAccessKey: hidden }
-      }
-    }
-  }
+export const referencesIn = (options: ConnectorOptions): ReadonlyArray<SecretReference> => {
+  const found = new Map<string, SecretReference>()
+  mapSecrets(options, (value) => {
+    for (const [text, source, name] of value.matchAll(references))
+      found.set(text, { text, source: source as "env" | "file", name })
+    return value
+  })
+  return [...found.values()]
 }
+
+/** A secret that is only a part of a URL is percent-encoded. */
+export const withSecrets = (options: ConnectorOptions, valuesByText: ReadonlyMap<string, string>): ConnectorOptions =>
+  mapSecrets(options, (text, field) =>
+    text.replace(references, (reference) => {
+      const value = valuesByText.get(reference) ?? reference
+      return field === "text" || reference === text ? value : encodeURIComponent(value)
+    })
+  )

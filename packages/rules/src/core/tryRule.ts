@@ -32,7 +32,7 @@ export const tryRule = (rule: CompiledRule, sample: TryRuleBody, environment: En
     const frame = new Frame(inputOf(rule.query.sources, sample, environment.nowMs()), environment)
     const outputs = rule.query.run(frame).map((output) => ({
       json: toJson(output, frame),
-      messages: rule.render(frame, [output], undefined).map(({ content, destination }) => ({
+      messages: rule.render(frame, [output], []).map(({ content, destination }) => ({
         destination: destinationInWords(destination),
         payloadBase64: content.payload?.toString("base64") ?? ""
       }))

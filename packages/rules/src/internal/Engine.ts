@@ -4,7 +4,6 @@
 import type { Arrival } from "@effectmq/admin/Protocol"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { withHeaderFrame } from "@effectmq/registry/Frame"
 import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
 import type { TryRuleBody } from "@effectmq/schemas/admin/Rules"
@@ -12,7 +11,7 @@ import {
   type Connector as Stored,
   type ConnectorOptions,
   connectors,
-  ownTopicOf,
+  ownDeadLetterTopicOf,
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
@@ -22,8 +21,9 @@ import { CompiledRule, messageOf } from "../core/CompiledRule.js"
 import { connectorProblem } from "../core/connectorProblem.js"
 import { RuleError } from "../core/Values.js"
 import { tryRule } from "../core/tryRule.js"
-import { attempt } from "./Connector.js"
+import { attempt, Outage } from "./Connector.js"
 import { Job, type JobHost } from "./Job.js"
+import { resolveSecrets } from "./resolveSecrets.js"
 import { RunningRule } from "./RunningRule.js"
 import { type Placement, serveGroup, type Work, type WorkList } from "./serveGroup.js"
 import type { JobKind } from "./Tallies.js"
@@ -69,6 +69,13 @@ const open = (job: Job, options: ConnectorOptions, placement: Placement): Return
   }
 }
 
+/** With the secrets that it refers to. Their values can change, and differ between nodes, so they are checked each time. */
+const usable = ({ nodeSettings }: JobHost, options: ConnectorOptions): Effect.Effect<ConnectorOptions, Outage> =>
+  Effect.flatMap(resolveSecrets(nodeSettings, options), (resolved) => {
+    const problem = connectorProblem(resolved)
+    return problem === undefined ? Effect.succeed(resolved) : Effect.fail(new Outage(problem))
+  })
+
 const feedOf = (options: ConnectorOptions): Work["feed"] => {
   if (options.type === "mqtt") return (options.subscribe ?? []).length > 0 ? "remote" : undefined
   if (options.type !== "shovel" || options.from === undefined) return undefined
@@ -79,14 +86,14 @@ const workOfConnector = (
   host: JobHost,
   { name, tenant, value: { options, run, startOffsets } }: Definitions.Defined<Stored>
 ): Work => {
-  const { deadLetterTopic = `${ownTopicOf(name)}.dead`, isPaused, user } = options
+  const { deadLetterTopic = ownDeadLetterTopicOf(name), isPaused, user } = options
   const job = new Job(host, "connector", tenant, name, { run, startOffsets, deadLetterTopic, isPaused, user })
   const topic = sentTopicOf(name, options)
   return {
     job,
     topics: topic === undefined ? [] : [topic],
     feed: feedOf(options),
-    open: (placement) => open(job, options, placement)
+    open: (placement) => Effect.flatMap(usable(host, options), (resolved) => open(job, resolved, placement))
   }
 }
 
@@ -96,8 +103,9 @@ const compile = (...rule: ConstructorParameters<typeof CompiledRule>): Either.Ei
     catch: (error) => (error instanceof RuleError ? error.message : "the rule is too complex")
   })
 
-export const start = (parts: Omit<JobHost, "environmentOf">, metadata: MetadataService) =>
+export const start = (parts: Omit<JobHost, "environmentOf">) =>
   Effect.gen(function* () {
+    const { metadata } = parts
     const codecs = SchemaCodecs.of(metadata)
     const host: JobHost = {
       ...parts,
@@ -142,13 +150,13 @@ export const start = (parts: Omit<JobHost, "environmentOf">, metadata: MetadataS
     return {
       serve: (group: ActiveGroup) => serveGroup(group, works),
       compile,
-      connectorProblem,
       tryReaders: (tenant: string, arrival: Arrival) =>
         tryReaders(
           [...byKey.values()].filter(({ job }) => job.tenant === tenant),
           arrival,
           (name) => Definitions.get(metadata.image(), connectors, tenant, name)?.value.options
         ),
+      checkConnector: (options: ConnectorOptions) => Effect.asVoid(usable(host, options)),
       hasSubject: (tenant: string, subject: string) => codecs.has(tenant, subject),
       tryRule: (tenant: string, rule: CompiledRule, sample: TryRuleBody) => tryRule(rule, sample, host.environmentOf(tenant))
     }

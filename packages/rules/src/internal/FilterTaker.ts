@@ -8,8 +8,9 @@ import type { Message } from "@effectmq/messaging/Message"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 import { StorageError } from "@effectmq/storage/StorageError"
+import { chainHeader } from "../core/Chain.js"
 import type { Frame } from "../core/Frame.js"
-import { eventInput, MessageInput, marksHeader } from "../core/Inputs.js"
+import { eventInput, MessageInput } from "../core/Inputs.js"
 import type { Source } from "../core/Source.js"
 import { outageOf } from "./Connector.js"
 import type { Evaluated, RunningRule } from "./RunningRule.js"
@@ -20,10 +21,6 @@ const againMs = 1000
 
 /** Rules on one topic share the parsed payload. */
 let lastInput: MessageInput | undefined
-
-/** A client that copies the header, as a responder may, begins a new chain. */
-const isBrokers = (publisher: string): boolean =>
-  publisher === "" || publisher.startsWith("\u0000") || publisher.startsWith("$rule/") || publisher.startsWith("$connector/")
 
 export class FilterTaker implements MessageTaker {
   readonly isOnEveryNode = true
@@ -76,7 +73,7 @@ export class FilterTaker implements MessageTaker {
     const { headers, message, payload } = input
     const isAccepted = pending?.isAccepted === true
     const isAbandoned = () => space.streams.isStopped
-    const marks = isBrokers(message.publisher) ? input.header(marksHeader) : undefined
+    const chain = rule.job.chainOf(input.header(chainHeader), payload)
     const letter = { key: Buffer.from(message.topic), value: payload, headers }
     const failed = (error: unknown) => {
       const { message: reason } = outageOf(error)
@@ -86,7 +83,7 @@ export class FilterTaker implements MessageTaker {
       pending?.done(new StorageError({ reason: "full", message: `rule ${rule.job.name}: ${reason}` }))
     }
     rule
-      .act(frame, evaluated, { letter, source: message.topic, marks, isAccepted, isAbandoned })
+      .act(frame, evaluated, { letter, source: message.topic, chain, isAccepted, isAbandoned })
       .then(() => pending?.done(undefined), failed)
     if (rule.isCongested()) space.streams.noteCongested(message.publisher, rule)
   }

@@ -4,24 +4,31 @@
 import type { BrokerPublisherService, Content, Destination, PublishFailure, Sender } from "@effectmq/messaging/BrokerPublisher"
 import { senderOf } from "@effectmq/messaging/senderOf"
 import { mayReadTopic } from "@effectmq/messaging/TopicRights"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import { ownDeadLetterTopicOf, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AuthenticatorService } from "@effectmq/security/Authenticator"
 import type { AuthorizerService, Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
+import type { Chain } from "../core/Chain.js"
 import type { Environment } from "../core/Frame.js"
 import type { Tally } from "../core/Tally.js"
+import { verifiedChain } from "./chains.js"
 import { type Letter, Outage } from "./Connector.js"
 import type { JobKind, Tallies } from "./Tallies.js"
 
 export interface JobHost {
+  readonly metadata: MetadataService
+  readonly nodeSettings: Settings
   readonly publisher: BrokerPublisherService
   readonly authorizer: AuthorizerService
   readonly authenticator: AuthenticatorService
   readonly run: (effect: Effect.Effect<void>) => void
   readonly tallies: Tallies
   environmentOf(tenant: string): Environment
-  /** Unless it exists. */
-  createTopic(tenant: string, name: string): Promise<void>
+  /** Unless it exists. With `connector`, as a topic of that connector's own. */
+  createTopic(tenant: string, name: string, connector: string | undefined): Promise<void>
 }
 
 export interface JobSettings {
@@ -70,12 +77,18 @@ export class Job {
     return isMissing ? `there is no user ${user}` : undefined
   }
 
+  /** A connector needs no right to what rules have given it. */
   refusalOfTopic(topic: Topic): string | undefined {
-    return this.refusalToRead(`the topic ${topic.name}`, (permissions) => mayReadTopic(permissions, topic))
+    const isOwn = this.kind === "connector" && topic.name === ownTopicOf(this.name) && topic.mqttFilter === undefined
+    return this.refusalToRead(`the topic ${topic.name}`, (permissions) => isOwn || mayReadTopic(permissions, topic))
   }
 
   refusalOfQueue(queue: string): string | undefined {
     return this.refusalToRead(`the queue ${queue}`, (permissions) => permissions.name?.("subscribe", queue) !== false)
+  }
+
+  chainOf(header: string | undefined, payload: Buffer | undefined): Chain {
+    return verifiedChain(this.host.metadata.image(), this.tenant, header, payload)?.chain ?? []
   }
 
   /** Keeps an error, and logs one every few seconds. */
@@ -94,17 +107,22 @@ export class Job {
     return new Promise((resolve) => this.host.publisher.publish(sender, destination, content, resolve))
   }
 
-  /** Counts a message that is given up, and stores it as a dead letter if there is a topic for them. Rejects with an `Outage`. */
+  /**
+   * Counts a message that is given up, and stores it as a dead letter if there is a topic for them. That passes rights and interceptors as
+   * any output does. Rejects with an `Outage`, so a message whose dead letter is refused stays where it is.
+   */
   async reject({ headers, key, value }: Letter, source: string, reason: string): Promise<void> {
     const { deadLetterTopic: topic } = this.settings
     const { clientId, tenant } = this.sender
     this.note(reason)
     if (topic !== undefined) {
-      await this.host.createTopic(tenant, topic)
+      const isOwn = this.kind === "connector" && topic === ownDeadLetterTopicOf(this.name)
+      await this.host.createTopic(tenant, topic, isOwn ? this.name : undefined)
       const why = Object.entries({ by: `${this.kind} ${this.name}`, source, reason: reason.slice(0, 1000) })
       const all = [...headers, ...why.map(([name, value]) => ({ name: `dead-letter-${name}`, value }))]
       const content = { payload: value, headers: all, isDurable: true }
-      const failure = await this.publish({ to: "topic", topic, key }, content, { tenant, clientId, skipsInterceptors: true })
+      const sender: Sender = { ...(isOwn ? { tenant, clientId } : this.sender), cause: "dead-letter" }
+      const failure = await this.publish({ to: "topic", topic, key }, content, sender)
       if (failure !== undefined) throw new Outage(`a dead letter cannot be stored: ${failure.reason}`)
       this.tally.deadLetters++
     }

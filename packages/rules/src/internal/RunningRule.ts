@@ -8,9 +8,10 @@
 import type { PublishFailure } from "@effectmq/messaging/BrokerPublisher"
 import * as Effect from "effect/Effect"
 import { destinationInWords, type Outgoing, sizeOf } from "../core/Action.js"
+import { type Chain, chainHeader, rejectionBy, signChain } from "../core/Chain.js"
 import { type CompiledRule, messageOf } from "../core/CompiledRule.js"
 import { Frame, type Input } from "../core/Frame.js"
-import { marksHeader, StoredInput } from "../core/Inputs.js"
+import { StoredInput } from "../core/Inputs.js"
 import type { Fields } from "../core/Values.js"
 import { attempt, type Connector, fieldsOf, type Letter, Outage } from "./Connector.js"
 import { consumeQueue } from "./consumeQueue.js"
@@ -21,7 +22,7 @@ export interface Origin {
   readonly letter: Letter
   /** For its dead letter. */
   readonly source: string
-  readonly marks: string | undefined
+  readonly chain: Chain
   /** It is stored, and nobody can be refused any more. */
   readonly isAccepted: boolean
   /** The node has stopped reading there: nobody waits. */
@@ -65,8 +66,7 @@ export class RunningRule {
 
   /** Rejects with an `Outage` where the message has to be given again. */
   async act(frame: Frame, evaluated: Evaluated, origin: Origin): Promise<void> {
-    const { job } = this
-    const rendered = typeof evaluated === "string" ? evaluated : this.render(frame, evaluated, origin.marks)
+    const rendered = typeof evaluated === "string" ? evaluated : this.render(frame, evaluated, origin.chain)
     const outgoing = typeof rendered === "string" ? [] : rendered
     const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
     const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, first)
@@ -76,13 +76,7 @@ export class RunningRule {
       const refusals =
         typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one) => this.send(one, origin)))
       const refusal = refusals.find((one) => one !== undefined)
-      if (refusal === undefined) return
-      // A dead letter that the rule reads and rejects again must not go round.
-      const { headers } = origin.letter
-      const isOwn = headers.some(({ name, value }) => name === "dead-letter-by" && String(value) === `rule ${job.name}`)
-      if (!isOwn) return await job.reject(origin.letter, origin.source, refusal)
-      job.tally.failed++
-      job.note(refusal)
+      if (refusal !== undefined) await this.reject(origin, refusal)
     } finally {
       this.waitingBytes -= bytes
     }
@@ -95,7 +89,8 @@ export class RunningRule {
       const frame = this.frameOf(input)
       const evaluated = this.evaluate(frame)
       if (evaluated === undefined) return undefined
-      return this.act(frame, evaluated, { letter, source, marks: input.header(marksHeader), isAccepted: true, isAbandoned })
+      const chain = this.job.chainOf(input.header(chainHeader), letter.value)
+      return this.act(frame, evaluated, { letter, source, chain, isAccepted: true, isAbandoned })
     }
     const consume = (queue: string) =>
       consumeQueue(this.job, queue, 256, async ({ content: { headers, payload }, exchange, routingKey }) => {
@@ -138,9 +133,25 @@ export class RunningRule {
     return new Frame(input, this.job.environment)
   }
 
-  private render(frame: Frame, outputs: ReadonlyArray<Fields>, marks: string | undefined): ReadonlyArray<Outgoing> | string {
+  private async reject({ chain, letter, source }: Origin, reason: string): Promise<void> {
+    const { job } = this
+    const mark = rejectionBy(this.compiled.mark)
+    // A dead letter that the rule reads and rejects again must not go round.
+    if (chain.includes(mark)) {
+      job.tally.failed++
+      return job.note(reason)
+    }
+    const signed = { name: chainHeader, value: signChain([...chain, mark], job.settings.run, letter.value) }
+    await job.reject(
+      { ...letter, headers: [...letter.headers.filter(({ name }) => name !== chainHeader), signed] },
+      source,
+      reason
+    )
+  }
+
+  private render(frame: Frame, outputs: ReadonlyArray<Fields>, chain: Chain): ReadonlyArray<Outgoing> | string {
     try {
-      return this.compiled.render(frame, outputs, marks)
+      return this.compiled.render(frame, outputs, chain)
     } catch (error) {
       return messageOf(error)
     }
@@ -149,10 +160,11 @@ export class RunningRule {
   /** Answers why the destination will never take it. */
   private async send(outgoing: Outgoing, origin: Origin): Promise<string | undefined> {
     const { job } = this
-    const { content, destination, isFixed } = outgoing
+    const { content, destination, isFixed, isForConnector } = outgoing
+    const sender = isForConnector ? { ...job.sender, permissions: undefined } : job.sender
     const mayPass = ({ code }: PublishFailure) => code === "unavailable" || (code === "missing" && isFixed && origin.isAccepted)
     for (let [failures, waitedMs] = [0, 0]; ; failures++) {
-      const failure = await job.publish(destination, content)
+      const failure = await job.publish(destination, content, sender)
       if (failures > 0) job.tally.problems.delete(outgoing)
       if (failure === undefined) return void job.tally.sent++
       const reason = `${destinationInWords(destination)}: ${failure.reason}`

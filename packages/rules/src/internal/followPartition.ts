@@ -4,68 +4,112 @@
  * Invariant: the position passes a record only after the sink has taken it, or its dead letter is stored. It is kept in the partition's
  * own shard group, so the two fail over together. A crash goes back to the last position that was written.
  */
+import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { StreamPositions } from "@effectmq/messaging/StreamPositions"
+import { streamKeyOf } from "@effectmq/messaging/StreamRecord"
+import { type ReadLimits, TopicReader } from "@effectmq/messaging/TopicReader"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import { BatchReader } from "./BatchReader.js"
-import { attempt, Outage, outageOf, type Sink } from "./Connector.js"
+import { attempt, type LogRecord, Outage, outageOf, type Sink } from "./Connector.js"
 import type { Job } from "./Job.js"
-import { marksOf } from "./LogMarks.js"
+import { firstLifeOf, LogLife } from "./LogLife.js"
 
 export interface GroupPositions {
   readonly positions: StreamPositions
   /** Each writes where a running reader is now. */
   readonly savers: Set<() => void>
+  /** All readers of a shard share one. */
+  readonly lives: WeakMap<Shard, LogLife>
+  readonly opening: Effect.Semaphore
 }
 
 const saveEveryMs = 1000
 
-/** Another installation gives the same topic ids, and a topic in memory begins anew with each process. */
-const logIdOf = ({ createdAtMs, engine, topicId }: Topic): string =>
-  `${engine === "memory" ? Math.floor(performance.timeOrigin) : createdAtMs}${topicId}`
+const lifeOf = ({ lives, opening, positions }: GroupPositions, shard: Shard, topic: () => Topic) =>
+  opening.withPermits(1)(
+    Effect.gen(function* () {
+      const life = lives.get(shard) ?? (yield* LogLife.open(shard, topic, positions))
+      lives.set(shard, life)
+      return life
+    })
+  )
 
-export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, { positions, savers }: GroupPositions) =>
+const batchOf = (reader: TopicReader, { mqttFilter, name }: Topic, from: number, limits: ReadLimits) =>
+  reader.read(from, limits).pipe(
+    Effect.mapError(
+      (error) => new Outage(`${name} cannot be read: ${"offset" in error ? "retention was faster" : error.message}`)
+    ),
+    Effect.filterOrFail(
+      ({ nextOffset }) => nextOffset >= (limits.end ?? 0),
+      () => new Outage(`${name} has not yet committed up to offset ${limits.end}`)
+    ),
+    Effect.map(({ isFull, nextOffset, records }) => ({
+      isFull,
+      until: nextOffset,
+      records: records.map(
+        (record): LogRecord =>
+          Object.assign(record, { topic: mqttFilter === undefined ? name : streamTopicOf(mqttFilter, name, streamKeyOf(record)) })
+      )
+    }))
+  )
+
+/** Waits until a read from there may give more. */
+const more = (reader: TopicReader, shard: Shard, from: number) =>
+  Effect.async<void>((resume) => {
+    if (reader.hasMore(from)) return resume(Effect.void)
+    const stop = shard.onCommitted(() => {
+      stop()
+      resume(Effect.void)
+    })
+    return Effect.sync(stop)
+  })
+
+export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, group: GroupPositions) =>
   job.retried((working) =>
     Effect.gen(function* () {
       const { name, tenant, topicId } = given
+      const { positions, savers } = group
       const { settings, tally } = job
       const metadata = yield* Metadata
-      const topic = () => topicOf(metadata.image(), tenant, name) ?? given
+      const topic = () => {
+        const now = topicOf(metadata.image(), tenant, name)
+        return now?.topicId === topicId ? now : given
+      }
       const engine = yield* Effect.mapError((yield* ShardEngines).engine(topic().engine), outageOf)
       const shard = yield* Effect.mapError(engine.open({ tenant, topic: name, partition }, shardOptionsOf(topic())), outageOf)
-      const place = { name, logId: logIdOf(topic()), partition }
+      const life = yield* lifeOf(group, shard, topic)
+      const place = { name, logId: `${life.id}${topicId}`, partition }
       const isOwn = job.kind === "connector" && name === ownTopicOf(job.name)
       const stored = positions.get(topicId, partition, settings.run)
       let position = stored ?? settings.startOffsets[topicId]?.[partition] ?? shard.startOffset()
-      const markOf: (position: number) => Effect.Effect<number | undefined, Outage> =
-        engine.name === "memory" ? marksOf(shard) : () => Effect.succeed(undefined)
-      const markReader = `${settings.run}/mark`
-      if (engine.name === "memory") {
-        const [before, now] = [positions.get(topicId, partition, markReader), yield* markOf(position)]
-        // A start offset gets its mark at once, also while paused.
-        if (before === undefined) positions.set(topicId, partition, now, markReader)
-        else if (before !== now) position = Math.min(position, shard.startOffset())
+      // A position, or a start offset, holds only in the life of the log in which it was taken.
+      const lifeReader = `${settings.run}/life`
+      const lifeBefore = positions.get(topicId, partition, lifeReader) ?? (stored === undefined ? life.id : firstLifeOf(given))
+      const isSameLife = lifeBefore === life.id
+      if (!isSameLife) {
+        position = Math.min(position, shard.startOffset())
+        positions.set(topicId, partition, position, settings.run)
       }
+      positions.set(topicId, partition, life.id, lifeReader)
       // The log has lost its end, which only a weaker durability than fsync allows.
       if (position > shard.committedOffset()) position = engine.name === "memory" ? shard.startOffset() : shard.committedOffset()
       if (sink.ranges !== undefined && settings.isPaused !== true) {
-        position = yield* sink.ranges.lastFrom(place, position, stored !== undefined)
+        position = yield* sink.ranges.lastFrom(place, position, stored !== undefined && isSameLife)
       }
 
       const lag = () => Math.max(0, shard.committedOffset() - Math.max(position, shard.startOffset()))
-      let mark: number | undefined = yield* markOf(position)
       const saveNow = () => {
-        if (settings.isPaused === true) return
-        positions.set(topicId, partition, position, settings.run)
-        positions.set(topicId, partition, mark, markReader)
+        life.save()
+        if (settings.isPaused !== true) positions.set(topicId, partition, position, settings.run)
       }
-      const save = Effect.sync(saveNow)
+      const save = Effect.map(Effect.ignore(life.observe()), saveNow)
       const trim = Effect.suspend(() =>
         isOwn && position > shard.startOffset() ? Effect.ignore(shard.trim(position)) : Effect.void
       )
@@ -81,10 +125,11 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
             tally.lags.delete(lag)
           })
       )
-      if (settings.isPaused === true) return yield* Effect.never
+      if (settings.isPaused === true) return yield* Effect.repeat(save, Schedule.spaced(saveEveryMs))
       yield* Effect.forkScoped(Effect.repeat(Effect.zipRight(save, trim), Schedule.spaced(saveEveryMs)))
 
-      const reader = new BatchReader(shard, topic)
+      const reader = new TopicReader(given, partition, shard)
+      const readBatch = (limits: ReadLimits) => batchOf(reader, topic(), position, limits)
       const passRemoved = () => {
         const removed = shard.startOffset() - position
         if (removed <= 0) return
@@ -99,18 +144,21 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         // The end of a range that was claimed holds even if retention has taken its beginning.
         const from = position
         passRemoved()
-        let read = yield* reader.read(position, sink)
+        let read = yield* readBatch(sink)
+        yield* life.observe()
         if (read.records.length > 0 && sink.ranges !== undefined) {
+          // A claim must not outlast the anchor, nor records that a weaker durability has yet to sync.
+          life.save()
+          yield* Effect.mapError(positions.store(topicId, partition, life.id, lifeReader), outageOf)
           const until = yield* sink.ranges.claim(place, from, read.until)
           if (until <= position) read = { records: [], until, isFull: true }
-          else if (until !== read.until) read = yield* reader.read(position, sink, until)
+          else if (until !== read.until) read = yield* readBatch({ end: until })
           position = from
         }
         return { ...read, from }
       })
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
-        const nextMark: number | undefined = yield* markOf(until)
         const send = sink.send({ ...place, from, records })
         const rejections = records.length === 0 ? [] : yield* sink.turns === undefined ? job.retried(() => send) : send
         const rejected = rejections.map(([record, reason]) =>
@@ -119,12 +167,11 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         yield* Effect.all(rejected, { concurrency: "unbounded", discard: true })
         if (job.kind === "connector") tally.received += records.length
         position = until
-        mark = nextMark
         return isFull
       })
       working()
       for (let isBehind = false; ; ) {
-        yield* reader.more(position)
+        yield* more(reader, shard, position)
         if (!isBehind && sink.gatherMs !== undefined) yield* Effect.sleep(sink.gatherMs)
         // A sink that takes turns gives up its turn and its batch while it waits.
         const { turns } = sink

@@ -16,6 +16,7 @@ import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Plac
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -26,6 +27,7 @@ import { type Connector, type Outage, outageOf } from "./Connector.js"
 import { FilterTaker } from "./FilterTaker.js"
 import { followPartition } from "./followPartition.js"
 import type { Job } from "./Job.js"
+import type { LogLife } from "./LogLife.js"
 import type { RunningRule } from "./RunningRule.js"
 
 export interface Placement {
@@ -120,6 +122,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
     yield* Effect.addFinalizer(() => Effect.sync(() => positions?.flush()))
 
     const savers = new Set<() => void>()
+    const lives = new WeakMap<Shard, LogLife>()
     const opened = Effect.provideService(stored, ShardEngines, yield* ShardEngines)
     const isRead = ({ name, tenant }: Topic) =>
       [...works.byKey.values()].some(({ job, topics }) => job.tenant === tenant && topics.includes(name))
@@ -151,7 +154,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
           yield* Effect.addFinalizer(() => Effect.sync(() => (isLeft = true)))
           yield* started
           const { feed, sink } = yield* work.open({ groupId: group.groupId, isHome, isLeft: () => isLeft })
-          const kept = partitions.length === 0 ? undefined : { positions: yield* stored, savers }
+          const kept = partitions.length === 0 ? undefined : { positions: yield* stored, savers, lives, opening }
           working()
           const readers = sink && kept ? partitions.map(([topic, at]) => followPartition(job, sink, topic, at, kept)) : []
           const feeds = feed !== undefined && isHome && job.settings.isPaused !== true ? [job.retried(feed)] : []

@@ -4,8 +4,9 @@
 import type { Arrival, ReaderTrial } from "@effectmq/admin/Protocol"
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import type { ConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import { chainHeader } from "../core/Chain.js"
 import { messageOf } from "../core/CompiledRule.js"
-import { marksHeader, StoredInput } from "../core/Inputs.js"
+import { StoredInput } from "../core/Inputs.js"
 import type { RunningRule } from "./RunningRule.js"
 import type { Work } from "./serveGroup.js"
 
@@ -21,7 +22,7 @@ const run = (rule: RunningRule, { fields, headers, payload }: Arrival): Outcome 
     const frame = rule.frameOf(input)
     const results = compiled.query.run(frame)
     if (results.length === 0) return without("skips", compiled.query.explain(rule.frameOf(input)))
-    const outputs = compiled.render(frame, results, input.header(marksHeader))
+    const outputs = compiled.render(frame, results, job.chainOf(input.header(chainHeader), payload))
     return { verdict: "passes", detail: outputs.length === 1 ? "1 output" : `${outputs.length} outputs`, outputs }
   } catch (error) {
     const { deadLetterTopic } = job.settings

@@ -13,6 +13,7 @@ import {
   type Connector,
   type ConnectorOptions,
   connectors,
+  ownDeadLetterTopicOf,
   ownTopicOf,
   type ShovelEnd,
   sentTopicOf
@@ -24,9 +25,10 @@ import * as Schema from "effect/Schema"
 import { withoutSecrets } from "../../core/secrets.js"
 import { NodeRules } from "../NodeRules.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
-import { createTopic, existingTopic, runOf } from "./topics.js"
+import { createOwnTopic, createTopic, existingTopic, isConnectors, runOf } from "./topics.js"
 
-const ownerSetting = "effectmq.connector"
+/** The run is part of a bridge's client id. */
+const runBytes = 6
 
 const endInWords = ({ exchange, queue, url }: ShovelEnd): string =>
   `${queue === undefined ? `exchange ${exchange ?? "of the message"}` : `queue ${queue}`}${url === undefined ? "" : ` at ${url}`}`
@@ -67,23 +69,12 @@ const refuseIfUsed = (tenantId: string, name: string) =>
     return user === undefined ? Effect.void : conflict(`the rule ${user.name} sends to the connector ${name}`)
   })
 
-const provideOwnTopic = (tenantId: string, name: string, { filter }: ConnectorOptions, isNew: boolean) =>
-  Effect.gen(function* () {
-    const own = ownTopicOf(name)
-    if (filter !== undefined) yield* refuseIfUsed(tenantId, name)
-    yield* createTopic(tenantId, own, { mqttFilter: filter, settings: [{ key: ownerSetting, value: name }] })
-    const { mqttFilter, settings = [] } = yield* existingTopic(tenantId, own)
-    if (isNew && !settings.some(({ key }) => key === ownerSetting))
-      return yield* conflict(`the topic ${own} exists and is not a connector's`)
-    if (mqttFilter === filter) return
-    const command = {
-      _tag: "ConfigureTopic",
-      ...(yield* stamp),
-      tenant: tenantId,
-      name: own,
-      mqttFilter: filter ?? null
-    } as const
-    yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+const refuseIfTaken = (tenantId: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const topic = topicOf(metadata.image(), tenantId, name)
+    return topic === undefined || isConnectors(topic)
+      ? Effect.void
+      : conflict(`the topic ${name} exists and is not a connector's`)
   })
 
 /** Schema's own messages repeat the values, which may be secrets. */
@@ -97,13 +88,12 @@ const putConnector = Effect.gen(function* () {
   const { before, name, tenantId } = yield* target(connectors)
   const { start, ...options } = yield* decodeBody(yield* body(Schema.Unknown))
   const engine = yield* (yield* NodeRules).load
-  const problem = engine.connectorProblem(options)
-  if (problem !== undefined) return yield* Effect.fail(badRequest(problem))
+  yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))
   yield* checkUser(tenantId, options.user)
   if (options.type === "parquet" && options.schema !== undefined && !engine.hasSubject(tenantId, options.schema)) {
     return yield* Effect.fail(badRequest(`the registry has no subject ${options.schema}`))
   }
-  const { deadLetterTopic = `${ownTopicOf(name)}.dead`, topic } = options
+  const { deadLetterTopic = ownDeadLetterTopicOf(name), topic } = options
   if (topic === ownTopicOf(name) || deadLetterTopic === sentTopicOf(name, options)) {
     return yield* Effect.fail(badRequest("the topic that is sent cannot be the connector's own, or that of its dead letters"))
   }
@@ -112,9 +102,14 @@ const putConnector = Effect.gen(function* () {
     return yield* conflict(`messages may wait in ${ownTopicOf(name)}: to give the connector another source, delete it first`)
   }
   const topics = topic === undefined ? [] : [yield* existingTopic(tenantId, topic)]
-  const run = yield* runOf(topics, start, options.type === "parquet" ? "earliest" : "latest", before?.value)
+  const run = yield* runOf(topics, start, options.type === "parquet" ? "earliest" : "latest", before?.value, runBytes)
+  if (before === undefined && options.deadLetterTopic === undefined) yield* refuseIfTaken(tenantId, deadLetterTopic)
   if (options.deadLetterTopic !== undefined) yield* createTopic(tenantId, options.deadLetterTopic)
-  if (hasOwnTopic(name, options)) yield* provideOwnTopic(tenantId, name, options, !hadOwnTopic)
+  if (hasOwnTopic(name, options)) {
+    if (!hadOwnTopic) yield* refuseIfTaken(tenantId, ownTopicOf(name))
+    if (options.filter !== undefined) yield* refuseIfUsed(tenantId, name)
+    yield* createOwnTopic(tenantId, ownTopicOf(name), name, options.filter)
+  }
   yield* write(tenantId, Definitions.put(connectors, name, { options, ...run }, before?.revision ?? 0))
   const view = yield* viewOf(yield* found(connectors, tenantId, name))
   yield* audited(tenantId, "connector-put", name, view.target)

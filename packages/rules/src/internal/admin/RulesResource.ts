@@ -14,6 +14,8 @@ import { NodeRules } from "../NodeRules.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
 import { createTopic, existingTopic, runOf } from "./topics.js"
 
+const signingKeyBytes = 16
+
 const viewOf = ({ name, tenant, value: { run: _, startOffsets: __, ...rule } }: Definitions.Defined<Rule>) =>
   Effect.map(NodeRules, ({ tallies }): RuleView => ({ name, ...rule, status: tallies.of("rule", tenant, name).status() }))
 
@@ -48,7 +50,7 @@ const putRule = Effect.gen(function* () {
   const conditions = yield* Effect.forEach(wished.actions, (action) => checkAction(tenantId, action, hasSubject))
   const read = rule.query.sources.flatMap((source) => (source.is === "topic" ? [source.name] : []))
   const topics = yield* Effect.forEach(read, (topic) => existingTopic(tenantId, topic))
-  const run = yield* runOf(topics, start, "latest", before?.value)
+  const run = yield* runOf(topics, start, "latest", before?.value, signingKeyBytes)
   for (const action of wished.actions)
     if (action.to === "topic" && !action.topic.includes("${")) yield* createTopic(tenantId, action.topic)
   if (wished.deadLetterTopic !== undefined) yield* createTopic(tenantId, wished.deadLetterTopic)

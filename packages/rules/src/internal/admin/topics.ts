@@ -1,6 +1,7 @@
 /**
  * The stored topics that rules and connectors need: created if missing, and where they are first read.
  */
+import { randomBytes } from "node:crypto"
 import { type AdminError, badRequest, ofMetadata } from "@effectmq/admin/AdminRequest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import * as TopicShards from "@effectmq/admin/TopicShards"
@@ -10,6 +11,7 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { StartAt } from "@effectmq/schemas/admin/Rules"
+import { connectorSetting } from "@effectmq/schemas/metadata/Connector"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
@@ -27,6 +29,20 @@ export const createTopic = (tenant: string, name: string, more: Pick<Topic, "mqt
       Effect.catchTag("TopicExists", () => Effect.void),
       Effect.mapError(ofMetadata)
     )
+  })
+
+export const isConnectors = ({ settings = [] }: Topic): boolean => settings.some(({ key }) => key === connectorSetting)
+
+/** Creates a connector's own topic, or makes one of that name its own: with its mark, and with no other filter. */
+export const createOwnTopic = (tenant: string, name: string, connector: string, mqttFilter?: string) =>
+  Effect.gen(function* () {
+    const mark = { key: connectorSetting, value: connector }
+    yield* createTopic(tenant, name, { mqttFilter, settings: [mark] })
+    const topic = yield* existingTopic(tenant, name)
+    if (isConnectors(topic) && topic.mqttFilter === mqttFilter) return
+    const settings = [...(topic.settings ?? []).filter(({ key }) => key !== connectorSetting), mark]
+    const command = { _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, mqttFilter: mqttFilter ?? null, settings } as const
+    yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   })
 
 export const existingTopic = (tenant: string, name: string): Effect.Effect<Topic, AdminError, Metadata> =>
@@ -47,7 +63,13 @@ const offsetsOf = (topic: Topic, start: StartAt) =>
 type Run = Pick<Rule, "run" | "startOffsets">
 
 /** What was read before goes on where it is, unless `start` is given. */
-export const runOf = (topics: ReadonlyArray<Topic>, start: StartAt | undefined, usual: StartAt, before: Run | undefined) =>
+export const runOf = (
+  topics: ReadonlyArray<Topic>,
+  start: StartAt | undefined,
+  usual: StartAt,
+  before: Run | undefined,
+  runBytes: number
+) =>
   Effect.gen(function* () {
     if (start !== undefined && topics.length === 0) return yield* Effect.fail(badRequest("only a stored topic has a start"))
     const kept = start === undefined ? before : undefined
@@ -55,6 +77,6 @@ export const runOf = (topics: ReadonlyArray<Topic>, start: StartAt | undefined, 
     for (const topic of topics) {
       startOffsets[topic.topicId] = kept?.startOffsets[topic.topicId] ?? (yield* offsetsOf(topic, start ?? usual))
     }
-    const run: Run = { run: kept?.run ?? crypto.randomUUID().slice(-12), startOffsets }
+    const run: Run = { run: kept?.run ?? randomBytes(runBytes).toString("hex"), startOffsets }
     return run
   })

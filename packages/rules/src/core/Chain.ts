@@ -1,0 +1,40 @@
+/**
+ * The rules that a message has come through, as the header `effectmq-rules` carries them: `mark,mark;signature`.
+ *
+ * Clients can write any header, so a chain counts only with a valid signature. It covers the marks and the payload, and its key is the `run`
+ * of the last rule, which never leaves the broker. Any other message begins a new chain.
+ */
+import { createHash, createHmac, timingSafeEqual } from "node:crypto"
+
+export const chainHeader = "effectmq-rules"
+
+export type Chain = ReadonlyArray<string>
+
+/** After the mark of a rule that made a dead letter of the message. */
+const rejected = "!"
+const empty = new Uint8Array(0)
+
+export const markOf = (run: string): string => createHash("sha256").update(`mark ${run}`).digest("hex").slice(0, 12)
+
+export const rejectionBy = (mark: string): string => mark + rejected
+
+export const isRejection = (mark: string): boolean => mark.endsWith(rejected)
+
+/** The value of the header. `run`: of the chain's last rule. */
+export const signChain = (chain: Chain, run: string, payload: Uint8Array = empty): string => {
+  const marks = `${chain.join(",")};`
+  return marks + createHmac("sha256", run).update(marks).update(payload).digest("base64url").slice(0, 22)
+}
+
+/** undefined where no rule of today has signed this header for this payload. */
+export const verifyChain = (
+  header: string,
+  payload: Uint8Array | undefined,
+  runOf: (mark: string) => string | undefined
+): { readonly chain: Chain; readonly run: string } | undefined => {
+  const chain = header.split(";", 1)[0].split(",")
+  const run = runOf(chain[chain.length - 1].replace(rejected, ""))
+  if (run === undefined) return undefined
+  const [given, wanted] = [Buffer.from(header), Buffer.from(signChain(chain, run, payload))]
+  return given.length === wanted.length && timingSafeEqual(given, wanted) ? { chain, run } : undefined
+}

@@ -1,0 +1,83 @@
+/**
+ * Tells apart the lives of a partition's log. A log in memory is emptied by a restart or a failover, and then uses its offsets again; a
+ * drain or a reassignment copies it, and its life goes on.
+ *
+ * Beside the readers' positions stand the id of the life and an anchor: the end of the log and the checksum of the batch there. A log
+ * that has the anchored batch is the same log. Any other gets a new id and is read from its start. That is exact also where retention took
+ * the batch, because no reader has been given a record beyond the anchor.
+ */
+import { randomInt } from "node:crypto"
+import type { StreamPositions } from "@effectmq/messaging/StreamPositions"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
+import type { Shard } from "@effectmq/storage/Shard"
+import * as Effect from "effect/Effect"
+import { type Outage, outageOf } from "./Connector.js"
+
+const keys = { id: "life", offset: "life/offset", checksum: "life/checksum" }
+
+interface Anchor {
+  readonly offset: number
+  readonly checksum: number
+}
+
+/** undefined where no batch ends there. */
+const anchorAt = (shard: Shard, offset: number): Effect.Effect<Anchor | undefined, Outage> =>
+  offset <= shard.startOffset() || offset > shard.committedOffset()
+    ? Effect.succeed(undefined)
+    : shard.read(offset - 1, { bytesMax: 1 }).pipe(
+        Effect.map(
+          ({ batches: [batch] }) =>
+            batch && { offset, checksum: new DataView(batch.buffer, batch.byteOffset).getUint32(batchLayout.crc) }
+        ),
+        Effect.catchAll((error) => ("offset" in error ? Effect.succeed(undefined) : Effect.fail(outageOf(error))))
+      )
+
+/** Of a log that was never in memory. Another installation gives the same topic ids, but not the same time. */
+export const firstLifeOf = ({ createdAtMs }: Topic): number => createdAtMs
+
+export class LogLife {
+  private anchor: Anchor | undefined = undefined
+
+  private constructor(
+    readonly id: number,
+    private readonly shard: Shard,
+    private readonly topic: () => Topic,
+    private readonly positions: StreamPositions
+  ) {}
+
+  /** Once for each shard, before any of it is read. */
+  static open(shard: Shard, topic: () => Topic, positions: StreamPositions): Effect.Effect<LogLife, Outage> {
+    return Effect.gen(function* () {
+      const stored = (key: string) => positions.get(topic().topicId, shard.id.partition, key)
+      const offset = stored(keys.offset)
+      const anchor = offset === undefined ? undefined : yield* anchorAt(shard, offset)
+      const isSame = offset === undefined ? topic().engine !== "memory" : anchor?.checksum === stored(keys.checksum)
+      const id = isSame ? (stored(keys.id) ?? firstLifeOf(topic())) : randomInt(2 ** 47, 2 ** 48)
+      const life = new LogLife(id, shard, topic, positions)
+      yield* life.observe()
+      life.save()
+      return life
+    })
+  }
+
+  /** Moves the anchor to the end of the log. It also follows a batch that compaction has rewritten. */
+  observe(): Effect.Effect<void, Outage> {
+    return Effect.suspend(() => {
+      const { shard } = this
+      const now = this.topic().engine === "memory" ? anchorAt(shard, shard.committedOffset()) : Effect.succeed(undefined)
+      return Effect.map(now, (anchor) => {
+        if (anchor === undefined || anchor.offset >= (this.anchor?.offset ?? 0)) this.anchor = anchor
+      })
+    })
+  }
+
+  save(): void {
+    const { anchor, id, positions, shard } = this
+    const topic = this.topic()
+    const set = (key: string, value: number | undefined) => positions.set(topic.topicId, shard.id.partition, value, key)
+    set(keys.id, id === firstLifeOf(topic) ? undefined : id)
+    set(keys.offset, anchor?.offset)
+    set(keys.checksum, anchor?.checksum)
+  }
+}

@@ -1,0 +1,39 @@
+import { StreamPositions } from "@effectmq/messaging/StreamPositions"
+import { systemTime } from "@effectmq/messaging/Time"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { LogLife } from "../src/internal/LogLife.js"
+
+const options = { durability: "fsync", cleanup: "delete" } as const
+
+/** The lives that a group finds in logs of one partition, one after the other; each log is its batches and its start. */
+const livesOf = (engine: string, ...logs: ReadonlyArray<readonly [batches: string, start?: number]>) =>
+  Effect.gen(function* () {
+    const memory = yield* MemoryEngine.make()
+    const open = (topic: string) => memory.open({ tenant: "default", topic, partition: 0 }, options)
+    const positions = yield* StreamPositions.open(yield* open("positions"), systemTime)
+    const ids: Array<number> = []
+    for (const [at, [batches, start = 0]] of logs.entries()) {
+      const shard = yield* open(`log${at}`)
+      for (const value of batches) {
+        const builder = new RecordBatchBuilder()
+        builder.append(1, undefined, Buffer.from(value))
+        yield* Effect.async<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
+      }
+      yield* shard.trim(start)
+      ids.push((yield* LogLife.open(shard, () => ({ topicId: 1, createdAtMs: 5, engine }) as Topic, positions)).id)
+    }
+    return ids.map((id) => (id === 5 ? "first" : ids.indexOf(id)))
+  }).pipe(Effect.scoped, Effect.runPromise)
+
+it("a copy of a log in memory has its life, also once it has grown", async () =>
+  expect(await livesOf("memory", ["ab"], ["ab"], ["abc", 1])).toEqual([0, 0, 0]))
+
+it("a log that was emptied has another, however far it has been filled again", async () =>
+  expect(await livesOf("memory", ["ab"], ["xy"], ["abcd"], [""], ["a"], ["xyz", 2])).toEqual([0, 1, 2, 3, 4, 5]))
+
+it("a log on disk keeps the life under which its files are named", async () =>
+  expect(await livesOf("file", ["ab"], ["abc", 3])).toEqual(["first", "first"]))

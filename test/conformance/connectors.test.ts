@@ -1,0 +1,208 @@
+/**
+ * What clients cannot do to rules and connectors: forge a chain, use a connector's topics, get past a dead-letter topic's rights or schema,
+ * or see a secret.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import * as Interceptor from "@effectmq/messaging/Interceptor"
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
+import { adminOf, reaches, webhookServer } from "../support/Pipelines.js"
+import { startInProcess } from "./broker.js"
+import { clientsOf, confirmed } from "./PipelineClients.js"
+
+let broker: Awaited<ReturnType<typeof startInProcess>>
+let clients: ReturnType<typeof clientsOf>
+let admin: ReturnType<typeof adminOf>
+let log = ""
+const folder = mkdtempSync(join(tmpdir(), "effectmq-secrets-"))
+
+const stamping = Interceptor.layer({
+  name: "stamping",
+  appliesTo: ({ destination }) => destination === "stamped",
+  intercept: ({ messages }) => {
+    for (const message of messages) message.change({ payload: `${message.payload}.` })
+  }
+})
+
+beforeAll(async () => {
+  Object.assign(process.env, { HOOK_TOKEN: "SECRET of env", HOOK_OTHER: "SECRET not listed" })
+  writeFileSync(join(folder, "password"), "SECRET/@of file\n")
+  const settings = {
+    "kafka.tcp.port": 0,
+    "amqp.tcp.port": 0,
+    "amqp.http.port": 0,
+    "auth.allowAnonymous": true,
+    "audit.enabled": true,
+    "log.level": "debug",
+    "connectors.secrets.folder": folder,
+    "connectors.secrets.variables": "HOOK_TOKEN,HOOK_UNSET"
+  }
+  broker = await startInProcess(settings, (line) => (log += line), stamping)
+  clients = clientsOf(broker)
+  admin = adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` })
+})
+afterEach(() => clients.close())
+afterAll(async () => {
+  await broker?.stop()
+  rmSync(folder, { recursive: true })
+})
+
+const copy = (topic: string) => [{ to: "topic", topic, payload: "${payload}" }]
+
+describe("the header effectmq-rules", () => {
+  it("does not make a rule skip a client's message, whether it is copied or made up", async () => {
+    await admin.put("topics/seen", { mqttFilter: "seen/#" })
+    await admin.put("rules/live", {
+      sql: 'SELECT * FROM "seen/#"',
+      actions: [{ to: "mqtt", topic: "live", payload: "${payload}" }]
+    })
+    await admin.put("rules/stored", { sql: 'SELECT * FROM "$topics/seen"', actions: copy("stored") })
+    const outputs = await clients.subscribe("live")
+    const [mqtt, amqp, kafka] = [await clients.mqtt({ clientId: "$rule/live" }), await clients.amqp(), await clients.producer()]
+    await mqtt.publishAsync("seen/a", "first", { qos: 1 })
+    await reaches(outputs, 1)
+    const copied = String(outputs[0].properties?.userProperties?.["effectmq-rules"])
+    for (const chain of [copied, copied.split(";")[0], "1,2,3,4,5,6,7,8", `1,2,3,4,5,6,7,${copied}`]) {
+      const headers = { "effectmq-rules": chain }
+      await mqtt.publishAsync("seen/a", "m", { qos: 1, properties: { userProperties: headers } })
+      await confirmed(amqp, "amq.topic", "seen.a", "a", { headers, persistent: true })
+      await kafka.send({ topic: "seen", messages: [{ key: "a", value: "k", headers }] })
+    }
+    for (const name of ["live", "stored"]) {
+      expect(await admin.status(`rules/${name}`, ({ failed, sent }) => failed + sent === 13)).toMatchObject({ failed: 0 })
+    }
+  })
+
+  it("still stops a loop in which an interceptor changes the payload", async () => {
+    await admin.put("topics/stamped")
+    await admin.put("rules/stamped", { sql: 'SELECT * FROM "$topics/stamped"', actions: copy("stamped") })
+    await (await clients.producer()).send({ topic: "stamped", messages: [{ value: "x" }] })
+    await admin.status("rules/stamped", ({ failed }) => failed === 1)
+    expect(await admin.records("stamped")).toEqual(["x.", "x.."])
+  })
+
+  it("keeps a rule's own dead letter from going round, but not a message that only claims to be one", async () => {
+    await admin.put("topics/round")
+    await admin.put("rules/round", { sql: 'SELECT payload.n FROM "$topics/round"', actions: [], deadLetterTopic: "round" })
+    const messages = [{ value: "no JSON", headers: { "dead-letter-by": "rule round" } }]
+    await (await clients.producer()).send({ topic: "round", messages })
+    expect(await admin.status("rules/round", ({ failed }) => failed === 2)).toMatchObject({ deadLetters: 1 })
+  })
+})
+
+it("a connector's secrets come from allowed files and variables, and no route, audit entry or log line shows one", async () => {
+  let answer = 500
+  const { host, taken } = await webhookServer(() => answer)
+  const hook = { type: "webhook", url: `http://u:\${file:password}@${host}/a`, filter: "secret/#" }
+  await admin.put("connectors/referring", { ...hook, headers: { "x-token": "${env:HOOK_TOKEN}", "x-plain": "SECRET inline" } })
+  await (await clients.mqtt()).publishAsync("secret/1", "x", { qos: 1 })
+  await admin.status("connectors/referring", ({ problem }) => problem !== undefined)
+  answer = 200
+  await reaches(taken, 1)
+  expect(taken[0].headers).toMatchObject({ authorization: `Basic ${btoa("u:SECRET/@of file")}`, "x-token": "SECRET of env" })
+  expect((await admin.call("GET", "connectors/referring")).options.headers).toEqual({
+    "x-token": "${env:HOOK_TOKEN}",
+    "x-plain": "***"
+  })
+
+  const shown: Array<string> = []
+  for (const [url, reason] of [
+    ["${env:HOOK_OTHER}", "not listed in connectors.secrets.variables"],
+    ["${env:HOOK_UNSET}", "not set on this node"],
+    ["${file:../password}", "directly in connectors.secrets.folder"],
+    ["${file:none}", "ENOENT"],
+    ["${env:HOOK_TOKEN}", "must name a host"]
+  ]) {
+    const { status, text } = await admin.ask("PUT", "connectors/refused", { ...hook, url })
+    expect([status, text]).toEqual([400, expect.stringContaining(reason)])
+    shown.push(text)
+  }
+  await admin.put("connectors/shovel", {
+    type: "shovel",
+    from: { url: `amqp://u:SECRET@${host}`, queue: "a" },
+    to: { queue: "b" }
+  })
+  await admin.status("connectors/shovel", ({ problem }) => problem !== undefined)
+
+  const { paths } = await admin.call("GET", "openapi.json")
+  const plain = Object.keys(paths).filter((path) => paths[path].get !== undefined && !/\{|backup|export|events|trace/.test(path))
+  expect(plain).toEqual(expect.arrayContaining(["/connectors", "/changes", "/config"]))
+  for (const path of [...plain, "/audit/changes", "/connectors/referring", "/connectors/shovel"]) {
+    shown.push(await (await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1${path}?secrets=true`)).text())
+  }
+  expect(shown.join()).toContain("connector/referring")
+  expect([...shown, log].filter((text) => text.includes("SECRET"))).toEqual([])
+  // This is the backup of the metadata.
+  const stored = await (await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1/cluster/export`)).text()
+  expect(["${file:password}", "SECRET/@of", "SECRET of env"].map((text) => stored.includes(text))).toEqual([true, false, false])
+  for (const name of ["referring", "shovel"]) await admin.call("DELETE", `connectors/${name}`)
+})
+
+// Last: from here on the broker has a user.
+describe("rights", () => {
+  beforeAll(() => admin.put("users/eve", { password: "a long password" }))
+
+  it("to a connector's topics come only from a rule, and the connector and its rules need none", async () => {
+    const { host, taken } = await webhookServer(({ body }) => (body === "poison" ? 422 : 200))
+    await admin.put("connectors/fed", { type: "webhook", url: `http://${host}`, user: "eve" })
+    const actions = [{ to: "connector", connector: "fed", payload: "${payload}" }]
+    await admin.put("rules/feeds", { sql: 'SELECT * FROM "fed"', actions, user: "eve" })
+    const [mqtt, kafka] = [await clients.mqtt(), await clients.producer()]
+    for (const text of ["poison", "by the rule"]) await mqtt.publishAsync("fed", text, { qos: 1 })
+    await reaches(taken, 1)
+
+    const produce = (topic: string) => kafka.send({ topic, messages: [{ value: "by a client" }] })
+    const refused = /Topic authorization failed/
+    for (const topic of ["connector.fed", "connector.fed.dead"]) {
+      await expect(produce(topic)).rejects.toThrow(refused)
+      const asStream = (await clients.amqp()).assertQueue(topic, { arguments: { "x-queue-type": "stream" } })
+      await expect(asStream).rejects.toMatchObject({ code: 403 })
+    }
+    await admin.put("rules/spy", {
+      sql: 'SELECT * FROM "$topics/connector.fed.dead"',
+      actions: [],
+      user: "eve",
+      start: "earliest"
+    })
+    await admin.status("rules/spy", ({ problem }) => problem === "user eve may not read the topic connector.fed.dead")
+    await admin.put("topics/connector.mine")
+    await produce("connector.mine")
+
+    await admin.call("POST", "acl/rules", { effect: "allow", action: "publish", filter: "connector.fed" })
+    await (await clients.producer()).send({ topic: "connector.fed", messages: [{ value: "allowed" }] })
+    await reaches(taken, 2)
+    expect(taken.map(({ body }) => body)).toEqual(["by the rule", "allowed"])
+    for (const path of ["rules/spy", "rules/feeds", "connectors/fed"]) await admin.call("DELETE", path)
+    await expect(produce("connector.fed.dead")).rejects.toThrow(refused)
+  })
+
+  it("and schemas hold for dead letters, and a message waits while its dead letter is refused", async () => {
+    for (const topic of ["source", "dead"]) await admin.put(`topics/${topic}`)
+    await admin.call("POST", "schemas/object/versions", { type: "JSON", schema: '{"type":"object"}' })
+    await admin.put("schema-bindings/topic/dead", { subject: "object", onInvalid: "refuse" })
+    const denial = await admin.call("POST", "acl/rules", {
+      effect: "deny",
+      who: { user: "eve" },
+      action: "publish",
+      filter: "dead"
+    })
+    const { host } = await webhookServer(() => 422)
+    await admin.put("connectors/dying", {
+      type: "webhook",
+      url: `http://${host}`,
+      topic: "source",
+      user: "eve",
+      deadLetterTopic: "dead"
+    })
+    await (await clients.producer()).send({ topic: "source", messages: [{ value: "text" }] })
+    const waits = (reason: string) =>
+      admin.status("connectors/dying", ({ lag, problem }) => lag === 1 && !!problem?.includes(reason))
+    await waits("no right to write the topic dead")
+    await admin.call("DELETE", `acl/rules/${denial.id}`)
+    await waits("schema object")
+    await admin.call("DELETE", "schema-bindings/topic/dead")
+    await admin.status("connectors/dying", ({ deadLetters }) => deadLetters === 1)
+    expect(await admin.records("dead")).toEqual(["text"])
+  })
+})
