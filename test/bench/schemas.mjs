@@ -2,14 +2,17 @@
  * `npm run bench -- schemas [--cases validate,export] [--runs N] [--write]`, with JSON of 200 bytes.
  *
  * validate: the broker's processor time for MQTT publishes to a bound filter, beside a bare loop that parses and checks the same payloads.
- * export: the peak memory of a broker that exports a topic as Parquet, beside one that exports a tenth of it. BENCH_EXPORT_MB sets the size.
+ * export: the peak memory of a broker that exports a topic as Parquet, beside its peak after a tenth. BENCH_EXPORT_MB sets the size.
  */
 import { once } from "node:events"
 import { createRequire } from "node:module"
 import { fileURLToPath } from "node:url"
+import { connect } from "node:net"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { produceErrorAt, produceOf } from "./kafka/frames.mjs"
 import * as packets from "./packets.mjs"
 import { peers, remove, startEffectmq, temporaryFolder } from "./peers.mjs"
-import { cpuSeconds, peakResidentBytes } from "./processes.mjs"
+import { cpuSeconds, freePort, peakResidentBytes } from "./processes.mjs"
 import { RawClient } from "./RawClient.mjs"
 import { median, number, table, writePage } from "./report.mjs"
 
@@ -115,34 +118,73 @@ const validate = async (runs) => {
   }
 }
 
+const batchRecords = 4000
+
+/** The same Kafka batch again and again, which costs the broker little more than writing it. */
+const fill = async (port, topic, batches) => {
+  const builder = new RecordBatchBuilder()
+  for (let at = 0; at < batchRecords; at++) builder.append(Date.now(), `readings/${at % 100}`, payloads[at % payloads.length])
+  const request = produceOf(topic, [0], Buffer.from(builder.finish()))
+  const socket = connect(port, "127.0.0.1")
+  let [sent, answered, unread] = [0, 0, Buffer.alloc(0)]
+  for (; sent < Math.min(16, batches); sent++) socket.write(request)
+  for await (const chunk of socket) {
+    unread = Buffer.concat([unread, chunk])
+    for (
+      ;
+      unread.length >= 4 && unread.length >= 4 + unread.readInt32BE(0);
+      unread = unread.subarray(4 + unread.readInt32BE(0))
+    ) {
+      const error = unread.readInt16BE(4 + produceErrorAt(topic))
+      if (error !== 0) throw new Error(`the broker answered a batch with error ${error}`)
+      if (++answered === batches) return
+      if (sent++ < batches) socket.write(request)
+    }
+  }
+  throw new Error("the broker closed the connection")
+}
+
 const exportTopic = async (_runs, say) => {
-  const megabytes = Number(process.env.BENCH_EXPORT_MB ?? 400)
-  const records = megabytes * 5000
+  const megabytes = Number(process.env.BENCH_EXPORT_MB ?? 1000)
+  const batches = Math.ceil((megabytes * 5000) / batchRecords)
+  const records = batches * batchRecords
   const dataDir = temporaryFolder()
-  const using = async (work) => {
-    const broker = await startEffectmq({ settings, dataDir })
+  const using = async (more, work) => {
+    const broker = await startEffectmq({ settings: { ...settings, ...more }, dataDir })
     return work(broker).finally(broker.stop)
   }
-  const peakOf = (count) =>
-    using(async (broker) => {
+  try {
+    const port = await freePort()
+    await using({ "kafka.tcp.enabled": true, "kafka.tcp.port": port }, async (broker) => {
+      await register(broker)
+      await api(broker, "PUT", "topics/readings", {})
+      const { clock } = await timed(
+        1000,
+        () => 0,
+        () => fill(port, "readings", batches)
+      )
+      say(`${number(records)} records stored in ${clock.toFixed(0)} s`)
+    })
+    // A new process, so that the peak is the export's. All row groups are alike: a tenth of the bytes is a tenth of the records.
+    const peaks = await using({}, async (broker) => {
+      const peaks = []
       let bytes = 0
       const download = async () => {
-        for await (const { length } of (await api(broker, "GET", `topics/readings/export?range=0:0-${count}`)).body)
+        for await (const { length } of (await api(broker, "GET", `topics/readings/export?range=0:0-${records}`)).body) {
           bytes += length
+          peaks.push({ bytes, megabytes: peakResidentBytes(broker.pid) / 1e6 })
+        }
       }
-      const { cpu } = await timed(count / 1000, () => cpuSeconds(broker.pid), download)
-      say(`${number(count)} records: ${number(bytes)} bytes of Parquet, ${cpu.toFixed(1)} µs each`)
-      return peakResidentBytes(broker.pid) / 1e6
+      const { clock, cpu } = await timed(records / 1000, () => cpuSeconds(broker.pid), download)
+      say(
+        `${number(bytes)} bytes of Parquet: ${cpu.toFixed(1)} µs of processor time for each record, ${clock.toFixed(1)} by the clock`
+      )
+      return peaks
     })
-  try {
-    await using(async (broker) => {
-      await register(broker)
-      await api(broker, "PUT", "topics/readings", { mqttFilter: "readings/#" })
-      await publish(await RawClient.open(broker.port, "bench"), "readings", Math.ceil(records / 10_000) * 10)
-    })
-    const [tenth, whole] = [await peakOf(records / 10), await peakOf(records)]
+    const { bytes, megabytes: whole } = peaks.at(-1)
+    const tenth = peaks.find((one) => one.bytes >= bytes / 10).megabytes
     const figures = { EffectMQ: `${number(whole)} MB`, beside: `${number(tenth)} MB`, ratio: `${(whole / tenth).toFixed(2)}x` }
-    const what = `peak memory for exporting ${number(megabytes)} MB, beside a tenth of it`
+    const what = `peak memory for exporting ${number(megabytes)} MB, beside the peak after a tenth of it`
     return [{ case: `export-${megabytes}`, what, ...figures, goal: "1.1x or less", met: whole <= 1.1 * tenth ? "yes" : "no" }]
   } finally {
     remove(dataDir)

@@ -7,7 +7,8 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
-import { adminOf, reaches, webhookServer } from "../support/Pipelines.js"
+import { adminOf, amqpAt, reaches, webhookServer } from "../support/Pipelines.js"
+import { until } from "../support/Until.js"
 import { startInProcess } from "./broker.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 
@@ -125,11 +126,13 @@ it("a connector's secrets come from allowed files and variables, and no route, a
   })
   await admin.status("connectors/shovel", ({ problem }) => problem !== undefined)
 
+  const isAudited = async () => (await admin.ask("GET", "audit/changes?limit=1000")).text.includes("connector/shovel")
+  await until(isAudited, "the connector is in the audit topic")
   const { paths } = await admin.call("GET", "openapi.json")
   const plain = Object.keys(paths).filter((path) => paths[path].get !== undefined && !/\{|backup|export|events|trace/.test(path))
   expect(plain).toEqual(expect.arrayContaining(["/connectors", "/changes", "/config"]))
-  for (const path of [...plain, "/audit/changes", "/connectors/referring", "/connectors/shovel"]) {
-    shown.push(await (await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1${path}?secrets=true`)).text())
+  for (const path of [...plain, "/audit/changes?limit=1000", "/connectors/referring", "/connectors/shovel"]) {
+    shown.push(await (await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1${path}`)).text())
   }
   expect(shown.join()).toContain("connector/referring")
   expect([...shown, log].filter((text) => text.includes("SECRET"))).toEqual([])
@@ -156,7 +159,9 @@ describe("rights", () => {
     const refused = /Topic authorization failed/
     for (const topic of ["connector.fed", "connector.fed.dead"]) {
       await expect(produce(topic)).rejects.toThrow(refused)
-      const asStream = (await clients.amqp()).assertQueue(topic, { arguments: { "x-queue-type": "stream" } })
+      const asStream = (await amqpAt(broker.amqpPort, "eve:a%20long%20password@")).channel
+        .on("error", () => undefined)
+        .assertQueue(topic, { arguments: { "x-queue-type": "stream" } })
       await expect(asStream).rejects.toMatchObject({ code: 403 })
     }
     await admin.put("rules/spy", {

@@ -75,8 +75,8 @@ export const mqttAt = async (port: number, options: IClientOptions = {}, ...filt
   return { client, got, send }
 }
 
-export const amqpAt = async (port: number) => {
-  const connection = (await amqp.connect(`amqp://127.0.0.1:${port}`)).on("error", () => undefined)
+export const amqpAt = async (port: number, login = "") => {
+  const connection = (await amqp.connect(`amqp://${login}127.0.0.1:${port}`)).on("error", () => undefined)
   onTestFinished(() => connection.close().catch(() => undefined))
   const channel = await connection.createConfirmChannel()
   /** Declares the queue; its messages gather in the answer. */

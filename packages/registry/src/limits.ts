@@ -12,6 +12,8 @@ export const limits = {
   keywordsMax: 20_000,
   patternLengthMax: 2000,
   patternInstructionsMax: 100_000,
+  /** Of a `.proto` file: pairs of fields that share a message. One message may have 2,000 fields, or four 1,000 each. */
+  fieldPairsMax: 2_000_000,
   /** All schemas that one refers to, directly or not, and their characters together. */
   dependenciesMax: 200,
   dependenciesLengthMax: 2 * 1024 * 1024,
@@ -31,3 +33,7 @@ export const keywordStepsMax = (sizeBytes: number): number => Math.min(200_000 +
 
 /** Characters times instructions, of all patterns that are matched against a payload. */
 export const patternStepsMax = (sizeBytes: number): number => Math.min(2 ** 20 + 2048 * sizeBytes, 2 ** 26)
+
+/** Ranges beyond Latin-1 in a pattern that ignores case: RE2 folds them one character at a time. */
+export const foldedRangesIn = (pattern: string): number =>
+  /\(\?[a-zU]*i/.test(pattern) ? (pattern.match(/-(\\x\{|\\u|[\u0100-\uffff])/g)?.length ?? 0) : 0

@@ -46,10 +46,38 @@ describe("a new schema is refused", () => {
       "a full name has at most"
     ],
     ["with a package of 100,000 parts", "PROTOBUF", proto(`package ${"a.".repeat(100_000)}a;`), "a full name has at most"],
-    ["with long nested names", "PROTOBUF", proto(`message ${"M".repeat(400)} {`.repeat(2) + "}}"), "a full name has at most"],
+    [
+      "with long nested names",
+      "PROTOBUF",
+      proto(`message ${"M".repeat(400)} { message ${"N".repeat(400)} {} }`),
+      "a full name has at most"
+    ],
     ["with a long name in a descriptor", "PROTOBUF", nestedDescriptor, "a full name has at most"],
+    [
+      "with 14,000 fields",
+      "PROTOBUF",
+      proto(`message M {${times(14_000, (at) => `bool f${at}=${at + 1};`).join("")}}`),
+      "too many fields"
+    ],
     ["with 30,000 subschemas", "JSON", { allOf: times(30_000, () => ({})) }, "keywords and subschemas"],
+    [
+      "with many lists of evaluated properties",
+      "JSON",
+      {
+        $schema: "https://json-schema.org/draft/2020-12/schema",
+        allOf: times(500, () => ({ $ref: "#/$defs/wide", unevaluatedProperties: false })),
+        $defs: { wide: { properties: Object.fromEntries(times(900, (at) => [`p${at}`, {}])) } }
+      },
+      "keywords and subschemas"
+    ],
+    [
+      "with a name that the path of every keyword repeats",
+      "JSON",
+      { properties: { ["n".repeat(150_000)]: { anyOf: times(5000, () => ({ minimum: 1 })) } } },
+      "keywords and subschemas"
+    ],
     ["with a long pattern", "JSON", { pattern: "a{999}".repeat(40_000) }, "a pattern has at most"],
+    ["with wide ranges that ignore case", "JSON", { pattern: `(?i)${"[B-\\x{1E942}]".repeat(140)}` }, "instructions"],
     ["with large patterns", "JSON", { allOf: times(9000, (at) => ({ pattern: `${at}a{999}` })) }, "instructions"]
   ])("%s (%s)", (_, type, schema, reason) => expect(() => register(type, schema)).toThrow(reason))
 
@@ -89,7 +117,7 @@ describe("a payload is refused", () => {
   })
 
   it.each([
-    ["a wide oneof", `oneof o { ${times(1000, (at) => `int32 f${at} = ${at + 1};`).join("")} }`],
+    ["a wide oneof", `oneof o { ${times(400, (at) => `int32 f${at} = ${at + 1};`).join("")} }`],
     ["many reserved ranges", `reserved ${times(2000, (at) => 2 * at + 3).join(",")}, 1;`]
   ])("whose every Protobuf field meets %s", (_, body) => {
     const payload = Buffer.alloc(4000, Buffer.of(8, 1))

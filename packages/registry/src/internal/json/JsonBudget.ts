@@ -4,7 +4,7 @@
  */
 import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
 import type { Ajv, CodeKeywordDefinition, KeywordCxt } from "ajv"
-import { keywordStepsMax, limits, patternStepsMax } from "../../limits.js"
+import { foldedRangesIn, keywordStepsMax, limits, patternStepsMax } from "../../limits.js"
 import { InvalidSchema } from "../../ParsedSchema.js"
 import * as libraries from "../schemaLibraries.js"
 import { Steps } from "../values.js"
@@ -31,6 +31,14 @@ const entriesOf = ({ keyword, schema }: KeywordCxt): number => {
   return haveEntries.has(keyword) || Array.isArray(schema) ? Object.keys(schema).length : 0
 }
 
+/** What a pattern, or the target of a reference, counts as. */
+const sharedValueKeywords = 10
+/** From here on ajv loops over a list. */
+const listInCodeMax = 200
+
+const sizeOfList = (list: ReadonlyArray<unknown>): number =>
+  (list.length >> 2) + Math.floor(list.length ** 2 / 500) + (JSON.stringify(list).length >> 8)
+
 const keyOf = (item: unknown): string =>
   typeof item === "number" ? String(item) : typeof item === "object" ? stableJson(item as Json) : JSON.stringify(item)
 
@@ -56,6 +64,7 @@ export class JsonBudget {
   readonly steps = new Steps(0, refusal)
   private readonly patternSteps = new Steps(0, refusal)
   private readonly patterns = new Map<string, { test(text: string): boolean }>()
+  private readonly references = new Set<string>()
   private keywords = 0
   private instructions = 0
 
@@ -92,11 +101,10 @@ export class JsonBudget {
 
   private charge(keyword: string, context: KeywordCxt): void {
     const { _ } = libraries.ajv()
-    const { data, gen, parentSchema, schema } = context
+    const { data, gen, it, parentSchema, schema } = context
     const entries = entriesOf(context)
     const isValues = keyword === "enum" || keyword === "const"
-    this.keywords += isValues || keyword === "required" ? 1 : 1 + entries
-    this.limit(this.keywords, limits.keywordsMax, "a schema has at most % keywords and subschemas, with those of its references")
+    if (this.limitsSchema) this.count(this.sizeOfCode(context, entries))
     const own = 1 + (entries >> (isValues ? 3 : keyword === "properties" ? 2 : 0))
     const take = _`${gen.scopeValue("keyword", { ref: this.steps })}.take`
     if (walkItems.has(keyword)) gen.code(_`${take}(${own} + ${data}.length * ${keyword === "contains" ? 4 : 1})`)
@@ -104,15 +112,39 @@ export class JsonBudget {
     else if (walkKeys.has(keyword)) {
       // Each key is also compared with the declared names, one by one for `unevaluatedProperties`.
       const names =
-        keyword === "unevaluatedProperties" ? this.keywords >> 8 : Object.keys(parentSchema["patternProperties"] ?? {}).length
+        keyword === "unevaluatedProperties" && isComposite(it.props)
+          ? Object.keys(it.props).length >> 3
+          : Object.keys(parentSchema["patternProperties"] ?? {}).length
       gen.code(_`${take}(${own} + Object.keys(${data}).length * ${4 + names})`)
     } else if (isValues && (keyword === "const" ? [schema] : (schema as Array<unknown>)).some(isComposite)) {
       gen.code(_`${take}(${gen.scopeValue("keyword", { ref: sizeOf })}(${data}) * ${4 * own} + ${entries})`)
     } else gen.code(_`${take}(${own})`)
   }
 
+  /** In keywords. Names and values are repeated in the code, and ajv joins lists in quadratic time. */
+  private sizeOfCode({ it, keyword, schema }: KeywordCxt, entries: number): number {
+    const path = 1 + (it.errSchemaPath.length >> 8)
+    if (keyword.endsWith("ref") || keyword.endsWith("Ref")) {
+      return path + (this.references.size < this.references.add(`${it.baseId} ${schema}`).size ? sharedValueKeywords : 0)
+    }
+    if (keyword === "unevaluatedProperties") return path + sizeOfList(isComposite(it.props) ? Object.keys(it.props) : [])
+    if (keyword === "enum" || keyword === "required") return path + (schema.length < listInCodeMax ? sizeOfList(schema) : 0)
+    if (keyword === "const" || keyword === "pattern") return path + sizeOfList([schema])
+    const names = isComposite(schema) && haveEntries.has(keyword) ? Object.keys(schema).join().length >> 8 : 0
+    const lists = keyword.startsWith("dependen") ? Object.values(schema).filter(Array.isArray) : []
+    return lists.reduce((sum, list) => sum + sizeOfList(list), path * (1 + entries) + names)
+  }
+
+  private count(keywords: number): void {
+    this.keywords += keywords
+    this.limit(this.keywords, limits.keywordsMax, "a schema has at most % keywords and subschemas, with those of its references")
+  }
+
   private compile(pattern: string) {
+    this.count(sharedValueKeywords)
     this.limit(pattern.length, limits.patternLengthMax, "a pattern has at most % characters")
+    // A class of Unicode is one instruction, but takes long to build.
+    this.countInstructions(pattern.length + 100 * (pattern.match(/\\p/gi)?.length ?? 0) + 10_000 * foldedRangesIn(pattern))
     const { RE2JS } = libraries.re2()
     let compiled: InstanceType<typeof RE2JS>
     try {
@@ -121,9 +153,7 @@ export class JsonBudget {
       throw new InvalidSchema(`the pattern ${pattern} is not supported (no lookaround or backreferences): ${String(error)}`)
     }
     const size = compiled.programSize()
-    // A class of Unicode is one instruction, but takes long to build.
-    this.instructions += size + pattern.length + 100 * (pattern.match(/\\p/gi)?.length ?? 0)
-    this.limit(this.instructions, limits.patternInstructionsMax, "the patterns of a schema compile to at most % instructions")
+    this.countInstructions(size)
     const test = (text: string): boolean => {
       this.patternSteps.take((text.length + 1) * size)
       this.steps.take(4 + text.length)
@@ -131,6 +161,11 @@ export class JsonBudget {
     }
     // ajv tells patterns apart by `toString`.
     return { test, toString: () => pattern }
+  }
+
+  private countInstructions(instructions: number): void {
+    this.instructions += instructions
+    this.limit(this.instructions, limits.patternInstructionsMax, "the patterns of a schema compile to at most % instructions")
   }
 
   private limit(count: number, most: number, message: string): void {

@@ -80,6 +80,8 @@ export const compileJsonSchema = (schema: unknown, dependencies: ReadonlyMap<str
       if (!isValid) throw errorOf(validate.errors ?? [])
     }
   } catch (error) {
+    // ajv nests the code of each property in that of the one before.
+    if (error instanceof RangeError) throw new InvalidSchema("an object has too many properties, or references nest too deeply")
     throw error instanceof InvalidSchema ? error : new InvalidSchema((error as Error).message, { cause: error })
   }
 }

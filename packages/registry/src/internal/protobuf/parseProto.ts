@@ -18,20 +18,46 @@ export interface ParsedProto {
   readonly customOptions: ReadonlyArray<string>
 }
 
+interface Block {
+  readonly fullName: string
+  /** Shared with its oneofs; all extensions share one. Absent in enums, services and options. */
+  readonly fields: { count: number } | undefined
+}
+
+/** Refuses what protobufjs would take long for. It walks a message's fields for each new one, and all types for each extension and new type. */
+class SizeCheck {
+  private readonly blocks: Array<Block> = [{ fullName: "", fields: undefined }]
+  private readonly extensions = { count: 0 }
+  private types = 0
+  private steps = 0
+
+  /** `word` and `name`: the two tokens before. */
+  take(word: string, name: string, token: string): void {
+    const { blocks } = this
+    const { fields, fullName } = blocks[blocks.length - 1]
+    if (token === "{") {
+      if (word === "message" || word === "enum") this.steps += this.extensions.count * this.types++
+      const own = word === "extend" ? this.extensions : word === "oneof" ? fields : word === "message" ? { count: 0 } : undefined
+      blocks.push({ fullName: `${fullName}.${name}`, fields: own })
+    } else if (token === "}" && blocks.length > 1) blocks.pop()
+    else if (token === ";" && word === "package") blocks[0] = { fullName: name, fields: undefined }
+    else if (token === ";" && fields !== undefined) this.steps += fields.count++ + (fields === this.extensions ? this.types : 0)
+    checkNameLength(blocks[blocks.length - 1].fullName)
+    if (this.steps > limits.fieldPairsMax) throw new InvalidSchema("the messages have too many fields or extensions")
+  }
+}
+
 /** What the parser does not report. */
-const scan = (text: string, limitsNames: boolean) => {
+const scan = (text: string, isNew: boolean) => {
   const tokens = protoParser().tokenize(text, false)
   const publicImports = new Set<string>()
   const last = ["", "", ""]
-  /** The full names of the package and of the blocks that are open. */
-  const scopes = [""]
+  const check = isNew ? new SizeCheck() : undefined
   let [depth, syntax] = [0, "proto2"]
   for (let token = tokens.next(); token !== null; token = tokens.next()) {
     if (token === "{" && ++depth > limits.schemaDepthMax) throw schemaTooDeep()
     if (token === "}") depth--
-    if (depth === 0 && token === ";" && last[1] === "package") scopes[0] = last[2]
-    if (token === "{") scopes[depth] = `${scopes[depth - 1]}.${last[2]}`
-    if (limitsNames) checkNameLength(scopes[depth] ?? "")
+    check?.take(last[1], last[2], token)
     const before = depth === 0 ? `${last[0]} ${last[1]}` : ""
     if (before === "edition =") throw new InvalidSchema("editions are not supported: use proto2 or proto3")
     if (before === "syntax =") syntax = token
@@ -146,8 +172,8 @@ class Converter {
   }
 }
 
-export const parseProto = (text: string, limitsNames: boolean): ParsedProto => {
-  const { publicImports, syntax } = scan(text, limitsNames)
+export const parseProto = (text: string, isNew: boolean): ParsedProto => {
+  const { publicImports, syntax } = scan(text, isNew)
   const parsed = protoParser().parse(text, { keepCase: true })
   const namespace = parsed.package === undefined ? parsed.root : parsed.root.define(parsed.package)
   const converter = new Converter()

@@ -1,6 +1,7 @@
 /**
  * Functions of text. Regular expressions are RE2's, which match in linear time.
  */
+import { foldedRangesIn } from "@effectmq/registry/limits"
 import { RE2JS } from "re2js"
 import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
 import { asArray, asInteger, asText, fail, toText } from "../Values.js"
@@ -14,7 +15,7 @@ const matcherOf = (pattern: unknown, text: string, frame: Frame) => {
   let compiled = patternsBySource.get(source)
   if (compiled === undefined) {
     if (source.length > patternLengthMax) fail(`a pattern has at most ${patternLengthMax} characters`)
-    frame.charge(10_000)
+    frame.charge(10_000 + 100_000 * foldedRangesIn(source))
     if (patternsBySource.size >= patternsMax) patternsBySource.clear()
     compiled = RE2JS.compile(source)
     frame.charge(10 * compiled.programSize())
