@@ -41,7 +41,7 @@ export interface ReadLimits {
   readonly end?: number
 }
 
-const fetchOptions = { bytesMax: 512 * 1024 }
+const fetchBytes = { least: 64 * 1024, most: 512 * 1024 }
 const recordOverheadBytes = 128
 
 /** undefined for a partition that nothing was stored in yet: looking must not make it. The ends of a remote one are those of this call. */
@@ -129,6 +129,7 @@ export class TopicReader {
   private take(source: Source, from: number, limits: ReadLimits): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange> {
     const { bytesMax = 1024 * 1024, end, recordsMax = Number.POSITIVE_INFINITY } = limits
     const { partition } = this
+    const fetchOptions = { bytesMax: Math.min(fetchBytes.most, Math.max(fetchBytes.least, bytesMax)) }
     const records: Array<TopicRecord> = []
     const full = (nextOffset: number): RecordsRead => ({ records, nextOffset, isFull: true })
     let bytes = 0

@@ -14,6 +14,7 @@ export const limits = {
   patternInstructionsMax: 100_000,
   /** Of a `.proto` file: pairs of fields that share a message. One message may have 2,000 fields, or four 1,000 each. */
   fieldPairsMax: 2_000_000,
+  escapedQuotesMax: 1000,
   /** All schemas that one refers to, directly or not, and their characters together. */
   dependenciesMax: 200,
   dependenciesLengthMax: 2 * 1024 * 1024,

@@ -59,6 +59,7 @@ describe("a new schema is refused", () => {
       proto(`message M {${times(14_000, (at) => `bool f${at}=${at + 1};`).join("")}}`),
       "too many fields"
     ],
+    ["with an open string of quotes", "PROTOBUF", proto(`option a = "${'\\"'.repeat(100_000)}`), "escaped quotes"],
     ["with 30,000 subschemas", "JSON", { allOf: times(30_000, () => ({})) }, "keywords and subschemas"],
     [
       "with many lists of evaluated properties",

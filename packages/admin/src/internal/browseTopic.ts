@@ -133,7 +133,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, decode: Decoder | unde
           return true
         }
         const read = (from: number) =>
-          Effect.map(Effect.zipRight(nextTurn, reader.read(from, readBytesMax)), (result) => {
+          Effect.map(Effect.zipRight(nextTurn, reader.read(from, { bytesMax: readBytesMax })), (result) => {
             for (const record of result.records) left.bytes -= sizeOf(record)
             return result
           })

@@ -49,6 +49,10 @@ class SizeCheck {
 
 /** What the parser does not report. */
 const scan = (text: string, isNew: boolean) => {
+  // In a string that is not closed, protobufjs searches to the end from each of them.
+  if (isNew && (text.match(/\\["']/g)?.length ?? 0) > limits.escapedQuotesMax) {
+    throw new InvalidSchema(`a schema has at most ${limits.escapedQuotesMax} escaped quotes`)
+  }
   const tokens = protoParser().tokenize(text, false)
   const publicImports = new Set<string>()
   const last = ["", "", ""]
