@@ -15,6 +15,7 @@ const sections: ReadonlyArray<readonly [prefix: string, title: string]> = [
   ["encryption.", "Encryption at rest"],
   ...Object.entries(protocolTitles).map(([name, title]) => [`${name}.`, title] as const),
   ["registry.", "Schema registry"],
+  ["connectors.", "Connectors"],
   ["limits.", "Limits"],
   ["alarms.", "Alarms"],
   ["auth.", "Authentication and authorization"],
