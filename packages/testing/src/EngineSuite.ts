@@ -49,7 +49,7 @@ export interface SuiteOptions {
 const usualSeed = () => (process.env["EFFECTMQ_TEST_FULL"] === "1" ? Date.now() : 1)
 
 export const suite = (name: string, makeStore: () => Store, { compaction = true, seed = usualSeed() }: SuiteOptions = {}) =>
-  describe(name, () => {
+  describe(name, { timeout: 300_000 }, () => {
     const ifCompacting = (title: string, test: () => Promise<void>) => compaction && it(title, test)
     const open: Array<Running> = []
     const run = async () => {

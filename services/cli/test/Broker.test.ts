@@ -379,7 +379,7 @@ describe("stopping", () => {
     for (const signal of ["SIGTERM", "SIGINT"] as const) {
       const own = await startBroker(join(directory.path, signal))
       const child = launch(["sub", "-t", "x", "-i", "there", "-b", `mqtt://127.0.0.1:${own.mqttPort}`])
-      const told = said(child, /the broker is shutting down \(139\); trying again/)
+      const told = said(child, /the broker is shutting down \(139\); reconnecting/)
       await subscribed(own, "there")
       expect(await own.stop(signal)).toBe(0)
       await told
