@@ -9,6 +9,7 @@ import type { Time } from "@effectmq/messaging/Time"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { SessionRegistry } from "../SessionRegistry.js"
+import { ClaimBatches } from "../internal/ClaimBatches.js"
 import { type ClaimHandler, claimCalls } from "../internal/claimCalls.js"
 import type { Compared, Found, Granted } from "./ClaimWords.js"
 import { ClientIdKeeper, silentMsMax } from "./ClientIdKeeper.js"
@@ -157,7 +158,15 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       }
       ask(target, { is: "claim", tenant, clientId, isClean }, open.add(target.nodeId, keeperMsMax, answered, settle))
     }
+    const batches = new ClaimBatches(time)
     return {
-      claim: (tenant, clientId, isClean, done) => claim(tenant, clientId, isClean, uptimeMs() + keeperMsMax, done)
+      claim: (tenant, clientId, isClean, done) =>
+        batches.add((answered) => {
+          if (isOver) return done(undefined, () => {})
+          claim(tenant, clientId, isClean, uptimeMs() + keeperMsMax, (home, settled) => {
+            answered()
+            done(home, settled)
+          })
+        })
     }
   })
