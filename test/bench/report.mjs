@@ -143,6 +143,6 @@ export const writePage = (path, rows, about, section = "results") => {
   replaceSection(path, section, `${table(shown)}\n\n${below}`)
 }
 
-/** Replaces a whole section of docs/benchmarks-features.md. */
-export const writeSection = (section, lines, machine) =>
-  replaceSection(featuresPage, section, `${lines.join("\n")}\n\nMeasured ${today()}; ${machine}.`)
+/** Replaces a whole section of a page. */
+export const writeSection = (section, lines, machine, page = featuresPage) =>
+  replaceSection(page, section, `${lines.join("\n")}\n\nMeasured ${today()}; ${machine}.`)
