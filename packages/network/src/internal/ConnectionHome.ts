@@ -5,7 +5,14 @@
  * it is never early and late by at most two intervals.
  */
 import type { Counter, MetersService } from "@effectmq/metrics/Meters"
-import type { CloseReason, ConnectionAcceptor, PeerCertificate, AnyTransportKind } from "../Connection.js"
+import {
+  type AnyTransportKind,
+  type CloseReason,
+  type ConnectionAcceptor,
+  type PeerCertificate,
+  type TransportKind,
+  transportKindOf
+} from "../Connection.js"
 import type { ConnectionOptions } from "../ConnectionOptions.js"
 import type { ListenerLimits } from "../ListenOptions.js"
 import type { MemoryBudget } from "../MemoryBudget.js"
@@ -34,6 +41,7 @@ export const closeReasons: ReadonlyArray<CloseReason> = [
 const answerTimeoutMs = 60_000
 
 export class ConnectionHome {
+  readonly transport: TransportKind
   readonly highWaterMarkBytes: number
   readonly lowWaterMarkBytes: number
   outputBytesMax: number
@@ -58,6 +66,7 @@ export class ConnectionHome {
     readonly onHandlerFault: (error: unknown, connection: StreamConnection) => void,
     memory?: MemoryBudget
   ) {
+    this.transport = transportKindOf(kind)
     this.memoryBudgets = memory === undefined ? [] : [memory]
     this.highWaterMarkBytes = options.highWaterMarkBytes
     this.lowWaterMarkBytes = options.lowWaterMarkBytes

@@ -8,14 +8,7 @@
  */
 import { Buffer } from "node:buffer"
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
-import {
-  type CloseReason,
-  type Connection,
-  type ConnectionHandler,
-  type PeerCertificate,
-  type TransportKind,
-  transportKindOf
-} from "../Connection.js"
+import type { CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "../Connection.js"
 import { indirectWork } from "../ConnectionBudget.js"
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
@@ -108,7 +101,7 @@ export class StreamConnection implements Connection {
     peerCertificate: PeerCertificate | undefined
   ) {
     this.id = nextId++
-    this.transport = transportKindOf(home.kind)
+    this.transport = home.transport
     this.remoteAddress = peer.remoteAddress
     this.remotePort = peer.remotePort
     this.localPort = peer.localPort
