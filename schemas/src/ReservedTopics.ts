@@ -23,6 +23,10 @@ const names: ReadonlySet<string> = new Set([
 /** Of Kafka's transaction coordinators. */
 export const transactionsTopic = "__effectmq_transactions"
 
+/** Of `Consumers` in messaging. Behind the first colon of a key stands the name that gives the record its slot. */
+export const cursorsTopic = "__effectmq_cursors"
+export const heldTopic = "__effectmq_held"
+
 /** The journal of the tier. */
 export const tierTopic = "__tier"
 

@@ -17,6 +17,7 @@
  * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
  * `npm run bench -- kafka` with the same options, the peers being effectmq and kafka: Kafka's perf tools, see kafka/main.mjs.
  * `npm run bench -- kafka-limit` with the same options: Kafka beside a bare server that takes the same requests, see kafka-limit/main.mjs.
+ * `npm run bench -- rocketmq`: sending and consuming beside Apache RocketMQ, see rocketmq/main.mjs.
  * `npm run bench -- rules`: a filter rule beside a bare loop, and rules on other topics, see rules/main.mjs.
  * `npm run bench -- encryption`: a broker that encrypts at rest beside one that does not, see encryption.mjs.
  * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
@@ -63,6 +64,7 @@ const others = {
   quic: async () => (await import("./quic/main.mjs")).benchQuic,
   sizing: async () => (await import("./sizing/main.mjs")).benchSizing,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
+  rocketmq: async () => (await import("./rocketmq/main.mjs")).benchRocketMq,
   rules: async () => (await import("./rules/main.mjs")).benchRules,
   schemas: async () => (await import("./schemas.mjs")).benchSchemas,
   storage: async () => (await import("./storage/main.mjs")).benchStorage

@@ -28,6 +28,8 @@ export class DynamicWorld {
   readonly start = async (): Promise<void> => {
     // So rarely that nothing of it is seen unless it is changed.
     const settings = {
+      "rocketmq.enabled": true,
+      "rocketmq.tcp.port": 0,
       "data.dir": this.folder,
       "sys.intervalSeconds": 0,
       "mqtt.session.progressIntervalMs": 60_000,

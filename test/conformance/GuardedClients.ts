@@ -4,6 +4,7 @@
 import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
 import { connect, credentials } from "amqplib"
 import { connectAsync } from "mqtt"
+import { type AccessKey, RemotingClient } from "../clients/rocketmq/RemotingClient.js"
 import { RawKafkaClient } from "./RawKafkaClient.js"
 import rhea from "rhea"
 import { openRhea } from "./amqp10/Rhea.js"
@@ -22,8 +23,11 @@ export interface GuardedClient {
   close(): Promise<unknown>
 }
 
+/** The access key that stands for a user and a password. */
+export type KeyOf = (identity: Identity) => Promise<AccessKey>
+
 /** Rejects if the broker refuses the login. */
-type LogIn = (port: number, identity: Identity) => Promise<GuardedClient>
+type LogIn = (port: number, identity: Identity, keyOf: KeyOf) => Promise<GuardedClient>
 
 const nameOf = ({ tenant, user }: Identity) => (tenant === undefined ? user : `${tenant}:${user}`)
 
@@ -91,9 +95,27 @@ const amqp10: LogIn = async (port, { certificate, password, tenant, user }) => {
   }
 }
 
+const rocketmq: LogIn = async (port, identity, keyOf) => {
+  const client = await RemotingClient.open(
+    port,
+    identity.user === undefined ? undefined : await keyOf(identity),
+    identity.certificate
+  )
+  const { code, remark } = await client.heartbeat("guarded")
+  if (code !== 0) {
+    client.socket.destroy()
+    throw new Error(remark)
+  }
+  return {
+    publish: async (topic) => (await client.send(topic, "x")).code === 0,
+    isClosed: () => client.isClosed,
+    close: async () => client.socket.destroy()
+  }
+}
+
 export type GuardedProtocol = ListenerProtocol | "amqp10"
 
-export const logInBy: Record<GuardedProtocol, LogIn> = { mqtt, kafka, amqp, amqp10 }
+export const logInBy: Record<GuardedProtocol, LogIn> = { mqtt, kafka, amqp, amqp10, rocketmq }
 export const guardedProtocols = Object.keys(logInBy) as ReadonlyArray<GuardedProtocol>
 
 /** Both versions of AMQP share their listeners. */

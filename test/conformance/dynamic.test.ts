@@ -11,6 +11,7 @@ import { dynamicConnections } from "./DynamicConnections.js"
 import { dynamicKafka } from "./DynamicKafka.js"
 import { dynamicMessages } from "./DynamicMessages.js"
 import { dynamicOperations } from "./DynamicOperations.js"
+import { dynamicRocketMq } from "./DynamicRocketMq.js"
 import { dynamicStorage } from "./DynamicStorage.js"
 import { dynamicUsers } from "./DynamicUsers.js"
 import { DynamicWorld } from "./DynamicWorld.js"
@@ -29,6 +30,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
   dynamicUsers(world)
   dynamicKafka(world)
   dynamicAmqp(world)
+  dynamicRocketMq(world)
 
   it("every dynamic key is shown here", () => {
     const dynamic = keyNames.filter((name) => atStartReason(name) === undefined)

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import { connect } from "amqplib"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
+import type { AccessKey } from "../clients/rocketmq/RemotingClient.js"
 import type { Settings } from "../support/BrokerProcess.js"
 import { makeCertificates } from "../support/Certificates.js"
 import { until } from "../support/Until.js"
@@ -15,6 +16,7 @@ import {
   type GuardedProtocol,
   guardedProtocols,
   type Identity,
+  type KeyOf,
   listenerOf,
   logInBy
 } from "./GuardedClients.js"
@@ -48,8 +50,22 @@ const world = (more: Settings = {}) => {
     return text === "" ? undefined : JSON.parse(text)
   }
   const portOf = (listener: string) => listeners.find(({ name }) => name === listener)?.port ?? 0
+  const keysByLogin = new Map<string, AccessKey>()
+  /** A user keeps its key while it keeps its password. Where there is no such user, or the password is wrong, so is the key. */
+  const keyOf: KeyOf = async ({ password, tenant = "default", user }) => {
+    const login = `${tenant}/${user}/${password}`
+    const made = () =>
+      api("POST", `access-keys?tenant=${tenant}`, { user }).catch(() => ({ accessKey: `${tenant}.0`, secretKey: "0" }))
+    const key = keysByLogin.get(login) ?? (await made())
+    keysByLogin.set(login, key)
+    return password === "wrong" ? { ...key, secretKey: password } : key
+  }
   const logIn = async (protocol: GuardedProtocol, identity: Identity) => {
-    const client = await logInBy[protocol](portOf(`${listenerOf(protocol)}.${identity.certificate ? "tls" : "tcp"}`), identity)
+    const client = await logInBy[protocol](
+      portOf(`${listenerOf(protocol)}.${identity.certificate ? "tls" : "tcp"}`),
+      identity,
+      keyOf
+    )
     clients.push(client)
     return client
   }
@@ -57,7 +73,12 @@ const world = (more: Settings = {}) => {
     const entries = listenerProtocols.flatMap((protocol) =>
       Object.entries(ofEach).map(([key, value]) => [`${protocol}.${key}`, value])
     )
-    broker = await startBroker({ ...Object.fromEntries(entries), "mqtt.wss.enabled": false, "auth.certificateUsers": true })
+    broker = await startBroker({
+      ...Object.fromEntries(entries),
+      "mqtt.wss.enabled": false,
+      "rocketmq.enabled": true,
+      "auth.certificateUsers": true
+    })
     listeners = (await api("GET", "status")).listeners
   })
   afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())))

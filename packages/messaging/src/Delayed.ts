@@ -150,6 +150,10 @@ export class Delayed {
     return this.entriesById.has(id)
   }
 
+  get(id: string): DelayedEntry | undefined {
+    return this.entriesById.get(id)
+  }
+
   ids(): IterableIterator<string> {
     return this.entriesById.keys()
   }

@@ -20,6 +20,8 @@ export interface TlsOptions {
    * - `required`: only clients with a certificate of `clientAuthorities` may come in.
    */
   readonly clientCertificate?: "none" | "optional" | "required" | undefined
+  /** What is offered by ALPN. Clients that do not use it come in too. */
+  readonly applicationProtocols?: ReadonlyArray<string> | undefined
   /** Default `TLSv1.2`. */
   readonly minVersion?: "TLSv1.2" | "TLSv1.3" | undefined
   /** How often files are looked at for changes; 0 never. Default 30 s. */

@@ -11,11 +11,19 @@ import type { FollowRights } from "./Rights.js"
 /** Is told each step of a login: who did it, and what. No secret is in the text. */
 export type Explain = (by: string, text: string) => void
 
+/** Of a request that was signed with an access key. */
+export interface Signature {
+  readonly keyId: string
+  isMadeWith(secret: string): boolean
+}
+
 export interface Credentials {
   readonly tenant: string
   readonly clientId: string
   readonly username: string | undefined
   readonly password: Uint8Array | undefined
+  /** In place of a password. `username` is the key's user, or its id where there is no such key. */
+  readonly signature?: Signature | undefined
   /** Common name of a verified client certificate. */
   readonly certificateCommonName: string | undefined
   readonly address: string

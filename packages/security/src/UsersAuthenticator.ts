@@ -1,5 +1,5 @@
 /**
- * Says who a client is by the users in metadata: password, device secret, SCRAM, or the common name of a verified certificate.
+ * Says who a client is by the users in metadata: password, device secret, SCRAM, access key, or the common name of a verified certificate.
  *
  * - While no user exists at all and nothing else is configured, the broker is open: everybody is let in, as nobody in particular, and
  *   the broker listens on loopback only. The first user closes it, until the next start: deleting the last one does not open a
@@ -16,6 +16,7 @@ import type { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { createHmac, randomBytes } from "node:crypto"
+import * as AccessKeys from "./AccessKeys.js"
 import type { Audit } from "./Audit.js"
 import {
   type AuthenticationExchange,
@@ -25,7 +26,8 @@ import {
   badCredentials,
   type Credentials,
   type Explain,
-  type Principal
+  type Principal,
+  type Signature
 } from "./Authenticator.js"
 import { isDeviceHash, verifyDeviceSecret } from "./core/DeviceSecret.js"
 import { certificateProof, type LoginProof, passwordProof, samePassword, scramProof, stillProves } from "./core/LoginProof.js"
@@ -144,10 +146,14 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       return principal
     }
 
+    const keyIds = new WeakMap<Principal, string>()
+
     const holds = (principal: Principal): boolean => {
       // Its provider is not configured any more.
       if (principal.external !== undefined) return false
       if (principal.user === undefined) return allowAnonymous || isOpen()
+      const keyId = keyIds.get(principal)
+      if (keyId !== undefined) return AccessKeys.find(metadata.image(), keyId) !== undefined
       const proof = proofs.get(principal)
       const user = userOf(metadata.image(), principal.tenant, principal.user)
       if (proof === certificateProof) return useCertificates() && (user !== undefined || !adoptedCertificates.has(principal))
@@ -166,6 +172,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
             if (!samePassword(old, after)) listener({ tenant: after.tenant, user: after.name })
           }
         }),
+        AccessKeys.onRemoved(metadata, listener),
         options.onChange(() => listener({ tenant: undefined }))
       ]
       return () => {
@@ -201,6 +208,18 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
         return proven({ tenant, user: name, superuser: now.superuser }, passwordProof(now))
       }).pipe(Effect.catchTag("PasswordHashBusy", () => Effect.fail(busy())))
 
+    const bySignature = (tenant: string, signature: Signature): Effect.Effect<Principal, AuthenticationFailed> => {
+      const key = AccessKeys.find(metadata.image(), signature.keyId)
+      if (!signature.isMadeWith(key?.secret ?? "") || key?.user.tenant !== tenant) {
+        return Effect.fail(
+          new AuthenticationFailed({ reason: "bad-credentials", message: "unknown access key or wrong signature" })
+        )
+      }
+      const principal = { tenant, user: key.user.name, superuser: key.user.superuser }
+      keyIds.set(principal, signature.keyId)
+      return Effect.succeed(principal)
+    }
+
     const principalOf = (credentials: Credentials): Effect.Effect<Principal, AuthenticationFailed> => {
       const { password, tenant, username } = credentials
       const principal = certified(credentials)
@@ -211,6 +230,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       }
       // What a broker without users is told is not checked, and so not believed.
       if (nobodyExists() && (allowAnonymous || isOpen())) return Effect.succeed(anonymous(tenant))
+      if (credentials.signature !== undefined) return bySignature(tenant, credentials.signature)
       if (username === undefined) {
         if (allowAnonymous) return Effect.succeed(anonymous(tenant))
         return Effect.fail(new AuthenticationFailed({ reason: "not-authorized", message: "a user name is needed" }))

@@ -37,7 +37,11 @@ export const unpackRecords = (batch: Uint8Array, bytesMax: number): Buffer | und
   }
 }
 
-/** The same for a compressed batch, on the thread pool, up to `unpackedBytesMax`. */
+/** Bytes that are no batch; undefined where they could come to more than `bytesMax`. Throws the codec's own errors. */
+export const unpackBytes = (compression: Compression, packed: Buffer, bytesMax: number): Buffer | undefined =>
+  codecOf(compression).unpack(packed, bytesMax)
+
+/** The records of a compressed batch, on the thread pool, up to `unpackedBytesMax`. */
 export const unpackRecordsAsync = async (batch: Uint8Array): Promise<Buffer | undefined> => {
   try {
     return await codecOf(batchCompression(batch)).unpackAsync(recordsOf(batch), unpackedBytesMax)

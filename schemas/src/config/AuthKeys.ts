@@ -9,9 +9,9 @@ export const authenticatorNames = ["token", "users", "ldap"] as const
 
 /** A protocol with all its listeners, or one of them. */
 export const ListenerName = Schema.String.pipe(
-  Schema.pattern(/^(admin|mqtt(\.(ws|wss|quic))?|(mqtt|kafka|amqp)(\.(tcp|tls))?)$/)
+  Schema.pattern(/^(admin|mqtt(\.(ws|wss|quic))?|(mqtt|kafka|amqp|rocketmq)(\.(tcp|tls))?)$/)
 ).annotations({
-  message: () => ({ message: "expected admin, mqtt, kafka, amqp, or a listener such as mqtt.tls", override: true })
+  message: () => ({ message: "expected admin, mqtt, kafka, amqp, rocketmq, or a listener such as mqtt.tls", override: true })
 })
 
 /** No shared secrets (HS256): whoever can check such a token can also make one. */

@@ -18,6 +18,7 @@ import { mqttLogKeys } from "./MqttLogKeys.js"
 import { mqttKeys } from "./MqttKeys.js"
 import { nodeKeys } from "./NodeKeys.js"
 import { registryKeys } from "./RegistryKeys.js"
+import { rocketMqKeys } from "./RocketMqKeys.js"
 import { s3Keys } from "./S3Keys.js"
 import { tierKeys } from "./TierKeys.js"
 import { tracingKeys } from "./TracingKeys.js"
@@ -38,6 +39,7 @@ export const keys = {
   ...kafkaGroupKeys,
   ...kafkaTransactionKeys,
   ...amqpKeys,
+  ...rocketMqKeys,
   ...registryKeys,
   ...connectorKeys,
   ...limitKeys,

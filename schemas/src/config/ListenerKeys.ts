@@ -4,7 +4,7 @@
 import { oneOf, optionalText, secretText, textList } from "./Key.js"
 
 /** The protocols that have settings, by the first part of their keys. */
-export const protocolTitles = { mqtt: "MQTT", kafka: "Kafka", amqp: "AMQP" } as const
+export const protocolTitles = { mqtt: "MQTT", kafka: "Kafka", amqp: "AMQP", rocketmq: "RocketMQ" } as const
 export type ListenerProtocol = keyof typeof protocolTitles
 export const listenerProtocols = Object.keys(protocolTitles) as ReadonlyArray<ListenerProtocol>
 

@@ -15,6 +15,7 @@ import { config } from "./commands/Config.js"
 import { connector } from "./commands/Connector.js"
 import { encryption } from "./commands/Encryption.js"
 import { group } from "./commands/Group.js"
+import { rocketmq } from "./commands/RocketMq.js"
 import { delayed, retained } from "./commands/Message.js"
 import { pub } from "./commands/Pub.js"
 import { role } from "./commands/Role.js"
@@ -41,6 +42,7 @@ export const commands = [
   topic,
   schema,
   group,
+  rocketmq,
   queue,
   exchange,
   binding,

@@ -5,6 +5,12 @@ import * as Protocol from "@effectmq/admin/Protocol"
 import * as Amqp from "@effectmq/amqp/AmqpProtocol"
 import * as Kafka from "@effectmq/kafka/KafkaProtocol"
 import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
+import * as RocketMq from "@effectmq/rocketmq/RocketMqProtocol"
 import * as OtherProcesses from "./OtherProcesses.js"
 
-export const allProtocols = [Protocol.provide(Mqtt.protocol, OtherProcesses.layerNetwork), Amqp.protocol, Kafka.protocol]
+export const allProtocols = [
+  Protocol.provide(Mqtt.protocol, OtherProcesses.layerNetwork),
+  Amqp.protocol,
+  Kafka.protocol,
+  RocketMq.protocol
+]

@@ -78,6 +78,8 @@ export const settingsOfPart = ({ settings, sources }: Resolved, { index, rpcPort
       "kafka.tls.enabled": false,
       "amqp.http.enabled": false,
       "registry.http.enabled": false,
+      "rocketmq.tcp.enabled": false,
+      "rocketmq.tls.enabled": false,
       "admin.tls.certFile": undefined,
       "admin.tls.keyFile": undefined,
       "admin.http.host": "127.0.0.1",

@@ -19,7 +19,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
+import { cursorsTopic, heldTopic, transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -35,6 +35,14 @@ const createSlots = (name: string) =>
     yield* Effect.catchTag(create, "TopicExists", () => Effect.void)
   })
 
+const slottedTopics = [offsetsTopic, transactionsTopic, cursorsTopic, heldTopic]
+
+/** Kafka's keys begin with a version and the name of the group or the transactional id. */
+const slotNameOf = (topic: string, key: Buffer): string =>
+  topic === cursorsTopic || topic === heldTopic
+    ? key.toString("utf8", key.indexOf(":") + 1)
+    : key.toString("utf8", 4, 4 + key.readUInt16BE(2))
+
 /** The partitions of the topic that the shard has data of. */
 const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
   Effect.gen(function* () {
@@ -48,9 +56,7 @@ const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
     const slots = new Set<number>()
     yield* replayShard(shard, shard.startOffset(), (batch) =>
       forEachRecord(batch, ({ key }) => {
-        // Kafka's keys begin with a version and the name of the group or the transactional id.
-        if (key !== undefined)
-          slots.add(consumerSlot(id.tenant, key.toString("utf8", 4, 4 + key.readUInt16BE(2)), topic.partitions))
+        if (key !== undefined) slots.add(consumerSlot(id.tenant, slotNameOf(id.topic, key), topic.partitions))
       })
     )
     return [...slots]
@@ -58,7 +64,7 @@ const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
 
 const topicKeyOf = ({ tenant, topic }: ShardId): string => {
   if (topic.startsWith("__amqp.")) return nameKey(defaultTenant, amqpHomesTopic)
-  return topic === offsetsTopic || topic === transactionsTopic ? nameKey(defaultTenant, offsetsTopic) : nameKey(tenant, topic)
+  return slottedTopics.includes(topic) ? nameKey(defaultTenant, offsetsTopic) : nameKey(tenant, topic)
 }
 
 export const claimStored = (nodeId: number, hasData = true) =>

@@ -3,18 +3,10 @@
  * topic `__consumer_offsets` in the metadata.
  */
 import { groupOf } from "@effectmq/metadata/core/Groups"
-import { consumerSlot } from "@effectmq/metadata/core/Placement"
-import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import { offsetsTopic, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
-import { defaultTenant } from "@effectmq/schemas/Ids"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { consumerShardGroupOf as shardGroupOf, offsetsTopic, sharesPartitions } from "@effectmq/metadata/core/Placement"
 
-export { offsetsTopic }
-
-/** The shard group that stores a consumer group, where nodes share them. */
-export const shardGroupOf = (image: Image, tenant: string, groupId: string): number | undefined => {
-  const slots = topicOf(image, defaultTenant, offsetsTopic)
-  return slots && ownerOf(image, slots, consumerSlot(tenant, groupId, slots.partitions))
-}
+export { offsetsTopic, shardGroupOf }
 
 /** undefined while no node has the slot. */
 export const coordinatorOf = (image: Image, nodeId: number, tenant: string, groupId: string): number | undefined =>

@@ -118,6 +118,12 @@ export const hostSlot = (tenant: string, slots: number): number => placementHash
 export const consumerSlot = (tenant: string, groupId: string, slots: number): number =>
   placementHash(`${tenant}/${groupId}`) % slots
 
+/** The shard group that stores a consumer group, where nodes share them. */
+export const consumerShardGroupOf = (image: Image, tenant: string, groupId: string): number | undefined => {
+  const slots = topicOf(image, defaultTenant, offsetsTopic)
+  return slots && ownerOf(image, slots, consumerSlot(tenant, groupId, slots.partitions))
+}
+
 /** The group of a tenant's virtual host. */
 export const hostGroupOf = (image: Image, tenant: string): number | undefined => {
   const slots = topicOf(image, defaultTenant, amqpHomesTopic)

@@ -34,6 +34,7 @@ export class TlsStage {
     const asks = options.clientCertificate ?? "none"
     this.server = createServer({
       ...context,
+      ...(options.applicationProtocols && { ALPNProtocols: [...options.applicationProtocols] }),
       requestCert: asks !== "none",
       // Checked below, to tell a missing certificate from a bad one.
       rejectUnauthorized: false,

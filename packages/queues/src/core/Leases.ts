@@ -145,6 +145,24 @@ export class Leases {
     return true
   }
 
+  get leasedCount(): number {
+    return this.claims.heldCount
+  }
+
+  /** Whether the record is leased, and this is the delivery with that number. */
+  isLeased(offset: number, deliveryCount: number): boolean {
+    const record = this.recordsByOffset.get(offset)
+    return record?.state === claimState.held && record.failures + 1 === deliveryCount
+  }
+
+  /** Gives a leased record another lease, whoever holds it; without one it is settled. */
+  replace(offset: number, lease: Lease | undefined): void {
+    const record = this.recordsByOffset.get(offset)
+    if (record === undefined || !this.claims.takeBack(record)) return
+    if (lease === undefined) this.settle(record)
+    else this.claims.give(record, lease.holder, lease.dueMs)
+  }
+
   /** The holder is gone. Answers whether it held anything. */
   releaseAll(holder: string): boolean {
     return this.endLeases(this.claims.heldBy(new Set([holder])))

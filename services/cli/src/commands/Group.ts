@@ -62,7 +62,7 @@ const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("show who is in a group, and how far it is in each partition"))
 
 /** `earliest`, `latest`, an offset, or a time that JavaScript's `Date` reads. */
-const targetOf = (to: string) => {
+export const targetOf = (to: string) => {
   if (to === "earliest" || to === "latest") return Effect.succeed({ to })
   if (/^\d{1,15}$/.test(to)) return Effect.succeed({ to: Number(to) })
   const timeMs = /^\d{4}-\d\d-\d\d/.test(to) ? Date.parse(to) : Number.NaN

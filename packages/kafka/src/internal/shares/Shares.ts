@@ -17,7 +17,7 @@ import type { Partition } from "../../topics/Partition.js"
 import { Topics } from "../../topics/Topics.js"
 import { groupTexts, type ShareSettings, shareSettings } from "../groups/groupConfigs.js"
 import { limits } from "../limits.js"
-import { shardGroupCalls } from "../ShardGroupCalls.js"
+import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { SharePartition } from "./SharePartition.js"
 import { loadShare, type ShareHome, storeShare } from "./shareStore.js"
 

@@ -1,0 +1,50 @@
+/**
+ * What the parts of `Consumers` need of their protocol and of each other.
+ */
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { type AnswerOf, type CallOf, type ConsumerCall, ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import type * as Effect from "effect/Effect"
+import type { LogRecord } from "./LogRecord.js"
+import type { PartitionWriters } from "./PartitionWriters.js"
+
+export type Calls<Tags extends ConsumerCall = ConsumerCall> = {
+  readonly [Tag in Tags]: (call: CallOf<Tag>) => Effect.Effect<AnswerOf<Tag>, ConsumerRefused>
+}
+
+export interface GroupPolicy {
+  /** No record of a partition is given out while an earlier one is leased. */
+  readonly isOrdered: boolean
+  readonly deliveryCountMax: number
+}
+
+/** The protocol's part. */
+export interface ConsumerRules {
+  policyOf(tenant: string, group: string): GroupPolicy
+  /** Of a text that the protocol has checked. */
+  filterOf(text: string): (record: LogRecord) => boolean
+  /** Where a group begins that has no position in a partition. */
+  firstOffset(partition: AnswerOf<"Read">): number
+  /** Stores a record that a group gives up. */
+  deadLetter(topic: Topic, group: string, record: LogRecord): Effect.Effect<void, { readonly message: string }>
+  heldBytesMax(): number
+  /** When a producer is first asked about a held record, and how often afterwards. */
+  checkTimes(): { readonly afterMs: number; readonly intervalMs: number }
+}
+
+export interface ConsumerPorts extends Calls<"Read"> {
+  readonly rules: ConsumerRules
+  readonly metadata: MetadataService
+  readonly writers: PartitionWriters
+  /** Until the shard group leaves. */
+  run(effect: Effect.Effect<unknown>): void
+}
+
+export const refused = (reason: ConsumerRefused["reason"], message: string) => new ConsumerRefused({ reason, message })
+
+export const unavailable = ({ message }: { readonly message: string }) => refused("unavailable", message)
+
+export const placeOf = ({ name, tenant, topicId }: Topic, partition: number) => ({ tenant, topic: name, topicId, partition })
+
+/** The rest of a `Read` that only looks at the ends of a partition. */
+export const endsOnly = { from: -1, bytesMax: 1, waitMs: 0 }

@@ -1,0 +1,148 @@
+/**
+ * Records that wait outside their partition, in a `Delayed` of their own: until they are due, or until their producer resolves them.
+ *
+ * Invariant: a record is removed here only after its partition has it. A crash between the two appends it twice.
+ */
+import { topicOf } from "@effectmq/metadata/core/Image"
+import type { AnswerOf, CallOf, ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import type { Shard } from "@effectmq/storage/Shard"
+import { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import { Delayed, type DelayedEntry, delayedPrefix } from "../Delayed.js"
+import { Message } from "../Message.js"
+import type { Acknowledger } from "../Publish.js"
+import { systemTime } from "../Time.js"
+import { type ConsumerPorts, refused, unavailable } from "./ConsumerPorts.js"
+import { unpackRecord } from "./LogRecord.js"
+
+/** Stored as JSON in place of the delayed message's topic. Its payload is the packed record. */
+type Target = Pick<CallOf<"Hold">, "topic" | "topicId" | "partition" | "producer">
+
+const countMax = 1_000_000
+const answerBytesMax = 2 * 1024 * 1024
+
+const targetOf = ({ topic }: Message): Target => JSON.parse(topic)
+
+export class HeldRecords {
+  /** Of those that have a producer, by id. */
+  private readonly checks = new Map<string, { readonly producer: string; atMs: number }>()
+  /** Ids of those that are being appended. */
+  private readonly leaving = new Set<string>()
+
+  private constructor(
+    private readonly tenant: string,
+    readonly delayed: Delayed,
+    private readonly ports: ConsumerPorts
+  ) {}
+
+  /** Until the scope closes. */
+  static open(tenant: string, shard: Shard, ports: ConsumerPorts) {
+    return Effect.gen(function* () {
+      const delayed = yield* Delayed.open(shard, systemTime, { countMax, bytesMax: ports.rules.heldBytesMax() })
+      const held = new HeldRecords(tenant, delayed, ports)
+      for (const { id, message, scheduling } of delayed.list()) held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
+      delayed.start((message, acknowledger) => held.fire(message, acknowledger), new Set())
+      yield* Effect.addFinalizer(() =>
+        Effect.sync(() => {
+          delayed.stop()
+          delayed.flush()
+        })
+      )
+      return held
+    })
+  }
+
+  hold(call: CallOf<"Hold">): Effect.Effect<void, ConsumerRefused> {
+    return Effect.async((resume) => {
+      const { dueMs, id, partition, producer, record, topic, topicId, user } = call
+      const target: Target = { topic, topicId, partition, producer }
+      const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
+      const nowMs = systemTime.nowMs()
+      const message = new Message(JSON.stringify(target), bytes, 0, bytes.length, 1, false, undefined, nowMs, 0, "", id)
+      const acknowledged: Acknowledger["acknowledged"] = (_, error) => {
+        if (error !== undefined) return resume(Effect.fail(unavailable(error)))
+        this.expect(delayedPrefix + id, target, nowMs)
+        resume(Effect.void)
+      }
+      this.delayed.limits = { countMax, bytesMax: this.ports.rules.heldBytesMax() }
+      if (this.delayed.schedule(message, dueMs, { acknowledged }, 0, user) === undefined) {
+        resume(Effect.fail(refused("full", "too many delayed messages, retries and open transactions")))
+      }
+    })
+  }
+
+  resolve({ id, isCommitted, user }: CallOf<"Resolve">): Effect.Effect<boolean, ConsumerRefused> {
+    return Effect.suspend(() => {
+      const entry = this.delayed.get(delayedPrefix + id)
+      if (entry === undefined || (entry.scheduling?.user ?? "") !== user) return Effect.succeed(false)
+      if (this.leaving.has(entry.id)) return Effect.fail(refused("elsewhere", "the message is being delivered"))
+      if (isCommitted && !this.checks.has(entry.id)) return Effect.succeed(false)
+      const resolved = Effect.zipRight(isCommitted ? this.append(entry.message) : Effect.void, this.remove(entry))
+      return Effect.as(Effect.uninterruptible(this.leave(entry.id, resolved)), true)
+    })
+  }
+
+  unresolved(producers: ReadonlySet<string>): AnswerOf<"Unresolved"> {
+    const nowMs = systemTime.nowMs()
+    const found: Array<AnswerOf<"Unresolved">[number]> = []
+    let sizeBytes = 0
+    for (const [id, check] of this.checks) {
+      if (check.atMs > nowMs || !producers.has(check.producer) || this.leaving.has(id)) continue
+      const message = this.delayed.get(id)?.message
+      if (message === undefined) continue
+      check.atMs = nowMs + this.ports.rules.checkTimes().intervalMs
+      const { partition, topic } = targetOf(message)
+      found.push({ id: id.slice(delayedPrefix.length), producer: check.producer, topic, partition, record: message.payload })
+      sizeBytes += message.sizeBytes
+      if (sizeBytes > answerBytesMax) break
+    }
+    return found
+  }
+
+  private expect(id: string, { producer }: Target, receivedAtMs: number): void {
+    if (producer !== undefined) this.checks.set(id, { producer, atMs: receivedAtMs + this.ports.rules.checkTimes().afterMs })
+  }
+
+  private leave<A, E>(id: string, effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    this.leaving.add(id)
+    return Effect.ensuring(
+      effect,
+      Effect.sync(() => this.leaving.delete(id))
+    )
+  }
+
+  private remove({ id }: DelayedEntry): Effect.Effect<void, ConsumerRefused> {
+    return Effect.async((resume) => {
+      this.checks.delete(id)
+      const done = (error: StorageError | undefined) =>
+        resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
+      if (!this.delayed.cancel(id, done)) done(undefined)
+    })
+  }
+
+  private fire(message: Message, acknowledger: Acknowledger): void {
+    const id = message.origin ?? ""
+    const done = (error?: StorageError) => acknowledger.acknowledged(0, error, 0, -1, -1)
+    const again = ({ message }: { readonly message: string }) => done(new StorageError({ reason: "io", message }))
+    if (this.leaving.has(id)) return again({ message: "it is being resolved" })
+    if (!this.checks.delete(id)) {
+      return this.ports.run(Effect.match(this.leave(id, this.append(message)), { onFailure: again, onSuccess: () => done() }))
+    }
+    const line = Effect.logWarning("a transactional message is rolled back: no producer has resolved it")
+    this.ports.run(Effect.annotateLogs(line, { tenant: this.tenant, topic: targetOf(message).topic }))
+    done()
+  }
+
+  /** The record of a deleted topic is dropped. */
+  private append(message: Message): Effect.Effect<void, ConsumerRefused> {
+    return Effect.gen(this, function* () {
+      const { metadata, writers } = this.ports
+      const { partition, topic: name, topicId } = targetOf(message)
+      let topic = topicOf(metadata.image(), this.tenant, name)
+      // Old metadata would make a new topic look deleted.
+      if (topic?.topicId !== topicId) topic = topicOf(yield* metadata.sync, this.tenant, name)
+      if (topic?.topicId !== topicId) return
+      yield* writers.appendOne(topic, partition, { ...unpackRecord(message.payload), timestampMs: systemTime.nowMs() })
+    }).pipe(Effect.mapError(unavailable))
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * gRPC on an accepted `Connection`, so that it has the listener's TLS, limits and memory budget. HTTP/2 is Node's. Messages are bytes.
+ */
+import { createServer, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2"
+import { Duplex } from "node:stream"
+import type { Connection, ConnectionHandler } from "./Connection.js"
+import { budgetOf } from "./ConnectionBudget.js"
+import type { MemoryAccount } from "./MemoryBudget.js"
+
+/** How every HTTP/2 connection begins. */
+export const http2Preface = "PRI "
+
+export const grpcStatus = { ok: 0, resourceExhausted: 8, unimplemented: 12, internal: 13 } as const
+
+export interface GrpcCall {
+  /** `/package.Service/Method`. */
+  readonly path: string
+  header(name: string): string | undefined
+  /** False where the call is over. */
+  send(message: Uint8Array): boolean
+  end(status?: number, message?: string): void
+}
+
+export interface GrpcCallHandler {
+  onMessage(message: Buffer): void
+  /** The client sends nothing more. */
+  onEnd(): void
+  /** The last call, however it has ended. */
+  onClose(): void
+}
+
+export interface GrpcService {
+  readonly messageBytesMax: number
+  accept(call: GrpcCall): GrpcCallHandler
+  /** The client has broken the protocol or a limit. */
+  refused(reason: string): void
+  onClose(): void
+}
+
+const prefixBytes = 5
+const streamsMax = 1024
+const windowBytes = 4 * 1024 * 1024
+const readPause = 1 << 15
+
+class Call implements GrpcCall {
+  readonly path: string
+  private chunks: Array<Buffer> = []
+  private chunkBytes = 0
+  private wantedBytes = prefixBytes
+  private isEnded = false
+
+  constructor(
+    private readonly stream: ServerHttp2Stream,
+    private readonly headers: IncomingHttpHeaders,
+    private readonly service: GrpcService,
+    private readonly memory: MemoryAccount
+  ) {
+    this.path = String(headers[":path"])
+    const handler = service.accept(this)
+    stream.on("error", () => undefined)
+    stream.on("data", (chunk: Buffer) => this.read(chunk, handler))
+    stream.on("end", () => handler.onEnd())
+    stream.on("close", () => {
+      this.isEnded = true
+      memory.give(this.chunkBytes)
+      handler.onClose()
+    })
+  }
+
+  header(name: string): string | undefined {
+    return this.headers[name]?.toString()
+  }
+
+  send(message: Uint8Array): boolean {
+    if (!this.begin()) return false
+    const sizeBytes = prefixBytes + message.length
+    if (!this.memory.take(sizeBytes)) {
+      this.refuse(grpcStatus.resourceExhausted, "no memory for the answer")
+      return false
+    }
+    const framed = Buffer.allocUnsafe(sizeBytes)
+    framed[0] = 0
+    framed.writeUInt32BE(message.length, 1)
+    framed.set(message, prefixBytes)
+    this.stream.write(framed, () => this.memory.give(sizeBytes))
+    return true
+  }
+
+  end(status: number = grpcStatus.ok, message = ""): void {
+    if (!this.begin()) return
+    this.isEnded = true
+    const trailers = { "grpc-status": status, "grpc-message": encodeURIComponent(Buffer.from(message).toString()) }
+    this.stream.once("wantTrailers", () => this.stream.sendTrailers(trailers))
+    this.stream.end()
+  }
+
+  /** Whether anything can still be sent. */
+  private begin(): boolean {
+    const { stream } = this
+    if (this.isEnded || stream.destroyed || stream.closed) return false
+    if (!stream.headersSent) stream.respond({ ":status": 200, "content-type": "application/grpc" }, { waitForTrailers: true })
+    return true
+  }
+
+  private refuse(status: number, reason: string): void {
+    this.service.refused(reason)
+    this.end(status, reason)
+  }
+
+  private read(chunk: Buffer, handler: GrpcCallHandler): void {
+    if (this.isEnded) return
+    if (!this.memory.take(chunk.length)) return this.refuse(grpcStatus.resourceExhausted, "no memory for the request")
+    this.chunks.push(chunk)
+    this.chunkBytes += chunk.length
+    while (!this.isEnded && this.chunkBytes >= this.wantedBytes) {
+      const bytes = this.chunks.length === 1 ? (this.chunks[0] as Buffer) : Buffer.concat(this.chunks)
+      const length = bytes.readUInt32BE(1)
+      if (bytes[0] !== 0) return this.refuse(grpcStatus.unimplemented, "compressed gRPC messages are not supported")
+      if (length > this.service.messageBytesMax) return this.refuse(grpcStatus.resourceExhausted, `a request of ${length} bytes`)
+      const end = prefixBytes + length
+      const isWhole = bytes.length >= end
+      this.chunks = [isWhole ? bytes.subarray(end) : bytes]
+      this.wantedBytes = isWhole ? prefixBytes : end
+      if (!isWhole) return
+      this.chunkBytes -= end
+      this.memory.give(end)
+      handler.onMessage(bytes.subarray(prefixBytes, end))
+    }
+  }
+}
+
+export class GrpcConnection implements ConnectionHandler {
+  private readonly pipe: Duplex
+  private session: ServerHttp2Session | undefined
+  private resumeWriting: (() => void) | undefined
+
+  constructor(
+    private readonly connection: Connection,
+    private readonly service: GrpcService
+  ) {
+    const { memory } = budgetOf(connection)
+    this.pipe = new Duplex({
+      read: () => connection.resume(readPause),
+      write: (chunk: Buffer, _, done) => {
+        connection.write(chunk)
+        if (connection.saturated) this.resumeWriting = done
+        else done()
+      }
+    })
+    this.pipe.on("error", () => undefined).on("close", () => connection.close("closed-by-broker"))
+    const settings = { maxConcurrentStreams: streamsMax, initialWindowSize: windowBytes }
+    // Node's own limit, in megabytes, counts answers that wait to be sent. The memory budget is the real one.
+    const server = createServer({ settings, maxSessionMemory: 1024 })
+    server.on("session", (session) => {
+      this.session = session
+      session.once("remoteSettings", () => session.destroyed || session.setLocalWindowSize(windowBytes))
+    })
+    server.on("sessionError", (error) => {
+      service.refused(error.message)
+      connection.close("protocol-error")
+    })
+    server.on("stream", (stream, headers) => new Call(stream, headers, service, memory))
+    server.emit("connection", this.pipe)
+  }
+
+  onData(chunk: Buffer): void {
+    if (!this.pipe.push(chunk)) this.connection.pause(readPause)
+  }
+
+  onDrain(): void {
+    const resume = this.resumeWriting
+    this.resumeWriting = undefined
+    resume?.()
+  }
+
+  onClose(): void {
+    this.session?.destroy()
+    this.pipe.destroy()
+    this.service.onClose()
+  }
+
+  onShutdown(): void {
+    this.connection.close("drain")
+  }
+}

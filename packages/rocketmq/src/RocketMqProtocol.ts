@@ -1,0 +1,38 @@
+/**
+ * RocketMQ's registration with a node. The server is loaded only where it is turned on.
+ */
+import { define } from "@effectmq/admin/Protocol"
+import { type ProtocolListener, protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
+import type { BoundListener } from "@effectmq/network/Listener"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+
+const limits = (settings: Settings) => protocolLimits(settings, 16 * 1024 * 1024)
+
+/** It has no listeners while RocketMQ is turned off. */
+export class RocketMqServer extends Context.Tag("@effectmq/rocketmq/RocketMqServer")<
+  RocketMqServer,
+  { readonly listeners: ReadonlyArray<BoundListener> }
+>() {}
+
+/** gRPC clients insist on it. */
+const withHttp2 = (listener: ProtocolListener): ProtocolListener =>
+  listener.kind === "tls" ? { ...listener, tls: { ...listener.tls, applicationProtocols: ["h2"] } } : listener
+
+export const protocol = define({
+  name: "rocketmq",
+  title: "RocketMQ",
+  listeners: (atStart, open) =>
+    atStart.settings["rocketmq.enabled"]
+      ? Either.map(protocolListeners("rocketmq", atStart, open, limits(atStart.settings)), (all) => all.map(withHttp2))
+      : Either.right<ReadonlyArray<ProtocolListener>>([]),
+  limits,
+  start: (live, listeners) =>
+    Effect.gen(function* () {
+      const server = live.current["rocketmq.enabled"] ? yield* Effect.promise(() => import("./internal/serve.js")) : undefined
+      const started = server === undefined ? { listeners: [], admin: {} } : yield* server.serve(live, listeners)
+      return { ...started, context: Context.make(RocketMqServer, { listeners: started.listeners }) }
+    })
+})

@@ -1,0 +1,35 @@
+/**
+ * What all connections of a node share.
+ */
+import type { ConsumerRules } from "@effectmq/messaging/consumers/ConsumerPorts"
+import type { Consumers } from "@effectmq/messaging/consumers/Consumers"
+import type { Members } from "@effectmq/messaging/consumers/Members"
+import type { Connection } from "@effectmq/network/Connection"
+import type { Live } from "@effectmq/schemas/config/Live"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import type * as Effect from "effect/Effect"
+import type { Clients } from "./Clients.js"
+import type { Refusal } from "./core/Refusal.js"
+import type { Sender } from "./Sender.js"
+import type { Topics } from "./Topics.js"
+
+/** The whole cluster is one broker to clients, and each node serves all of it. */
+export const brokerName = "effectmq"
+
+/** Of a request: a body, and room for the properties of a batch. */
+export const requestBytesMax = 16 * 1024 * 1024
+
+export interface Broker {
+  readonly settings: Live<Settings>
+  readonly clients: Clients
+  readonly topics: Topics
+  readonly sender: Sender
+  readonly consumers: Consumers
+  readonly members: Members
+  readonly rules: ConsumerRules
+  readonly delivered: { value: number }
+  /** Runs a request, which may also throw its `Refusal`. Answers how to cancel it; `done` is then not called. */
+  run<A>(request: () => Effect.Effect<A, { readonly message: string }>, done: (result: A | Refusal) => void): () => void
+  /** Counts and logs it. */
+  refused(connection: Connection, request: string, reason: string): void
+}

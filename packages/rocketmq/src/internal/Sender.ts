@@ -1,0 +1,160 @@
+/**
+ * The way of a sent message, for both protocols: limits, interceptors, then its partition or the held records.
+ */
+import { randomInt } from "node:crypto"
+import { placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
+import type { Consumers } from "@effectmq/messaging/consumers/Consumers"
+import { type LogRecord, packRecord } from "@effectmq/messaging/consumers/LogRecord"
+import type { PartitionWriters } from "@effectmq/messaging/consumers/PartitionWriters"
+import { RecordDraft } from "@effectmq/messaging/consumers/RecordDraft"
+import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
+import type { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { Refusal as DraftRefusal } from "@effectmq/messaging/pipeline/Draft"
+import { systemTime } from "@effectmq/messaging/Time"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import * as Effect from "effect/Effect"
+import type { Client } from "./Clients.js"
+import { bodyBytesMax, dueMsOf, type Message, toRecord } from "./core/Message.js"
+import { Refusal, refusalOf, refuse } from "./core/Refusal.js"
+
+export interface Sending {
+  readonly client: Client
+  /** The client may write it. */
+  readonly topic: Topic
+  readonly partition: number
+  readonly messages: ReadonlyArray<Message>
+  /** Who is asked about a transaction. */
+  producer(): string
+}
+
+export interface Sent {
+  /** Of the first message; 0 unless it is in its partition. */
+  readonly offset: number
+  /** Of a held message. */
+  readonly heldId?: number
+  readonly isTransaction?: boolean
+}
+
+export interface SenderParts {
+  readonly writers: PartitionWriters
+  readonly consumers: Consumers
+  readonly pipeline: Pipeline
+  readonly received: { value: number }
+  recordRules(): PublishRules
+  run(effect: Effect.Effect<void>): void
+}
+
+/** An open transaction is rolled back after this. */
+const transactionMsMax = 12 * 3600 * 1000
+const ratePause = 1 << 2
+const kinds = { invalid: "message", denied: "denied", "too-large": "tooLarge", failed: "unavailable" } as const
+
+const refuseDraft = ({ code, reason }: DraftRefusal): never => refuse(kinds[code], reason)
+
+export class Sender {
+  private readonly paused = new WeakSet<Client>()
+
+  constructor(private readonly parts: SenderParts) {}
+
+  /** Throws the `Refusal` that is known at once. Else `done` follows. */
+  send(sending: Sending, done: (result: Sent | Refusal) => void): void {
+    const { client, messages, partition, topic } = sending
+    const nowMs = Date.now()
+    let dueMs = 0
+    let isTransaction = false
+    let sizeBytes = 0
+    for (const message of messages) {
+      dueMs = Math.max(dueMs, dueMsOf(message, nowMs))
+      isTransaction ||= message.properties.get("TRAN_MSG") === "true"
+      sizeBytes += message.body.length
+    }
+    const isHeld = isTransaction || dueMs > nowMs
+    if (messages.length === 0) refuse("message", "a batch needs a message")
+    if (sizeBytes > bodyBytesMax) refuse("tooLarge", `a message or batch has at most ${bodyBytesMax} bytes`)
+    if (isHeld && messages.length > 1) refuse("message", "delayed and transactional messages cannot be sent in a batch")
+    if (isTransaction && dueMs > nowMs) refuse("message", "a transactional message cannot be delayed")
+    this.throttle(client, messages.length, sizeBytes)
+    const drafts = this.admit(sending, nowMs, dueMs > nowMs)
+    this.parts.received.value += messages.length
+
+    const records: Array<LogRecord> = []
+    const diverted: Array<Promise<unknown>> = []
+    for (const draft of drafts) {
+      if (draft.refusal?.divert === undefined) records.push(draft.result())
+      else diverted.push(draft.refusal.divert())
+    }
+    const store = () => {
+      const [first] = records
+      if (first === undefined) return done({ offset: 0 })
+      if (!isHeld)
+        return this.parts.writers.append(topic, partition, records, (error, offset) =>
+          done(error ? refusalOf(error) : { offset })
+        )
+      const held = isTransaction
+        ? this.hold(client, topic, partition, first, nowMs + transactionMsMax, sending.producer())
+        : this.hold(client, topic, partition, first, dueMs)
+      this.parts.run(Effect.match(held, { onFailure: done, onSuccess: (heldId) => done({ offset: 0, heldId, isTransaction }) }))
+    }
+    if (diverted.length === 0) store()
+    else Promise.all(diverted).then(store, () => done(new Refusal("unavailable", "a diverted message was not stored")))
+  }
+
+  /** Answers the id, which fits where remoting clients keep an offset. */
+  hold(client: Client, topic: Topic, partition: number, record: LogRecord, dueMs: number, producer?: string) {
+    const id = randomInt(1, 2 ** 31) * 2 ** 22 + randomInt(2 ** 22)
+    const call = {
+      ...placeOf(topic, partition),
+      id: String(id),
+      record: packRecord(record),
+      dueMs,
+      user: client.user ?? "",
+      producer
+    }
+    return Effect.mapBoth(this.parts.consumers.Hold(call), { onFailure: refusalOf, onSuccess: () => id })
+  }
+
+  /** Ends a transaction or recalls a delayed message. False: it is not held, or another user's. */
+  resolve({ tenant, user = "" }: Client, id: string, isCommitted: boolean): Effect.Effect<boolean, Refusal> {
+    if (!/^\d{1,19}$/.test(id)) refuse("transaction", `invalid transaction id or recall handle "${id}"`)
+    return Effect.mapError(this.parts.consumers.Resolve({ tenant, id, user, isCommitted }), refusalOf)
+  }
+
+  /** Answers the message's id. */
+  recall(client: Client, handle: string): Effect.Effect<string, Refusal> {
+    const [id = "", ...messageId] = handle.split(" ")
+    return Effect.flatMap(this.resolve(client, id, false), (wasHeld) =>
+      wasHeld ? Effect.succeed(messageId.join(" ")) : Effect.fail(new Refusal("notHeld", "the message is not waiting any more"))
+    )
+  }
+
+  /** To interceptors a stored topic is Kafka's, as it is for the outputs of rules. */
+  private admit({ client, messages, topic }: Sending, nowMs: number, isDelayed: boolean): ReadonlyArray<RecordDraft> {
+    const { pipeline, recordRules } = this.parts
+    const { clientId, permissions, tenant, user } = client
+    const mayPublish = (mqttTopic: string) => recordRules().judge(mqttTopic, { permissions }).refusal === undefined
+    const drafts = messages.map((message) => new RecordDraft(topic, toRecord(message, nowMs), mayPublish))
+    for (const draft of drafts) {
+      const refusal = draft.check()
+      if (refusal !== undefined) refuseDraft(refusal)
+    }
+    if (!pipeline.isActive) return drafts
+    const cause = isDelayed ? "delayed" : "publish"
+    const refusal = pipeline.intercept({ tenant, protocol: "kafka", cause, destination: topic.name, clientId, user }, drafts)
+    return refusal === undefined || refusal.divert !== undefined ? drafts : refuseDraft(refusal)
+  }
+
+  private throttle(client: Client, count: number, sizeBytes: number): void {
+    const { connection, login } = client
+    const waitMs = login.rate === undefined || login.rate.unlimited ? 0 : login.rate.take(performance.now(), count, sizeBytes)
+    if (waitMs <= 0 || this.paused.has(client)) return
+    this.paused.add(client)
+    connection.pause(ratePause)
+    systemTime.after(waitMs, () => {
+      this.paused.delete(client)
+      connection.resume(ratePause)
+    })
+  }
+}
+
+export const recallHandleOf = ({ heldId, isTransaction }: Sent, { properties }: Message): string | undefined =>
+  heldId === undefined || isTransaction === true ? undefined : `${heldId} ${properties.get("UNIQ_KEY") ?? ""}`

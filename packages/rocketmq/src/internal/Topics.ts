@@ -1,0 +1,103 @@
+/**
+ * Stored topics as RocketMQ clients find and use them. The rights are those of Kafka's clients, but a retry topic belongs to its group.
+ */
+import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
+import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/TopicRights"
+import { type ControllerService, stamp } from "@effectmq/metadata/Controller"
+import { topicOf } from "@effectmq/metadata/core/Image"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import type { Live } from "@effectmq/schemas/config/Live"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
+import * as Effect from "effect/Effect"
+import type { Client } from "./Clients.js"
+import { groupOfRetryTopic, storedName } from "./core/names.js"
+import { Refusal, refusalOf, refuse } from "./core/Refusal.js"
+
+/** Of a retry topic. A rule that names the topic, or a binding to MQTT, still closes it. */
+const mayUseAsGroup = (client: Client, action: "publish" | "subscribe", { mqttFilter, name }: Topic): boolean => {
+  const group = groupOfRetryTopic(name)
+  if (group === undefined || mqttFilter !== undefined) return false
+  return client.mayUse(group) && client.permissions.deniesTopic?.(action, name) !== true
+}
+
+export const mayWrite = (client: Client, topic: Topic): boolean =>
+  mayUseAsGroup(client, "publish", topic) || mayWriteTopic(client.permissions, topic)
+
+export const checkRead = (client: Client, topic: Topic): Topic =>
+  mayUseAsGroup(client, "subscribe", topic) || mayReadTopic(client.permissions, topic)
+    ? topic
+    : refuse("denied", `no right to read the topic ${topic.name}`)
+
+export const checkPartition = (topic: Topic, partition: number): number =>
+  partition >= 0 && partition < topic.partitions ? partition : refuse("invalid", `topic ${topic.name} has no queue ${partition}`)
+
+export class Topics {
+  constructor(
+    private readonly metadata: MetadataService,
+    private readonly controller: ControllerService,
+    private readonly engines: ShardEnginesService,
+    private readonly settings: Live<Settings>
+  ) {}
+
+  find(tenant: string, name: string): Topic | undefined {
+    return topicOf(this.metadata.image(), tenant, storedName(name))
+  }
+
+  readable(client: Client, name: string): Topic {
+    return checkRead(client, this.existing(client, name))
+  }
+
+  writable(client: Client, name: string): Topic {
+    const topic = this.existing(client, name)
+    return mayWrite(client, topic) ? topic : refuse("denied", `no right to write the topic ${topic.name}`)
+  }
+
+  /** For a route: one that the client may read or write, created if need be. */
+  locate(client: Client, name: string): Effect.Effect<Topic, Refusal> {
+    const { permissions, tenant } = client
+    const known = this.find(tenant, name)
+    if (known !== undefined) {
+      return Effect.succeed(mayWriteTopic(permissions.quietly ?? permissions, known) ? known : checkRead(client, known))
+    }
+    const stored = storedName(name)
+    const group = groupOfRetryTopic(stored)
+    if (group !== undefined) {
+      client.group(group)
+      return this.ensure(tenant, stored)
+    }
+    const { current } = this.settings
+    const mayCreate = () =>
+      permissions.operation?.("create", stored) ??
+      permissions.operation?.("create", "$cluster") ??
+      permissions.publish(stored, false)
+    if (!current["rocketmq.autoCreateTopics"] || !mayCreate()) refuse("noTopic", `topic ${name} not found`)
+    return this.ensure(tenant, stored, stored.startsWith(".DLQ.") ? 1 : current["rocketmq.topic.partitions"])
+  }
+
+  ensure(tenant: string, stored: string, partitions = 1): Effect.Effect<Topic, Refusal> {
+    return Effect.gen(this, function* () {
+      const known = topicOf(this.metadata.image(), tenant, stored)
+      if (known !== undefined) return known
+      const storage = yield* storageOfTopic(this.metadata.image(), this.engines, {
+        engine: this.settings.current["storage.engine"]
+      })
+      const create = this.controller.submit({
+        _tag: "CreateTopic",
+        ...(yield* stamp),
+        tenant,
+        name: stored,
+        partitions,
+        ...storage
+      })
+      yield* Effect.catchTag(create, "TopicExists", () => this.metadata.sync)
+      const created = topicOf(this.metadata.image(), tenant, stored)
+      return created ?? (yield* Effect.fail(new Refusal("noTopic", `topic ${stored} was deleted`)))
+    }).pipe(Effect.mapError(refusalOf))
+  }
+
+  private existing(client: Client, name: string): Topic {
+    return this.find(client.tenant, name) ?? refuse("noTopic", `topic ${name} not found`)
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * What an operator sees of consumer groups, and does with them. Any node can answer for any group.
+ */
+import { endsOnly, placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
+import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import * as Effect from "effect/Effect"
+import type { Broker } from "../Broker.js"
+
+const concurrency = 16
+
+/** `lag` is null for a queue that cannot be read now. */
+export const viewOf = ({ consumers, rules }: Broker, tenant: string, group: string) =>
+  Effect.gen(function* () {
+    const { cursors, members } = yield* consumers.Describe({ tenant, group })
+    const queues = yield* Effect.forEach(
+      cursors,
+      ({ offset, partition, pending, topic, topicId }) =>
+        Effect.match(Effect.timeout(consumers.Read({ tenant, topic, topicId, partition, ...endsOnly }), 1000), {
+          onFailure: () => ({ topic, partition, offset, lag: null }),
+          onSuccess: ({ endOffset, startOffset }) => ({
+            topic,
+            partition,
+            offset,
+            lag: pending + Math.max(0, endOffset - Math.max(offset, startOffset))
+          })
+        }),
+      { concurrency }
+    )
+    queues.sort((one, other) => one.topic.localeCompare(other.topic) || one.partition - other.partition)
+    const { deliveryCountMax, isOrdered } = rules.policyOf(tenant, group)
+    const lag = queues.reduce((sum, queue) => sum + (queue.lag ?? 0), 0)
+    const view: RocketMqGroupView = { tenant, group, ordered: isOrdered, retriesMax: deliveryCountMax - 1, lag, members, queues }
+    return view
+  })
+
+/** Of the groups that this node coordinates; without `tenant`, of all tenants. */
+export const localViews = (broker: Broker, tenant?: string): Effect.Effect<ReadonlyArray<RocketMqGroupView>> =>
+  Effect.suspend(() => {
+    const homes = broker.consumers.homes().filter((home) => home.tenant === (tenant ?? home.tenant))
+    const views = homes.flatMap((home) => Array.from(home.coordinator.groups(), (group) => viewOf(broker, home.tenant, group)))
+    return Effect.allSuccesses(views, { concurrency })
+  })
+
+export const reset = ({ consumers }: Broker, tenant: string, group: string, topics: ReadonlyArray<Topic>, wish: ResetGroupBody) =>
+  Effect.gen(function* () {
+    const places = topics.flatMap((topic) =>
+      Array.from({ length: topic.partitions }, (_, partition) => placeOf(topic, partition))
+    )
+    const locate = (place: (typeof places)[number]) =>
+      wish.timeMs !== undefined
+        ? consumers.OffsetAt({ ...place, timeMs: wish.timeMs })
+        : Effect.map(consumers.Read({ ...place, ...endsOnly }), ({ endOffset, startOffset }) => {
+            if (typeof wish.to === "number") return Math.min(endOffset, Math.max(startOffset, wish.to))
+            return wish.to === "latest" ? endOffset : startOffset
+          })
+    const cursors = yield* Effect.forEach(places, (place) => Effect.map(locate(place), (offset) => ({ ...place, offset })), {
+      concurrency
+    })
+    yield* consumers.Reset({ tenant, group, cursors })
+  })

@@ -1,0 +1,54 @@
+/**
+ * `/access-keys`. A secret is shown once, when its key is created.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { audited, body, created, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/AdminRequest"
+import { userOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { CreateAccessKeyBody } from "@effectmq/schemas/admin/RocketMq"
+import { accessKeys } from "@effectmq/schemas/metadata/AccessKey"
+import * as AccessKeys from "@effectmq/security/AccessKeys"
+import * as Effect from "effect/Effect"
+
+const synced = Effect.flatMap(Metadata, ({ sync }) => Effect.mapError(sync, ofMetadata))
+
+const list = Effect.gen(function* () {
+  const image = (yield* Metadata).image()
+  const keys = Definitions.list(image, accessKeys, yield* tenant)
+  return ok(
+    keys.map(({ name, value: { createdAtMs, user } }) => ({
+      accessKey: name,
+      user,
+      createdAtMs,
+      valid: AccessKeys.find(image, name) !== undefined
+    }))
+  )
+})
+
+const create = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const wished = yield* body(CreateAccessKeyBody)
+  const user = userOf(yield* synced, tenantId, wished.user)
+  if (user === undefined) return yield* Effect.fail(notFound(`user ${wished.user} not found`))
+  const { id, key } = AccessKeys.generate(user, Date.now())
+  yield* Effect.mapError(Definitions.change(tenantId, [Definitions.put(accessKeys, id, key, 0)]), ofMetadata)
+  yield* audited(tenantId, "access-key-create", id, `user ${user.name}`)
+  return created({ accessKey: id, secretKey: key.secret, user: user.name })
+})
+
+const remove = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const id = yield* pathPart("id")
+  if (Definitions.get(yield* synced, accessKeys, tenantId, id) === undefined)
+    return yield* Effect.fail(notFound(`access key ${id} not found`))
+  yield* Effect.mapError(Definitions.change(tenantId, [Definitions.remove(accessKeys, id)]), ofMetadata)
+  yield* audited(tenantId, "access-key-delete", id)
+  return done
+})
+
+export const keysResource = HttpRouter.empty.pipe(
+  HttpRouter.get("/access-keys", list),
+  HttpRouter.post("/access-keys", create),
+  HttpRouter.del("/access-keys/:id", remove)
+)

@@ -1,0 +1,81 @@
+/**
+ * RocketMQ's part in the admin API, and its gauges.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { by } from "@effectmq/admin/ListOrder"
+import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
+import { TenantQuery as query } from "@effectmq/admin/Queries"
+import { administrator, operator, type Routes, viewer } from "@effectmq/admin/Routes"
+import { Meters } from "@effectmq/metrics/Meters"
+import { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import * as RocketMq from "@effectmq/schemas/admin/RocketMq"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import type { Broker } from "../Broker.js"
+import { localViews } from "./Groups.js"
+import { groupsResource } from "./groupsResource.js"
+import { keysResource } from "./keysResource.js"
+
+const answer = RocketMq.RocketMqGroupView
+
+const routes: Routes = {
+  "GET /rocketmq-groups": viewer("RocketMQ's consumer groups with their lag", { query, answer: RocketMq.RocketMqGroupList }),
+  "GET /rocketmq-groups/:group": viewer("One group: members, offsets and lag", { query, answer }),
+  "PUT /rocketmq-groups/:group": operator("Sets order and retries of a group", {
+    query,
+    body: RocketMq.PutRocketMqGroupBody,
+    answer
+  }),
+  "POST /rocketmq-groups/:group/reset": operator("Moves the offsets of a group without members", {
+    query,
+    body: ResetGroupBody,
+    answer
+  }),
+  "DELETE /rocketmq-groups/:group": operator("Deletes a group without members", { query }),
+  "GET /access-keys": administrator("Access keys, without their secrets", { query, answer: RocketMq.AccessKeyList }),
+  "POST /access-keys": administrator("Generates an access key for a user", {
+    query,
+    body: RocketMq.CreateAccessKeyBody,
+    answer: RocketMq.CreatedAccessKey
+  }),
+  "DELETE /access-keys/:id": administrator("Deletes an access key, and disconnects its clients", { query })
+}
+
+/** Groups are named by clients, so the metrics have only those that lag most. */
+const laggingMax = 100
+const lagIntervalMs = 10_000
+
+export const rocketMqAdmin = (broker: Broker) =>
+  Effect.gen(function* () {
+    const meters = yield* Meters
+    let lags: ReadonlyArray<{ readonly labels: { readonly tenant: string; readonly group: string }; readonly value: number }> = []
+    meters.gauge("effectmq_rocketmq_connections", "RocketMQ clients that are logged in now", () => broker.clients.all.size)
+    meters.gauge("effectmq_rocketmq_held_messages", "Delayed messages, retries and open transactions of RocketMQ now", () =>
+      broker.consumers.homes().reduce((sum, { held }) => sum + held.delayed.count, 0)
+    )
+    const help = "Messages not consumed yet, by tenant and group, of the RocketMQ groups that lag most"
+    meters.gauges?.("effectmq_rocketmq_group_lag", help, () => lags.slice(0, laggingMax))
+    const measure = Effect.map(localViews(broker), (views) => {
+      lags = views
+        .map(({ group, lag, tenant }) => ({ labels: { tenant, group }, value: lag }))
+        .sort((one, other) => other.value - one.value)
+    })
+    yield* Effect.forkScoped(Effect.repeat(measure, Schedule.spaced(lagIntervalMs)))
+
+    const admin: ProtocolAdmin = {
+      resources: {
+        routes,
+        router: HttpRouter.concat(groupsResource(broker), keysResource),
+        lists: {
+          "rocketmq-groups": {
+            order: () => by<RocketMq.RocketMqGroupView>(({ group }) => group),
+            limit: Number.POSITIVE_INFINITY
+          }
+        }
+      },
+      clients: (tenant) => broker.clients.connected(tenant),
+      meters: { messagesIn: "effectmq_rocketmq_messages_in_total", messagesOut: "effectmq_rocketmq_messages_out_total" },
+      waiting: () => Effect.sync(() => lags.reduce((sum, { value }) => sum + value, 0))
+    }
+    return admin
+  })

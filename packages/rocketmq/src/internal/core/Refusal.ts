@@ -1,0 +1,48 @@
+/**
+ * Why a request is refused, and the code for that in each of the two protocols.
+ */
+const codes = {
+  invalid: { remoting: 29, grpc: 40000 },
+  name: { remoting: 29, grpc: 40002 },
+  group: { remoting: 29, grpc: 40003 },
+  message: { remoting: 13, grpc: 40000 },
+  tooLarge: { remoting: 13, grpc: 41301 },
+  delay: { remoting: 13, grpc: 40012 },
+  filter: { remoting: 23, grpc: 40010 },
+  noSubscription: { remoting: 24, grpc: 40000 },
+  invisibleTime: { remoting: 29, grpc: 40011 },
+  receipt: { remoting: 29, grpc: 40013 },
+  transaction: { remoting: 604, grpc: 40008 },
+  notHeld: { remoting: 604, grpc: 40401 },
+  unauthenticated: { remoting: 16, grpc: 40100 },
+  denied: { remoting: 16, grpc: 40300 },
+  noTopic: { remoting: 17, grpc: 40402 },
+  busy: { remoting: 2, grpc: 42900 },
+  unavailable: { remoting: 14, grpc: 50001 },
+  unsupported: { remoting: 3, grpc: 50500 }
+} as const
+
+export class Refusal extends Error {
+  constructor(
+    readonly kind: keyof typeof codes,
+    message: string
+  ) {
+    // It may quote the client.
+    super(message.slice(0, 512))
+  }
+
+  get codes(): { readonly remoting: number; readonly grpc: number } {
+    return codes[this.kind]
+  }
+}
+
+export const refuse = (kind: Refusal["kind"], message: string): never => {
+  throw new Refusal(kind, message)
+}
+
+/** Of a failure of storage, the metadata or another node. */
+export const refusalOf = (error: { readonly message: string; readonly reason?: unknown }): Refusal => {
+  if (error instanceof Refusal) return error
+  if (error.reason === "too-large") return new Refusal("tooLarge", error.message)
+  return new Refusal(error.reason === "full" ? "busy" : "unavailable", error.message)
+}

@@ -1,0 +1,49 @@
+/**
+ * Sending and transactions.
+ */
+import { keyPartition } from "@effectmq/messaging/core/keyPartition"
+import * as Effect from "effect/Effect"
+import { fromGrpc } from "../codec/GrpcMessage.js"
+import { Refusal, refuse } from "../core/Refusal.js"
+import { recallHandleOf, type Sent } from "../Sender.js"
+import { type Method, ok } from "./Method.js"
+
+const resolution = { commit: 1, rollback: 2 } as const
+
+let turn = 0
+
+export const SendMessage: Method = ({ messages: given = [] }, { broker, client }) => {
+  const name = given[0]?.topic?.name ?? ""
+  const topic = broker.topics.writable(client, name)
+  const messages = given.map(fromGrpc)
+  const [messageGroup, ...others] = new Set(messages.map(({ properties }) => properties.get("__SHARDINGKEY")))
+  if (others.length > 0 || given.some((message) => message.topic?.name !== name)) {
+    refuse("message", "the messages of a batch must have the same topic and message group")
+  }
+  const partition =
+    messageGroup === undefined ? turn++ % topic.partitions : keyPartition(Buffer.from(messageGroup), topic.partitions)
+  const producer = () => client.produces("topic", topic.name)
+  const sending = Effect.async<Sent, Refusal>((resume) =>
+    broker.sender.send({ client, topic, partition, messages, producer }, (sent) =>
+      resume(sent instanceof Refusal ? Effect.fail(sent) : Effect.succeed(sent))
+    )
+  )
+  return Effect.map(sending, (sent) => ({
+    entries: messages.map((message, index) => ({
+      status: ok,
+      messageId: message.properties.get("UNIQ_KEY"),
+      transactionId: sent.isTransaction === true ? String(sent.heldId) : undefined,
+      offset: sent.offset + index,
+      recallHandle: recallHandleOf(sent, message)
+    }))
+  }))
+}
+
+/** One that has ended already is no error: a check-back and the producer itself may both end it. */
+export const EndTransaction: Method = (request, { broker, client }) =>
+  request.resolution === resolution.commit || request.resolution === resolution.rollback
+    ? Effect.as(broker.sender.resolve(client, request.transactionId ?? "", request.resolution === resolution.commit), {})
+    : Effect.succeed({})
+
+export const RecallMessage: Method = ({ recallHandle = "" }, { broker, client }) =>
+  Effect.map(broker.sender.recall(client, recallHandle), (messageId) => ({ messageId }))

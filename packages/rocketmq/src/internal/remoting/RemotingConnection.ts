@@ -1,0 +1,227 @@
+/**
+ * One connection of the remoting protocol: finds commands, logs their sender in, and answers in any order.
+ *
+ * Invariants
+ * - Requests are begun in the order in which they came, also over a login.
+ * - A request counts against the memory budget from its first byte until it is answered.
+ * - Only a pull ends with its connection: clients send their last offsets one way, and close.
+ */
+import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
+import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
+import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"
+import { type Broker, requestBytesMax } from "../Broker.js"
+import { type Client, ConnectionClients, signatureOf } from "../Clients.js"
+import {
+  type Command,
+  commandFlag,
+  decodeCommand,
+  fieldText,
+  MalformedCommand,
+  type Outgoing,
+  signedText,
+  writeHead
+} from "../codec/Command.js"
+import { hostBytes } from "../codec/WireMessage.js"
+import { Refusal, refuse } from "../core/Refusal.js"
+import { readHeartbeat } from "./bodies.js"
+import { commitOffset, groupOffset, offsetAtTime, pull, queueEnd } from "./consume.js"
+import { checkSubscription, groupMembers, heartbeat, lockQueues, unregister } from "./membership.js"
+import { clusterInfo, route } from "./nameServer.js"
+import { endTransaction, recall, send, sendBack, sendCode, transactionCheck } from "./produce.js"
+import { type Handler, Request, type Session } from "./Request.js"
+
+const handlers = new Map<number, Handler>([
+  [11, pull],
+  [14, groupOffset],
+  [15, commitOffset],
+  [29, offsetAtTime],
+  [30, queueEnd("endOffset")],
+  [31, queueEnd("startOffset")],
+  [34, heartbeat],
+  [35, unregister],
+  [36, sendBack],
+  [37, endTransaction],
+  [38, groupMembers],
+  [41, lockQueues(true)],
+  [42, lockQueues(false)],
+  [46, checkSubscription],
+  [105, route],
+  [106, clusterInfo],
+  [361, pull],
+  [370, recall]
+])
+
+const membersChangedCode = 40
+const pause = { login: 1, output: 2, backlog: 8 } as const
+const pullsMax = 10_000
+/** Reading stops while so much is unanswered. A request counts as at least `requestBytesMin`. */
+const backlogBytesMax = 32 * 1024 * 1024
+const requestBytesMin = 1024
+
+const signatureIn = ({ body, fields }: Command) => {
+  const keyId = fieldText(fields["AccessKey"])
+  if (keyId === undefined || keyId === "") return undefined
+  return signatureOf(keyId, Buffer.from(fieldText(fields["Signature"]) ?? "", "base64"), signedText(fields), body)
+}
+
+export class RemotingConnection implements ConnectionHandler {
+  private readonly frames = new FrameReader(requestBytesMax)
+  private readonly clients: ConnectionClients
+  private readonly session: Session
+  private readonly budget: ConnectionBudget
+  /** How to cancel each. */
+  private readonly pulls = new Set<() => void>()
+  /** The frames that came during a login. */
+  private waiting: Array<Buffer> | undefined
+  private backlogBytes = 0
+  private opaque = 0
+  private isClosed = false
+
+  constructor(
+    private readonly broker: Broker,
+    private readonly connection: Connection
+  ) {
+    this.clients = new ConnectionClients(broker.clients, connection)
+    this.budget = budgetOf(connection)
+    this.session = {
+      storeHost: hostBytes(connection.localAddress, connection.localPort),
+      subscriptions: new WeakMap(),
+      messageBytes: 1024
+    }
+  }
+
+  onData(chunk: Buffer): void {
+    if (!this.budget.memory.take(chunk.length)) return this.end("output-overflow", "the node has no memory for the request")
+    try {
+      this.frames.read(chunk, this.onFrame)
+    } catch (error) {
+      if (!(error instanceof FrameTooLarge)) throw error
+      this.end("frame-too-large", error.message)
+    }
+  }
+
+  onDrain(): void {
+    this.connection.resume(pause.output)
+  }
+
+  onClose(): void {
+    this.isClosed = true
+    for (const cancel of this.pulls) cancel()
+    this.clients.close()
+  }
+
+  onShutdown(): void {
+    this.connection.close("drain")
+  }
+
+  private end(reason: Parameters<Connection["close"]>[0], why: string): void {
+    this.isClosed = true
+    this.broker.refused(this.connection, "frame", why)
+    this.connection.close(reason)
+  }
+
+  private readonly onFrame = (frame: Buffer): boolean => {
+    if (this.isClosed) return false
+    if (this.waiting !== undefined) return this.waiting.push(frame) > 0
+    let command: Command
+    try {
+      command = decodeCommand(frame)
+    } catch (error) {
+      if (!(error instanceof MalformedCommand)) throw error
+      this.end("protocol-error", error.message)
+      return false
+    }
+    const sizeBytes = frameHeaderBytes + frame.length
+    // Nothing that clients are sent asks for an answer.
+    if ((command.flag & commandFlag.response) !== 0) this.budget.memory.give(sizeBytes)
+    else this.begin(command, sizeBytes)
+    return true
+  }
+
+  private begin(command: Command, sizeBytes: number): void {
+    const { broker, connection } = this
+    const countedBytes = Math.max(sizeBytes, requestBytesMin)
+    this.backlogBytes += countedBytes
+    if (this.backlogBytes > backlogBytesMax) connection.pause(pause.backlog)
+    const done = (result: Outgoing | Refusal) => {
+      this.budget.memory.give(sizeBytes)
+      if (this.backlogBytes > backlogBytesMax && this.backlogBytes - countedBytes <= backlogBytesMax)
+        connection.resume(pause.backlog)
+      this.backlogBytes -= countedBytes
+      if (result instanceof Refusal) broker.refused(connection, `code ${command.code}`, result.message)
+      if ((command.flag & commandFlag.oneWay) !== 0) return
+      const response = result instanceof Refusal ? { code: result.codes.remoting, remark: result.message } : result
+      this.write(response, command.opaque, commandFlag.response)
+    }
+    try {
+      const signature = signatureIn(command)
+      const key = signature?.keyId ?? ""
+      const client = this.clients.find(key, signature)
+      // A client says its id only in heartbeats, and logs in again with it then.
+      const clientId = handlers.get(command.code) === heartbeat ? readHeartbeat(command.body).clientID : (client?.clientId ?? "")
+      if (client?.clientId === clientId) return this.dispatch(client, command, done)
+      this.waiting = []
+      connection.pause(pause.login)
+      broker.run(
+        () => this.clients.logIn(key, signature, clientId),
+        (result) => this.loggedIn(result, command, done)
+      )
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error
+      done(error)
+    }
+  }
+
+  private loggedIn(result: Client | Refusal, command: Command, done: (result: Outgoing | Refusal) => void): void {
+    const waiting = this.waiting ?? []
+    this.waiting = undefined
+    this.connection.resume(pause.login)
+    if (result instanceof Refusal) done(result)
+    else {
+      result.changed = (consumerGroup) => this.tell({ code: membersChangedCode, fields: { consumerGroup } })
+      result.ask = (transaction) => this.tell(transactionCheck(this.session.storeHost, transaction))
+      this.dispatch(result, command, done)
+    }
+    for (const frame of waiting) this.onFrame(frame)
+  }
+
+  private dispatch(client: Client, command: Command, done: (result: Outgoing | Refusal) => void): void {
+    const { code } = command
+    const request = new Request(this.broker, this.session, client, command)
+    try {
+      if (code === sendCode.short || code === sendCode.batch || code === sendCode.long) return send(request, done)
+      const handler = handlers.get(code) ?? refuse("unsupported", `request code ${code} is not supported`)
+      if (handler === pull) this.pull(request, done)
+      else this.broker.run(() => handler(request), done)
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error
+      done(error)
+    }
+  }
+
+  private pull(request: Request, done: (result: Outgoing | Refusal) => void): void {
+    if (this.pulls.size >= pullsMax) refuse("busy", `a connection has at most ${pullsMax} pulls under way`)
+    const cancel = () => interrupt()
+    this.pulls.add(cancel)
+    const interrupt = this.broker.run(
+      () => pull(request),
+      (result) => {
+        this.pulls.delete(cancel)
+        done(result)
+      }
+    )
+  }
+
+  private tell(request: Outgoing): void {
+    this.opaque = (this.opaque + 1) | 0
+    this.write(request, this.opaque, commandFlag.oneWay)
+  }
+
+  private write(outgoing: Outgoing, opaque: number, flag: number): void {
+    const { connection } = this
+    if (this.isClosed) return
+    writeHead(connection, outgoing, opaque, flag)
+    if (outgoing.body !== undefined) connection.writeShared(outgoing.body)
+    if (connection.saturated) connection.pause(pause.output)
+  }
+}

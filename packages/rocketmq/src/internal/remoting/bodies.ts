@@ -1,0 +1,49 @@
+/**
+ * The JSON bodies of requests.
+ */
+import * as Either from "effect/Either"
+import * as Schema from "effect/Schema"
+import { refuse } from "../core/Refusal.js"
+
+const bodyBytesMax = 4 * 1024 * 1024
+
+const orElse = <A, I>(schema: Schema.Schema<A, I>, fallback: NoInfer<A>) =>
+  Schema.optionalWith(schema, { nullable: true, default: () => fallback })
+
+const list = <A, I>(item: Schema.Schema<A, I>) => orElse(Schema.Array(item), [])
+
+const reader = <A, I>(name: string, schema: Schema.Schema<A, I>) => {
+  const decode = Schema.decodeUnknownEither(Schema.parseJson(schema))
+  return (body: Buffer): A => {
+    if (body.length > bodyBytesMax) refuse("invalid", `the body of ${name} has more than ${bodyBytesMax} bytes`)
+    return Either.getOrElse(decode(body.toString()), () => refuse("invalid", `the body of ${name} is malformed`))
+  }
+}
+
+const Subscription = Schema.Struct({
+  topic: Schema.String,
+  subString: orElse(Schema.String, "*"),
+  expressionType: orElse(Schema.String, "TAG"),
+  /** The C++ client sends it as text. */
+  subVersion: orElse(Schema.Union(Schema.Number, Schema.NumberFromString), 0)
+})
+
+export const readHeartbeat = reader(
+  "a heartbeat",
+  Schema.Struct({
+    clientID: Schema.NonEmptyString,
+    producerDataSet: list(Schema.Struct({ groupName: Schema.String })),
+    consumerDataSet: list(Schema.Struct({ groupName: Schema.String, subscriptionDataSet: list(Subscription) }))
+  })
+)
+
+export const readClientCheck = reader("a check", Schema.Struct({ subscriptionData: Subscription }))
+
+export const readLocks = reader(
+  "a lock",
+  Schema.Struct({
+    consumerGroup: Schema.String,
+    clientId: Schema.String.pipe(Schema.maxLength(1024)),
+    mqSet: list(Schema.Struct({ topic: Schema.String, brokerName: Schema.String, queueId: Schema.Int }))
+  })
+)

@@ -1,0 +1,176 @@
+/**
+ * Sending, transactions, and messages that consumers send back.
+ */
+import { placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
+import { recordAt, unpackRecord } from "@effectmq/messaging/consumers/LogRecord"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import * as Effect from "effect/Effect"
+import { brokerName } from "../Broker.js"
+import type { OpenTransaction } from "../Clients.js"
+import type { Outgoing } from "../codec/Command.js"
+import { parseProperties } from "../codec/Properties.js"
+import { unpackBody } from "../codec/unpackBody.js"
+import { decodeBatch, encodeMessages, locatorId, locatorOf, locatorOfId, parseLocator } from "../codec/WireMessage.js"
+import { delayMsOfLevel, fromRecord, identified, type Message, propertiesBytesMax, toRecord } from "../core/Message.js"
+import { clientName, deadLetterTopicOf, groupOfRetryTopic, retryTopicOf } from "../core/names.js"
+import { Refusal, refuse } from "../core/Refusal.js"
+import { recallHandleOf, type Sent } from "../Sender.js"
+import { checkPartition } from "../Topics.js"
+import { type Handler, type Request, success } from "./Request.js"
+
+export const sendCode = { long: 10, short: 310, batch: 320 } as const
+
+const checkTransactionCode = 39
+const systemFlag = { compressed: 1, commit: 8, rollback: 12 } as const
+const batchMessagesMax = 10_000
+
+const longNames = {
+  group: "producerGroup",
+  topic: "topic",
+  queue: "queueId",
+  systemFlag: "sysFlag",
+  born: "bornTimestamp",
+  flag: "flag",
+  properties: "properties",
+  retries: "reconsumeTimes",
+  retriesMax: "maxReconsumeTimes",
+  batch: "batch"
+}
+const shortNames: typeof longNames = {
+  group: "a",
+  topic: "b",
+  queue: "e",
+  systemFlag: "f",
+  born: "g",
+  flag: "h",
+  properties: "i",
+  retries: "j",
+  retriesMax: "l",
+  batch: "m"
+}
+
+const messagesOf = (request: Request, names: typeof longNames): ReadonlyArray<Message> => {
+  const flags = request.integer(names.systemFlag, 0)
+  const { body: given, code } = request.command
+  const body =
+    (flags & systemFlag.compressed) === 0
+      ? given
+      : unpackBody((["zlib", "lz4", "zstd"] as const)[(flags >> 8) & 7] ?? "zlib", given)
+  const bornMs = request.integer(names.born, 0)
+  if (code === sendCode.batch || request.optional(names.batch) === "true") {
+    const messages = decodeBatch(body, bornMs)
+    return messages.length <= batchMessagesMax ? messages : refuse("message", `a batch has at most ${batchMessagesMax} messages`)
+  }
+  const text = request.optional(names.properties) ?? ""
+  if (text.length * 3 > propertiesBytesMax && Buffer.byteLength(text) > propertiesBytesMax) {
+    refuse("message", `the properties have more than ${propertiesBytesMax} bytes`)
+  }
+  const retries = Math.max(0, request.integer(names.retries, 0) | 0)
+  return [{ body, properties: parseProperties(text), flag: request.integer(names.flag, 0) | 0, bornMs, retries }]
+}
+
+const sentResponse = ({ session }: Request, partition: number, messages: ReadonlyArray<Message>, sent: Sent): Outgoing => {
+  const { heldId, isTransaction, offset } = sent
+  const first = messages[0] as Message
+  const idAt = (_: unknown, index: number) =>
+    locatorId(session.storeHost, heldId === undefined ? locatorOf(false, partition, offset + index) : locatorOfId(heldId))
+  const fields = {
+    msgId: messages.map(idAt).join(),
+    queueId: String(partition),
+    queueOffset: String(offset),
+    transactionId: isTransaction === true ? first.properties.get("UNIQ_KEY") : undefined,
+    recallHandle: recallHandleOf(sent, first)
+  }
+  return { code: success.code, fields }
+}
+
+const retriesMaxOf = (request: Request, field: string, group: string): number => {
+  const asked = request.integer(field, -1)
+  return asked >= 0 ? asked : request.broker.rules.policyOf(request.client.tenant, group).deliveryCountMax - 1
+}
+
+/** Not an Effect: it runs for every message. */
+export const send = (request: Request, done: (result: Outgoing | Refusal) => void): void => {
+  const { broker, client, command } = request
+  const names = command.code === sendCode.long ? longNames : shortNames
+  const topic = broker.topics.writable(client, request.text(names.topic))
+  const asked = request.integer(names.queue, -1)
+  const partition = asked < 0 ? Math.floor(Math.random() * topic.partitions) : checkPartition(topic, asked)
+  const messages = messagesOf(request, names)
+  const producer = () => client.produces("group", request.text(names.group))
+  const sendTo = (target: Topic, at: number) =>
+    broker.sender.send({ client, topic: target, partition: at, messages, producer }, (sent) =>
+      done(sent instanceof Refusal ? sent : sentResponse(request, partition, messages, sent))
+    )
+  const group = groupOfRetryTopic(topic.name)
+  const [first] = messages
+  if (group === undefined || first === undefined || first.retries < Math.max(1, retriesMaxOf(request, names.retriesMax, group))) {
+    return sendTo(topic, partition)
+  }
+  // An orderly consumer gives a message up by sending it to its retry topic.
+  client.group(group)
+  first.properties.delete("DELAY")
+  first.properties.set("DLQ_ORIGIN_TOPIC", first.properties.get("RETRY_TOPIC") ?? "")
+  first.properties.set("DLQ_ORIGIN_MESSAGE_ID", first.properties.get("UNIQ_KEY") ?? "")
+  const target = () => Effect.map(broker.topics.ensure(client.tenant, deadLetterTopicOf(group)), (found) => sendTo(found, 0))
+  broker.run(target, (refusal) => refusal instanceof Refusal && done(refusal))
+}
+
+export const sendBack: Handler = (request) =>
+  Effect.gen(function* () {
+    const { broker, client } = request
+    const group = client.group(request.text("group"))
+    const { isRetry, offset, partition } = parseLocator(request.text("offset"))
+    const topic = broker.topics.readable(client, isRetry ? retryTopicOf(group) : request.text("originTopic"))
+    const place = placeOf(topic, checkPartition(topic, partition))
+    const { batches } = yield* broker.consumers.Read({ ...place, from: offset, bytesMax: 1, waitMs: 0 })
+    const record = recordAt(batches, offset) ?? refuse("invalid", `queue ${partition} of ${topic.name} has no offset ${offset}`)
+    const message = identified(fromRecord(record), topic.topicId, partition, offset)
+    const { properties } = message
+    if (!isRetry) properties.set("RETRY_TOPIC", clientName(topic.name))
+    if (!properties.has("ORIGIN_MESSAGE_ID")) properties.set("ORIGIN_MESSAGE_ID", properties.get("UNIQ_KEY") ?? "")
+    const level = request.integer("delayLevel", 0) || 3 + message.retries
+    const isGivenUp = level < 0 || message.retries >= retriesMaxOf(request, "maxReconsumeTimes", group)
+    message.retries++
+    const nowMs = Date.now()
+    const again = toRecord(message, nowMs)
+    if (isGivenUp) yield* broker.rules.deadLetter(topic, group, again)
+    else {
+      const target = yield* broker.topics.ensure(client.tenant, retryTopicOf(group))
+      yield* broker.sender.hold(client, target, 0, again, nowMs + delayMsOfLevel(level))
+    }
+    return success
+  })
+
+export const endTransaction: Handler = (request) => {
+  const outcome = request.integer("commitOrRollback")
+  if (outcome !== systemFlag.commit && outcome !== systemFlag.rollback) return Effect.succeed(success)
+  // A check-back and the producer itself may both end it.
+  return Effect.as(
+    request.broker.sender.resolve(request.client, request.text("commitLogOffset"), outcome === systemFlag.commit),
+    success
+  )
+}
+
+export const recall: Handler = (request) =>
+  Effect.map(request.broker.sender.recall(request.client, request.text("recallHandle")), (msgId) => ({
+    ...success,
+    fields: { msgId }
+  }))
+
+export const transactionCheck = (
+  storeHost: Buffer,
+  { id, partition, record: packed, topic: stored }: OpenTransaction
+): Outgoing => {
+  const record = unpackRecord(packed)
+  const message = fromRecord(record)
+  const locator = locatorOfId(Number(id))
+  const msgId = message.properties.get("UNIQ_KEY")
+  const topic = clientName(stored)
+  const ids = { msgId, transactionId: msgId, offsetMsgId: locatorId(storeHost, locator) }
+  return {
+    code: checkTransactionCode,
+    fields: { topic, bname: brokerName, tranStateTableOffset: "0", commitLogOffset: id, ...ids },
+    body: encodeMessages(topic, storeHost, [{ message, partition, offset: 0, storedMs: record.timestampMs, locator }])
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Serves RocketMQ until the scope ends. A listener serves both protocols, which the first bytes of a connection tell apart.
+ */
+import type { ProtocolListener } from "@effectmq/admin/ProtocolListeners"
+import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
+import { makeConsumers } from "@effectmq/messaging/consumers/Consumers"
+import { makeMembers } from "@effectmq/messaging/consumers/Members"
+import { makePartitionWriters } from "@effectmq/messaging/consumers/PartitionWriters"
+import { PublishRules } from "@effectmq/messaging/core/PublishRules"
+import { Messaging } from "@effectmq/messaging/Messaging"
+import { makePipeline } from "@effectmq/messaging/Pipeline"
+import { Controller } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { Meters } from "@effectmq/metrics/Meters"
+import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
+import { GrpcConnection, http2Preface } from "@effectmq/network/GrpcConnection"
+import type { BoundListener } from "@effectmq/network/Listener"
+import { listenWhereFree } from "@effectmq/network/ListenWhereFree"
+import { Network } from "@effectmq/network/Network"
+import type { Live } from "@effectmq/schemas/config/Live"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import { Authenticator } from "@effectmq/security/Authenticator"
+import { Authorizer } from "@effectmq/security/Authorizer"
+import { Bans } from "@effectmq/security/Bans"
+import { Login } from "@effectmq/security/Login"
+import { Tenancy } from "@effectmq/security/Tenancy"
+import { TenantQuotas } from "@effectmq/security/TenantQuotas"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as FiberId from "effect/FiberId"
+import * as Option from "effect/Option"
+import * as Runtime from "effect/Runtime"
+import { rocketMqAdmin } from "./admin/rocketMqAdmin.js"
+import type { Broker } from "./Broker.js"
+import { checkBack } from "./checkBack.js"
+import { Clients } from "./Clients.js"
+import { Refusal, refusalOf } from "./core/Refusal.js"
+import { groupRules } from "./groupRules.js"
+import { MessagingService } from "./grpc/MessagingService.js"
+import { RemotingConnection } from "./remoting/RemotingConnection.js"
+import { Sender } from "./Sender.js"
+import { Topics } from "./Topics.js"
+
+/** No frame of the remoting protocol is so long that it could begin as HTTP/2 does. */
+const accept = (broker: Broker, connection: Connection): ConnectionHandler => {
+  let handler: ConnectionHandler | undefined
+  return {
+    onData: (chunk) => {
+      handler ??=
+        chunk[0] === http2Preface.charCodeAt(0)
+          ? new GrpcConnection(connection, new MessagingService(broker, connection))
+          : new RemotingConnection(broker, connection)
+      handler.onData(chunk)
+    },
+    onDrain: () => handler?.onDrain(),
+    onClose: (reason) => handler?.onClose(reason),
+    onShutdown: () => (handler === undefined ? connection.close("drain") : handler.onShutdown())
+  }
+}
+
+const makeLogin = Effect.gen(function* () {
+  const tenancy = Option.getOrUndefined(yield* Effect.serviceOption(Tenancy))
+  const quotas = Option.getOrUndefined(yield* Effect.serviceOption(TenantQuotas))
+  const ports = { authenticator: yield* Authenticator, authorizer: yield* Authorizer, bans: yield* Bans }
+  return new Login({ ...ports, tenancy, quotas, nowMs: () => Date.now() })
+})
+
+const makeBroker = (settings: Live<Settings>) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const meters = yield* Meters
+    const messaging = yield* Messaging
+    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const received = meters.counter("effectmq_rocketmq_messages_in_total", "Messages that RocketMQ clients have sent")
+    const delivered = meters.counter("effectmq_rocketmq_messages_out_total", "Messages given to RocketMQ clients")
+    const deadLetters = meters.counter("effectmq_rocketmq_dead_letters_total", "Messages that RocketMQ groups have given up")
+    const refusals = meters.counter("effectmq_rocketmq_refused_total", "Requests of RocketMQ clients that were refused")
+
+    const topics = new Topics(metadata, yield* Controller, yield* ShardEngines, settings)
+    const writers = yield* makePartitionWriters
+    const rules = groupRules({ metadata, settings, topics, writers, deadLetters })
+    const consumers = yield* makeConsumers(rules, writers)
+    const members = yield* makeMembers(settings.current["node.id"], consumers)
+    const clients = new Clients(yield* makeLogin, members, metadata, settings.current["rocketmq.tenant"])
+    const stop = clients.login.onChange(({ tenant, user }) => clients.review(tenant, user))
+    yield* Effect.addFinalizer(() => Effect.sync(stop))
+    const recordRules = () => messaging.recordRules?.() ?? new PublishRules()
+    const sender = new Sender({ writers, consumers, pipeline: yield* makePipeline, received, recordRules, run: runFork })
+    const lines = new ClientLines(() => performance.now())
+
+    const broker: Broker = {
+      ...{ settings, clients, topics, sender, consumers, members, rules, delivered },
+      run: (request, done) => {
+        const fiber = runFork(Effect.suspend(request))
+        fiber.addObserver((exit) => {
+          if (Exit.isSuccess(exit)) return done(exit.value)
+          if (Cause.isInterruptedOnly(exit.cause)) return
+          const error = Cause.squash(exit.cause)
+          if (error instanceof Refusal || Cause.isFailure(exit.cause)) return done(refusalOf(error as Error))
+          runFork(Effect.logError("a request of a RocketMQ client failed", exit.cause))
+          done(new Refusal("unavailable", "internal error"))
+        })
+        return () => fiber.unsafeInterruptAsFork(FiberId.none)
+      },
+      refused: ({ remoteAddress: address }, request, reason) => {
+        refusals.value++
+        const count = lines.take(request, address)
+        if (count === 0) return
+        const fields = { address, request, reason, ...(count > 1 && { count }) }
+        runFork(Effect.annotateLogs(Effect.logInfo("a request of a RocketMQ client is refused"), fields))
+      }
+    }
+    return broker
+  })
+
+export const serve = (settings: Live<Settings>, wanted: ReadonlyArray<ProtocolListener>) =>
+  Effect.gen(function* () {
+    const network = yield* Network
+    const broker = yield* makeBroker(settings)
+    const admin = yield* rocketMqAdmin(broker)
+    yield* Effect.forkScoped(checkBack(broker))
+    const listeners: Array<BoundListener> = []
+    for (const listener of wanted) {
+      const bound = yield* listenWhereFree(network, listener, (connection) => accept(broker, connection), "RocketMQ")
+      if (bound !== undefined) listeners.push(bound)
+    }
+    yield* FixedPlacement.start(settings.current["node.id"])
+    return { listeners, admin }
+  })

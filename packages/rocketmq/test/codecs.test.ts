@@ -1,0 +1,90 @@
+/**
+ * Filters by example, and the codecs with round trips and arbitrary bytes.
+ */
+import fc from "fast-check"
+import { describe, expect, it } from "vitest"
+import { decodeCommand, MalformedCommand, signedText } from "../src/internal/codec/Command.js"
+import { fromGrpc } from "../src/internal/codec/GrpcMessage.js"
+import { formatProperties, parseProperties } from "../src/internal/codec/Properties.js"
+import { codecOf } from "../src/internal/codec/Protobuf.js"
+import { decodeBatch, locatorId, locatorOf, parseLocator } from "../src/internal/codec/WireMessage.js"
+import { fromRecord, toRecord } from "../src/internal/core/Message.js"
+import { Refusal } from "../src/internal/core/Refusal.js"
+import { compileSql } from "../src/internal/core/Sql92.js"
+
+const properties = new Map(Object.entries({ n: "5", s: "it's", yes: "true" }))
+
+describe("SQL92", () => {
+  it.each([
+    ["n = 5.0 and n <> 6 AND n >= -1e1 AND n < 6L", true],
+    ["n = '5.0'", false],
+    ["s = 'it''s' AND yes = TRUE", true],
+    ["n BETWEEN 1 AND 5 AND n NOT BETWEEN 6 AND 7", true],
+    ["s IN ('a', 'it''s') AND s NOT IN ('b')", true],
+    ["s CONTAINS 't' AND s STARTSWITH 'it' AND s NOT ENDSWITH 'x'", true],
+    ["gone IS NULL AND n IS NOT NULL", true],
+    ["NOT gone = 1", false],
+    ["gone NOT IN ('a')", false],
+    ["gone = 1 OR n = 5", true],
+    ["n = 5 OR n = 1 AND n = 2", true],
+    ["(n = 5 OR n = 1) AND n = 2", false],
+    ["s > 1", false]
+  ])("%s is %s", (text, matches) => expect(compileSql(text)(properties)).toBe(matches))
+
+  it.each(["", "n =", "n = 'open", "n IN ()", "n NOT = ", "n 5", "and = 1", `${"(".repeat(5000)}n`])("refuses %.20s", (text) =>
+    expect(() => compileSql(text)).toThrow(Refusal)
+  )
+})
+
+describe("codecs", () => {
+  it("read a binary header", () => {
+    const header = "0069" + "09" + "013d" + "00000007" + "00000002" + "00000000" + "0000000c" + "0005746f706963" + "0000000161"
+    const command = decodeCommand(Buffer.from(`01000021${header}ff`, "hex"))
+    expect(command).toMatchObject({ code: 105, opaque: 7, flag: 2, fields: { topic: "a" }, body: Buffer.from([255]) })
+    expect(signedText({ b: "2", Signature: "x", AccessKey: "k", a: 1 })).toBe("k12")
+  })
+
+  it("keep a message through its record, whatever its properties are called", () => {
+    const name = fc.oneof(fc.string({ minLength: 1 }), fc.constantFrom("KEYS", "UNIQ_KEY", "message-id", "emq-retries", "user.a"))
+    fc.assert(
+      fc.property(fc.array(fc.tuple(name, fc.string())), fc.integer(), fc.nat(), (pairs, flag, retries) => {
+        const message = { body: Buffer.from("x"), properties: new Map(pairs), flag, bornMs: 1, retries }
+        expect(fromRecord(toRecord(message, 2))).toEqual(message)
+        expect(parseProperties(formatProperties(message.properties, 32_767))).toEqual(message.properties)
+      })
+    )
+  })
+
+  it("leave out the longest properties where there is no room", () =>
+    expect(formatProperties(new Map(Object.entries({ long: "ü".repeat(20), a: "b" })), 30)).toBe("a\u0001b\u0002"))
+
+  it("find a message again by its locator", () =>
+    fc.assert(
+      fc.property(fc.boolean(), fc.nat(65_535), fc.integer({ min: 0, max: 2 ** 46 - 1 }), (isRetry, partition, offset) => {
+        const id = locatorId(Buffer.alloc(8), locatorOf(isRetry, partition, offset))
+        expect(parseLocator(String(BigInt(`0x${id}`)))).toEqual({ isRetry, partition, offset })
+      })
+    ))
+
+  const send = codecOf("SendMessage")
+  it.each<[string, (bytes: Buffer) => unknown]>([
+    ["a command", (bytes) => decodeCommand(Buffer.concat([Buffer.from([bytes.length & 1, 0, 0, bytes.length]), bytes]))],
+    ["a batch", (bytes) => decodeBatch(bytes, 0)],
+    ["a gRPC request", (bytes) => send.decode(bytes).messages?.map(fromGrpc)],
+    [
+      "a filter",
+      (bytes) => compileSql(Array.from(bytes, (byte) => "n ( ) NOT IN , 'a' 1 = AND IS NULL".split(" ")[byte % 12]).join(" "))
+    ]
+  ])("read or refuse any bytes as %s", (_, read) =>
+    fc.assert(
+      fc.property(fc.array(fc.oneof(fc.constantFrom(0, 0, 1, 10), fc.nat(255)), { maxLength: 80, size: "max" }), (bytes) => {
+        try {
+          read(Buffer.from(bytes))
+        } catch (error) {
+          expect(error instanceof Refusal || error instanceof MalformedCommand, String(error)).toBe(true)
+        }
+      }),
+      { numRuns: 500 }
+    )
+  )
+})

@@ -1,0 +1,45 @@
+/**
+ * Keys of RocketMQ. In brackets: Apache RocketMQ's own name of a setting.
+ */
+import { flag, integer, optionalText, port, text } from "./Key.js"
+import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
+
+const hostDoc = "Address to listen on. Unset: as for `kafka.tcp.host`."
+
+export const rocketMqKeys = {
+  "rocketmq.enabled": flag({ fallback: false, doc: "Whether RocketMQ clients are served. Set it on every broker of a cluster." }),
+  "rocketmq.tenant": text({ fallback: "default", doc: "Tenant of clients without an access key." }),
+  "rocketmq.tcp.enabled": flag({ fallback: true, doc: "Whether RocketMQ is served without TLS; needs `rocketmq.enabled`." }),
+  "rocketmq.tcp.host": optionalText({ doc: hostDoc }),
+  "rocketmq.tcp.port": port({ fallback: 9876, doc: "Port of the name server, the broker and gRPC; 0 lets the system choose." }),
+  "rocketmq.tls.enabled": flag({ fallback: true, doc: "Whether RocketMQ is served over TLS; needs `rocketmq.tls.certFile`." }),
+  "rocketmq.tls.host": optionalText({ doc: hostDoc }),
+  "rocketmq.tls.port": port({ fallback: 9877, doc: "The same port over TLS; 0 lets the system choose." }),
+  ...tlsKeys("rocketmq"),
+  ...proxyKeys("rocketmq"),
+  "rocketmq.advertised.address": optionalText({
+    doc: "`host:port` that remoting clients are told to connect to [brokerIP1]. Unset: the address that each came to, which is right unless there is a proxy or a mapped port between."
+  }),
+  "rocketmq.autoCreateTopics": flag({
+    fallback: true,
+    doc: "Whether a topic is created when a client first asks for it [autoCreateTopicEnable]."
+  }),
+  "rocketmq.topic.partitions": integer({
+    fallback: 4,
+    min: 1,
+    max: 1024,
+    doc: "Partitions, which clients call queues, of a topic that is created that way [defaultTopicQueueNums]."
+  }),
+  "rocketmq.transactions.checkAfterMs": integer({
+    fallback: 6000,
+    min: 100,
+    max: 3_600_000,
+    doc: "Age at which a producer is first asked about an open transaction [transactionTimeOut]. It is asked again at five times this interval."
+  }),
+  "rocketmq.held.bytesMax": integer({
+    fallback: 256 * 1024 * 1024,
+    min: 1024,
+    max: 2 ** 40,
+    doc: "Bytes of delayed messages, retries and open transactions, for each tenant and shard group. They are also kept in memory. Further ones are refused."
+  })
+}

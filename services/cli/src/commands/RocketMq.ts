@@ -1,0 +1,134 @@
+/**
+ * `effectmq rocketmq`: consumer groups and access keys of RocketMQ clients.
+ */
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import { AccessKeyList, CreatedAccessKey, RocketMqGroupList, RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { adminOptions, call } from "../AdminClient.js"
+import { date, done, json, line, list, record, table } from "../Output.js"
+import { targetOf } from "./Group.js"
+
+const groups = "rocketmq-groups"
+const keys = "access-keys"
+const name = Args.text({ name: "group" }).pipe(Args.withDescription("name of the group"))
+
+const show = (asJson: boolean) => (group: RocketMqGroupView) =>
+  Effect.gen(function* () {
+    if (asJson) return yield* json(group)
+    yield* record(false, group, [
+      ["group", group.group],
+      ["ordered", String(group.ordered)],
+      ["retries", group.retriesMax],
+      ["lag", group.lag]
+    ])
+    const members = group.members.map(({ address, clientId }) => [clientId, address])
+    if (members.length > 0) yield* line(`\n${table(["client", "address"], members)}`)
+    const queues = group.queues.map(({ lag, offset, partition, topic }) => [topic, partition, offset, lag ?? "unavailable"])
+    if (queues.length > 0) yield* line(`\n${table(["topic", "queue", "offset", "lag"], queues)}`)
+  })
+
+const listGroups = Command.make("list", adminOptions, (options) =>
+  Effect.flatMap(call(options, { path: [groups] }, RocketMqGroupList), (all) =>
+    list(options.json, all, ["group", "members", "lag"], ({ group, lag, members }) => [group, members.length, lag])
+  )
+).pipe(Command.withDescription("list groups with their lag"))
+
+const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
+  Effect.flatMap(call(options, { path: [groups, options.name] }, RocketMqGroupView), show(options.json))
+).pipe(Command.withDescription("show the members of a group, and its offset in each queue"))
+
+const setGroup = Command.make(
+  "set",
+  {
+    name,
+    ordered: Options.choice("ordered", ["true", "false"]).pipe(
+      Options.withDescription("whether gRPC consumers get the messages of a queue in order"),
+      Options.optional
+    ),
+    retries: Options.integer("retries").pipe(
+      Options.withDescription("deliveries after the first, before a message goes to the dead-letter topic"),
+      Options.optional
+    ),
+    ...adminOptions
+  },
+  (options) => {
+    const ordered = Option.getOrUndefined(Option.map(options.ordered, (word) => word === "true"))
+    const body = { ordered, retriesMax: Option.getOrUndefined(options.retries) }
+    return Effect.flatMap(
+      call(options, { method: "PUT", path: [groups, options.name], body }, RocketMqGroupView),
+      show(options.json)
+    )
+  }
+).pipe(Command.withDescription("set the order and retries of a group"))
+
+const resetGroup = Command.make(
+  "reset",
+  {
+    name,
+    to: Options.text("to").pipe(Options.withDescription("earliest, latest, an offset, or a time like 2026-01-31T12:00:00Z")),
+    topic: Options.text("topic").pipe(
+      Options.withDescription("only in this topic; default: all that it has read"),
+      Options.optional
+    ),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const body = { topic: Option.getOrUndefined(options.topic), ...(yield* targetOf(options.to)) }
+      const path = [groups, options.name, "reset"]
+      yield* show(options.json)(yield* call(options, { method: "POST", path, body }, RocketMqGroupView))
+    })
+).pipe(Command.withDescription("reset the offsets of a group; its consumers must have stopped"))
+
+const deleteGroup = Command.make("delete", { name, ...adminOptions }, (options) =>
+  Effect.zipRight(
+    call(options, { method: "DELETE", path: [groups, options.name] }, Schema.Undefined),
+    done(options.json, `Deleted group ${options.name}.`)
+  )
+).pipe(Command.withDescription("delete a group and its offsets; its consumers must have stopped"))
+
+const user = Args.text({ name: "user" }).pipe(Args.withDescription("user whose rights the key has"))
+
+const addKey = Command.make("add", { user, ...adminOptions }, (options) =>
+  Effect.flatMap(call(options, { method: "POST", path: [keys], body: { user: options.user } }, CreatedAccessKey), (key) =>
+    record(options.json, key, [
+      ["access key", key.accessKey],
+      ["secret key", key.secretKey]
+    ])
+  )
+).pipe(Command.withDescription("generate an access key; its secret is shown only now"))
+
+const listKeys = Command.make("list", adminOptions, (options) =>
+  Effect.flatMap(call(options, { path: [keys] }, AccessKeyList), (all) =>
+    list(options.json, all, ["access key", "user", "created", "valid"], (key) => [
+      key.accessKey,
+      key.user,
+      date(key.createdAtMs),
+      String(key.valid)
+    ])
+  )
+).pipe(Command.withDescription("list access keys"))
+
+const id = Args.text({ name: "access-key" }).pipe(Args.withDescription("the access key"))
+
+const deleteKey = Command.make("delete", { id, ...adminOptions }, (options) =>
+  Effect.zipRight(
+    call(options, { method: "DELETE", path: [keys, options.id] }, Schema.Undefined),
+    done(options.json, `Deleted access key ${options.id}.`)
+  )
+).pipe(Command.withDescription("delete an access key, and disconnect its clients"))
+
+export const rocketmq = Command.make("rocketmq").pipe(
+  Command.withDescription("consumer groups and access keys of RocketMQ clients; needs rocketmq.enabled"),
+  Command.withSubcommands([
+    Command.make("group").pipe(
+      Command.withDescription("consumer groups"),
+      Command.withSubcommands([listGroups, showGroup, setGroup, resetGroup, deleteGroup])
+    ),
+    Command.make("key").pipe(Command.withDescription("access keys"), Command.withSubcommands([addKey, listKeys, deleteKey]))
+  ])
+)

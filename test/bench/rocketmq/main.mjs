@@ -1,0 +1,123 @@
+/**
+ * `npm run bench -- rocketmq`: sending and consuming 1 KiB by the remoting protocol, beside Apache RocketMQ (`npm run test:peers -- --install rocketmq`).
+ *
+ * Each broker has one core and is started for each flush policy. Apache's name server shares its broker's process, which has the JVM's own heap size and
+ * no proxy. Memory is the peak resident size, without the pages of mapped files.
+ */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
+import { configureApache, javaArguments } from "../../peers/rocketmq/apache.mjs"
+import { cpuMicroseconds, freePort, pinning, start, stop, untilAccepts, untilReady } from "../processes.mjs"
+import { median, number, table, writeSection } from "../report.mjs"
+import { askRoute, consume, queues, send } from "./load.mjs"
+
+const bin = fileURLToPath(new URL("../../../services/cli/bin/effectmq.js", import.meta.url))
+const topic = "bench"
+const runsMax = 3
+const warmUpSeconds = { send: 8, consume: 4 }
+
+const peers = {
+  effectmq: async (folder, isSynced) => {
+    const [port, adminPort] = [await freePort(), await freePort()]
+    const others = ["mqtt.tcp", "mqtt.ws", "kafka.tcp", "amqp.tcp", "amqp.http", "registry.http"].map((name) => `${name}.port=0`)
+    const settings = ["rocketmq.enabled=true", `rocketmq.tcp.port=${port}`, `admin.http.port=${adminPort}`, ...others]
+    const profile = process.env.BENCH_PROFILES === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${process.env.BENCH_PROFILES}`]
+    const child = start(0, process.execPath, [
+      ...profile,
+      bin,
+      "start",
+      "--data-dir",
+      folder,
+      ...settings.flatMap((one) => ["--set", one])
+    ])
+    await untilAccepts(child, port)
+    const body = JSON.stringify({ partitions: queues, durability: isSynced ? "fsync" : "interval" })
+    await untilReady(
+      child,
+      async () => (await fetch(`http://127.0.0.1:${adminPort}/api/v1/topics/${topic}`, { method: "PUT", body })).ok
+    )
+    await askRoute(port, topic)
+    return { child, port }
+  },
+  rocketmq: async (folder, isSynced) => {
+    const ports = { nameServer: await freePort(), broker: await freePort(), replication: await freePort(), grpc: 0, proxy: 0 }
+    configureApache(folder, ports, { flushDiskType: isSynced ? "SYNC_FLUSH" : "ASYNC_FLUSH" })
+    const words = ["-c", 'cd "$0" && exec java "$@"', folder, ...javaArguments("rocketmq", "AllInOne", folder)]
+    const child = start(0, "sh", words, { env: { ROCKETMQ_HOME: folder } })
+    await untilReady(child, async () => child.output.includes("all serve"))
+    return { child, port: ports.broker }
+  }
+}
+
+const anonymousMiB = (pid) => Number(/RssAnon:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) / 1024
+
+const measure = async (peer, isSynced, runs, seconds) => {
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-bench-"))
+  const { child, port } = await peers[peer](folder, isSynced)
+  const result = { memory: 0 }
+  const sampler = setInterval(() => {
+    result.memory = Math.max(result.memory, anonymousMiB(child.pid))
+  }, 200)
+  try {
+    for (const [name, load] of Object.entries(isSynced ? { send } : { send, consume })) {
+      await load(port, topic, warmUpSeconds[name])
+      const figures = []
+      for (let run = 0; run < runs; run++) {
+        const [beganMs, used] = [performance.now(), cpuMicroseconds(child.pid)]
+        const count = await load(port, topic, seconds)
+        figures.push({ rate: (1000 * count) / (performance.now() - beganMs), cost: (cpuMicroseconds(child.pid) - used) / count })
+      }
+      result[name] = { rate: median(figures.map(({ rate }) => rate)), cost: median(figures.map(({ cost }) => cost)) }
+    }
+    return result
+  } finally {
+    clearInterval(sampler)
+    await stop(child, peer === "effectmq" ? "SIGTERM" : "SIGKILL")
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+const times = (ratio) => (Number.isNaN(ratio) ? "-" : `${ratio.toFixed(2)}x`)
+
+const rateRow = (name, own, other) => ({
+  case: name,
+  EffectMQ: number(own?.rate),
+  "Apache RocketMQ": number(other?.rate),
+  ratio: times(own?.rate / other?.rate),
+  "µs of processor a message": `${number(own?.cost)} and ${number(other?.cost)}`,
+  "ratio by processor": times(other?.cost / own?.cost),
+  goal: "at least 1x"
+})
+
+const cases = { async: false, sync: true }
+
+export const benchRocketMq = async ({
+  asked = Object.keys(peers),
+  chosen = Object.keys(cases),
+  list,
+  machine,
+  runs,
+  say,
+  seconds,
+  write
+}) => {
+  if (list) return say(Object.keys(cases).join("\n")) ?? 0
+  const rows = []
+  for (const name of chosen) {
+    const results = {}
+    for (const peer of asked) results[peer] = await measure(peer, cases[name], Math.min(runs, runsMax), seconds)
+    const { effectmq: own, rocketmq: other } = results
+    rows.push(rateRow(`send, ${name} flush: messages a second`, own?.send, other?.send))
+    if (!cases[name]) rows.push(rateRow("consume: messages a second", own?.consume, other?.consume))
+    rows.push({
+      ...rateRow(`memory, ${name} flush: MiB`, { rate: own?.memory }, { rate: other?.memory }),
+      "µs of processor a message": "-",
+      goal: "at most 0.33x"
+    })
+  }
+  say(table(rows))
+  if (write) writeSection("rocketmq", [table(rows)], `Apache RocketMQ 5.3.3; ${pinning}; ${machine}`)
+  return 0
+}

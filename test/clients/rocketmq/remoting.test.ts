@@ -1,0 +1,190 @@
+/**
+ * RocketMQ's remoting protocol, its topics as those of other protocols, and access keys.
+ */
+import { deflateSync } from "node:zlib"
+import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { freePort } from "../../support/BrokerProcess.js"
+import { until } from "../../support/Until.js"
+import { allProtocols } from "../../conformance/AllProtocols.js"
+import { bodiesOf, grpcClients, receive } from "./GrpcClients.js"
+import { type AccessKey, locatorOf, messagesIn, RemotingClient } from "./RemotingClient.js"
+
+describe("RocketMQ's remoting protocol", () => {
+  let world: Awaited<ReturnType<typeof allProtocols>>
+  let port = 0
+  let client: RemotingClient
+  const opened: Array<RemotingClient> = []
+  const open = async (key?: AccessKey) => {
+    const one = await RemotingClient.open(port, key)
+    opened.push(one)
+    return one
+  }
+  const api = async (method: string, path: string, body?: object) => {
+    const response = await fetch(`${world.broker.adminUrl}/api/v1/${path}`, {
+      method,
+      ...(body && { body: JSON.stringify(body) })
+    })
+    return { status: response.status, ...JSON.parse((await response.text()) || "{}") }
+  }
+  const route = (topic: string) => client.call(105, { topic })
+  beforeAll(async () => {
+    port = await freePort()
+    world = await allProtocols({ "rocketmq.enabled": true, "rocketmq.tcp.port": port, "rocketmq.transactions.checkAfterMs": 200 })
+    client = await open()
+  })
+  afterAll(async () => {
+    for (const { socket } of opened) socket.destroy()
+    await world?.broker.remove()
+  })
+
+  it("names itself as the broker of a new topic, and wakes a pull that waits", async () => {
+    expect(JSON.parse(String((await route("plain")).body))).toMatchObject({
+      brokerDatas: [{ brokerAddrs: { 0: `127.0.0.1:${port}` } }],
+      queueDatas: [{ readQueueNums: 4 }]
+    })
+    const pulled = client.pull("g", "plain", 0)
+    expect(await client.send("plain", "a", { TAGS: "x" })).toMatchObject({ code: 0, extFields: { queueOffset: "0" } })
+    expect(await pulled).toMatchObject({ next: 1, messages: [{ body: "a", properties: { TAGS: "x" } }] })
+    expect(await client.pull("g", "plain", 0, { subscription: "y" })).toMatchObject({ code: 20, next: 1 })
+    expect(await client.pull("g", "plain", 1, { sysFlag: 4 })).toMatchObject({ code: 19, next: 1 })
+    expect(await client.pull("g", "plain", 9)).toMatchObject({ code: 21, next: 1 })
+  })
+
+  it("is read by Kafka, MQTT and AMQP, uncompressed, and reads what they write", async () => {
+    await world.putTopic("bound", { partitions: 1, mqttFilter: "shop/#" })
+    const [mqtt, amqp] = [await world.mqtt(), await world.amqp()]
+    const seen: Array<string> = []
+    mqtt.on("message", (topic, payload) => seen.push(`mqtt ${topic} ${payload}`))
+    await mqtt.subscribeAsync("shop/eu")
+    await amqp.bindQueue((await amqp.assertQueue("shop")).queue, "amq.topic", "shop.eu")
+    await amqp.consume("shop", (message) => seen.push(`amqp ${message?.content}`))
+    await client.send("bound", deflateSync("order"), { KEYS: "eu", colour: "red" }, { f: 0x301 })
+    expect(await world.first("bound")).toMatchObject({ value: "order", headers: { colour: Buffer.from("red") } })
+    await until(() => seen.length === 2, "both have it")
+    expect(seen.sort()).toEqual(["amqp order", "mqtt shop/eu order"])
+    await world.produce("bound", "by Kafka", { TAGS: "k", forged: "a\u0002TAGS\u0001x" })
+    await mqtt.publishAsync("shop/us", "by MQTT", { qos: 1 })
+    const { messages } = await client.pull("g", "bound", 1)
+    expect(messages).toMatchObject([{ body: "by Kafka", properties: { TAGS: "k" } }, { properties: { KEYS: "shop/us" } }])
+    await Promise.all([mqtt.endAsync(), amqp.close()])
+  })
+
+  it("validates a message by the topic's schema before it is delayed", async () => {
+    await route("typed")
+    await api("POST", "schemas/order/versions", { type: "JSON", schema: JSON.stringify({ type: "object", required: ["id"] }) })
+    await api("PUT", "schema-bindings/topic/typed", { subject: "order", onInvalid: "refuse" })
+    expect(await client.send("typed", '{"id":1}')).toMatchObject({ code: 0 })
+    expect(await client.send("typed", "{}", { DELAY: 1 })).toMatchObject({
+      code: 13,
+      remark: expect.stringContaining("schema order")
+    })
+  })
+
+  it("tells members of each other, and gives a queue's lock to one of them", async () => {
+    await route("shared")
+    const [one, other] = [await open(), await open()]
+    await one.heartbeat("one", "team")
+    one.requests.length = 0
+    await other.heartbeat("other", "team")
+    await until(() => one.requests.some(({ code }) => code === 40), "the first member is told")
+    expect(String((await one.call(38, { consumerGroup: "team" })).body)).toBe('{"consumerIdList":["one","other"]}')
+    const mqSet = [{ topic: "shared", brokerName: "effectmq", queueId: 1 }]
+    const lock = async (clientId: string, code = 41) =>
+      String((await one.call(code, {}, { consumerGroup: "team", clientId, mqSet })).body)
+    expect([await lock("one"), await lock("other")]).toEqual([JSON.stringify({ lockOKMQSet: mqSet }), '{"lockOKMQSet":[]}'])
+    await lock("one", 42)
+    expect(await lock("other")).toContain("shared")
+    expect(await api("DELETE", "rocketmq-groups/team")).toMatchObject({ status: 409 })
+  })
+
+  it("keeps offsets, which the command line shows and resets", async () => {
+    await route("counted")
+    for (const body of "abc") await client.send("counted", body)
+    const queue = { consumerGroup: "counter", topic: "counted", queueId: 0 }
+    expect(await client.call(14, { ...queue, setZeroIfNotFound: false })).toMatchObject({ code: 22 })
+    await client.call(15, { ...queue, commitOffset: 1 })
+    expect((await world.broker.command("rocketmq", "group", "list")).stdout).toMatch(/counter +0 +2/)
+    expect((await world.broker.command("rocketmq", "group", "reset", "counter", "--to", "latest")).stdout).toMatch(/lag +0/)
+    expect(await client.call(14, queue)).toMatchObject({ extFields: { offset: "3" } })
+    expect(await api("DELETE", "rocketmq-groups/counter")).toMatchObject({ status: 204 })
+    expect(await api("GET", "rocketmq-groups/counter")).toMatchObject({ status: 404 })
+  })
+
+  it("retries what is sent back, and gives it up at the limit", async () => {
+    await Promise.all([route("failing"), route("%RETRY%retrier")])
+    await client.send("failing", "x", { UNIQ_KEY: "ID" })
+    const sendBack = async (topic: string) => {
+      const [message] = (await client.pull("retrier", topic, 0)).messages
+      const fields = { group: "retrier", originTopic: "failing", delayLevel: 1, maxReconsumeTimes: 1 }
+      expect(await client.call(36, { ...fields, offset: message?.locator ?? "" })).toMatchObject({ code: 0 })
+      return message
+    }
+    await sendBack("failing")
+    expect(await sendBack("%RETRY%retrier")).toMatchObject({ retries: 1, properties: { RETRY_TOPIC: "failing", UNIQ_KEY: "ID" } })
+    expect((await client.pull("g", "%DLQ%retrier", 0)).messages).toMatchObject([{ body: "x", retries: 2 }])
+  })
+
+  it("asks another producer of the group about a transaction", async () => {
+    await route("halves")
+    const [first, heir] = [await open(), await open()]
+    await first.endTransaction(locatorOf(await first.send("halves", "undone", { TRAN_MSG: true })), false)
+    await first.send("halves", "open", { TRAN_MSG: true, PGROUP: "producers" })
+    first.socket.destroy()
+    await heir.heartbeat("heir")
+    const check = () => heir.requests.find(({ body, code }) => code === 39 && messagesIn(body)[0]?.body === "open")
+    await until(() => check() !== undefined, "it is asked")
+    expect(await client.pull("g", "halves", 0, { sysFlag: 4 })).toMatchObject({ code: 19 })
+    for (let times = 0; times < 2; times++) await heir.endTransaction(check()?.extFields["commitLogOffset"] ?? "", true)
+    expect((await client.pull("g", "halves", 0)).messages).toMatchObject([{ body: "open" }])
+  })
+
+  it("refuses with the protocol's codes, and logs why", async () => {
+    await route("strict")
+    const answers = await Promise.all([
+      client.call(200),
+      client.send("missing", "x"),
+      client.send("strict", Buffer.alloc(4 * 1024 * 1024 + 1)),
+      client.send("strict", deflateSync(Buffer.alloc(5 * 1024 * 1024)), {}, { f: 1 }),
+      client.send("strict", "x", {}, { e: 4 }),
+      client.send("strict", "short", {}, { m: true }),
+      route("__effectmq_cursors"),
+      client.pull("g", "strict", 0, { expressionType: "SQL92", subscription: "a = " })
+    ])
+    expect(answers.map(({ code }) => code)).toEqual([3, 17, 13, 13, 29, 13, 29, 23])
+    await until(() => world.broker.output.includes("request code 200 is not supported"), "it is logged")
+    const broken = await open()
+    broken.socket.write(Buffer.from([0, 0, 0, 5, 0, 0, 0, 1, 123]))
+    await until(() => broken.isClosed, "the connection ends")
+  })
+
+  it("logs both protocols in by access key, in the key's tenant", async () => {
+    await api("PUT", "tenants/shop", {})
+    const keyOf = async (user: string): Promise<AccessKey> => {
+      await api("PUT", `users/${user}?tenant=shop`, { password: "secret" })
+      return JSON.parse((await world.broker.command("rocketmq", "key", "add", user, "--tenant", "shop", "--json")).stdout)
+    }
+    const [ann, bob] = await Promise.all([keyOf("ann"), keyOf("bob")])
+    const [asAnn, asBob] = [await open(ann), await open(bob)]
+    expect(await asAnn.send("plain", "x")).toMatchObject({ code: 17 })
+    await asAnn.call(105, { topic: "plain" })
+    await asAnn.send("plain", "of the shop")
+    const grpc = grpcClients(() => port, ann)
+    expect(bodiesOf(await receive(await grpc.simple("g", "plain"), 1))).toEqual(["of the shop"])
+    await grpc.stop()
+
+    await asBob.endTransaction(locatorOf(await asAnn.send("plain", "half", { TRAN_MSG: true })), true)
+    expect(await asBob.pull("g", "plain", 1, { sysFlag: 4 })).toMatchObject({ code: 19 })
+    await api("POST", "acl/rules?tenant=shop", { effect: "deny", action: "all", who: { user: "bob" }, filter: "$groups/g" })
+    expect([(await asBob.pull("g", "plain", 0)).code, (await asBob.call(105, { topic: "%RETRY%g" })).code]).toEqual([16, 16])
+    for (const key of [undefined, { ...ann, secretKey: "secret" }]) {
+      asAnn.key = key
+      expect(await asAnn.send("plain", "x")).toMatchObject({ code: 16 })
+    }
+    expect(JSON.stringify(await api("GET", "access-keys?tenant=shop"))).not.toContain(ann.secretKey)
+    await api("DELETE", `access-keys/${ann.accessKey}?tenant=shop`)
+    await until(() => asAnn.isClosed, "the key's client is disconnected")
+    await api("DELETE", "users/bob?tenant=shop")
+    await api("PUT", "users/bob?tenant=shop", { password: "secret" })
+    expect(await (await open(bob)).call(105, { topic: "plain" })).toMatchObject({ code: 16 })
+  })
+})

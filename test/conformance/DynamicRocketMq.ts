@@ -1,0 +1,42 @@
+/**
+ * Dynamic keys of RocketMQ.
+ */
+import { afterEach, beforeEach, describe, expect } from "vitest"
+import { RemotingClient } from "../clients/rocketmq/RemotingClient.js"
+import { until } from "../support/Until.js"
+import type { DynamicWorld } from "./DynamicWorld.js"
+
+export const dynamicRocketMq = ({ shows, api, set }: DynamicWorld): void => {
+  describe("RocketMQ", () => {
+    let client: RemotingClient
+    beforeEach(async () => {
+      const { listeners } = await api("GET", "status")
+      client = await RemotingClient.open(listeners.find(({ name }: { name: string }) => name === "rocketmq.tcp").port)
+    })
+    afterEach(() => void client.socket.destroy())
+
+    shows(
+      ["rocketmq.advertised.address", "rocketmq.topic.partitions", "rocketmq.autoCreateTopics"],
+      "hold for the next route",
+      async () => {
+        await set("rocketmq.advertised.address", "mq.example:1")
+        await set("rocketmq.topic.partitions", 2)
+        expect(JSON.parse(String((await client.call(105, { topic: "rocket-two" })).body))).toMatchObject({
+          brokerDatas: [{ brokerAddrs: { 0: "mq.example:1" } }],
+          queueDatas: [{ writeQueueNums: 2 }]
+        })
+        await set("rocketmq.autoCreateTopics", false)
+        expect(await client.call(105, { topic: "rocket-none" })).toMatchObject({ code: 17 })
+      }
+    )
+
+    shows(["rocketmq.held.bytesMax", "rocketmq.transactions.checkAfterMs"], "hold for the next message", async () => {
+      await api("PUT", "topics/rocket-held", {})
+      await set("rocketmq.held.bytesMax", 1024)
+      await set("rocketmq.transactions.checkAfterMs", 100)
+      expect(await client.send("rocket-held", Buffer.alloc(1024), { DELAY: 18 })).toMatchObject({ code: 2 })
+      await client.send("rocket-held", "x", { TRAN_MSG: true })
+      await until(() => client.requests.filter(({ code }) => code === 39).length > 1, "it is asked twice")
+    })
+  })
+}
