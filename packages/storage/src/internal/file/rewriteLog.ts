@@ -31,11 +31,17 @@ const rewriteNext = async (log: FileLog, shard: FileShard, offset: number, rewri
   const segment = shard.segments[shard.segmentIndexOf(offset)]
   if (segment === undefined || shard.removed) return undefined
   if (log.wal.error !== undefined) throw log.wal.error
+  let doneBytes = 0
   if (await log.compaction.hasAny(segment, (batch) => rewrite.isStale(shard.id, batch))) {
     if (!segment.sealed) await log.sealDurably(segment)
-    await log.compaction.convert(shard, segment, (batch) => rewrite.convert(shard.id, batch))
+    await log.compaction.convert(shard, segment, async (batch) => {
+      const converted = await rewrite.convert(shard.id, batch)
+      doneBytes += batch.length
+      await rewrite.advance(batch.length)
+      return converted
+    })
   }
-  await rewrite.advance(segment.sizeBytes)
+  await rewrite.advance(Math.max(0, segment.sizeBytes - doneBytes))
   return segment.endOffset
 }
 
