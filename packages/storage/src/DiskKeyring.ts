@@ -112,8 +112,8 @@ export const make = ({ directory }: DiskKeyringOptions) =>
 
     const service: KeyringService = {
       current,
-      encrypt: (tenant, context, plain, headroom) => keys.encrypt(tenant, context, plain, headroom),
-      decryptNow: (context, envelope) => keys.decrypt(context, envelope),
+      encrypt: (tenant, context, plain, headroom, memory) => keys.encrypt(tenant, context, plain, headroom, memory),
+      decryptNow: (context, envelope, mayOverwrite) => keys.decrypt(context, envelope, mayOverwrite),
       decrypt,
       share: (store) =>
         Effect.gen(function* () {

@@ -8,6 +8,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { generationOf, isEncryptedBatch } from "./Envelope.js"
+import { trimFrames } from "./FrameMemory.js"
 import { EncryptedShard } from "./internal/encryption/EncryptedShard.js"
 import { KeyIndexes } from "./internal/encryption/KeySearch.js"
 import { RecentBatches } from "./internal/encryption/RecentBatches.js"
@@ -27,6 +28,8 @@ const withCipher = (options: ShardOptions, cipher: ShardCipher): ShardOptions =>
 
 /** Work between two pauses of a rewrite. */
 const sliceMs = 4
+
+const trimMs = 10_000
 
 const rewriteOf = (keyring: KeyringService, progress: RewriteProgress): Rewrite => {
   // The tier reads its journal below the encryption, also after a time in which it was off. It holds only names of objects.
@@ -60,6 +63,7 @@ export const make = (engine: ShardEngineService) =>
     const published = engine.keys === undefined ? Effect.void : yield* keyring.share(engine.keys)
     const indexes = new KeyIndexes()
     const recent = new RecentBatches()
+    yield* Effect.sync(trimFrames).pipe(Effect.delay(trimMs), Effect.forever, Effect.interruptible, Effect.forkScoped)
     const wrappers = new WeakMap<Shard, Shard>()
     yield* keyring.register({
       name: engine.name,

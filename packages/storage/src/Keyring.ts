@@ -28,10 +28,10 @@ export interface EncryptedStore {
 export interface KeyringService {
   /** What encrypts now. */
   current(): StoredKey & { readonly generation: number }
-  /** An `Envelope` under the tenant's data key, beginning at `headroom`. It opens only with the same `context`. */
-  encrypt(tenant: string, context: Uint8Array, plain: Uint8Array, headroom?: number): Buffer
-  /** undefined if the key must be fetched first. Throws `corrupt`. */
-  decryptNow(context: Uint8Array, envelope: Uint8Array): Buffer | undefined
+  /** An `Envelope` under the tenant's data key, beginning at `headroom`. It opens only with the same `context`. `memory`, of the result's size, may be used for it. */
+  encrypt(tenant: string, context: Uint8Array, plain: Uint8Array, headroom?: number, memory?: Buffer): Buffer
+  /** undefined if the key must be fetched first. Throws `corrupt`. With `mayOverwrite` the result may take the envelope's place. */
+  decryptNow(context: Uint8Array, envelope: Uint8Array, mayOverwrite?: boolean): Buffer | undefined
   decrypt(context: Uint8Array, envelope: Uint8Array): Effect.Effect<Buffer, StorageError>
   /**
    * Keeps the current key in a store that other nodes read, and uses their keys from there. Fails if the master key does not fit those.

@@ -27,7 +27,20 @@ import * as Layer from "effect/Layer"
 import { afterAll, describe, expect, it } from "vitest"
 import { suite } from "@effectmq/testing/EngineSuite"
 import { engineOver, keysOf } from "./ObjectSupport.js"
-import { append, appendBatch, fileLayer, idOf, plainOptions, readAll, run, seeded, start } from "./Support.js"
+import {
+  append,
+  appendBatch,
+  batchOf,
+  fileLayer,
+  idOf,
+  plainOptions,
+  readAll,
+  recordsOf,
+  run,
+  type StoredRecord,
+  seeded,
+  start
+} from "./Support.js"
 
 type EngineLayer = Layer.Layer<ShardEngine, StorageError>
 
@@ -235,6 +248,39 @@ it("gives back envelopes of any size", async () => {
     const [context, plain] = [Buffer.from("here"), randomBytes(size)]
     expect(keyring.decryptNow(context, keyring.encrypt("a", context, plain))?.equals(plain)).toBe(true)
   }
+})
+
+it("reuses the memory of large batches and decrypts segments in place, and every reader gets what was written", async () => {
+  const keyring = await keyringOn(newDisk())
+  const [memories, overwritten] = [new Set<ArrayBufferLike | undefined>(), new Set<boolean | undefined>()]
+  const watched: KeyringService = {
+    ...keyring,
+    encrypt: (...given) => {
+      memories.add(given[4]?.buffer)
+      return keyring.encrypt(...given)
+    },
+    decryptNow: (...given) => {
+      overwritten.add(given[2])
+      return keyring.decryptNow(...given)
+    }
+  }
+  const sizes = { walFileBytes: 400_000, groupBytesMax: 200_000, batchBytesMax: 200_000, segmentBytes: 1_000_000 }
+  const running = await start(under(watched, fileLayer(newDisk(), sizes)))
+  const shard = await running.open("a")
+  const values = Array.from({ length: 60 }, (_, at) => `${at}-`.repeat(50_000).slice(0, 100_000))
+  const early: Array<Uint8Array> = []
+  for (const [at, value] of values.entries()) {
+    await append(shard, [{ key: "k", value }])
+    if (at % 20 === 0) early.push(...(await run(shard.read(at, { bytesMax: 1 }))).batches)
+  }
+  expect(memories.size).toBeLessThan(values.length)
+  const isRight = (records: ReadonlyArray<StoredRecord>) => records.filter(({ offset, value }) => value === values[offset]).length
+  const readers = await Promise.all([1, 300_000, 300_000].map((bytesMax) => readAll(shard, { bytesMax })))
+  expect([...readers, recordsOf(early)].map(isRight)).toEqual([60, 60, 60, 3])
+  expect(overwritten).toContain(true)
+  const damaged = batchOf([{ key: "k", value: values[0] }]).fill(0, 500, 501)
+  await expect(appendBatch(shard, damaged)).rejects.toMatchObject({ reason: "malformed" })
+  await running.close()
 })
 
 it("opens what release 0.6.0 has stored", async () => {

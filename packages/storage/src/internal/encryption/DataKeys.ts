@@ -5,6 +5,7 @@
  * truncation, restore or failover can repeat a nonce.
  */
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject, randomBytes } from "node:crypto"
+import { MessageChannel, type MessagePort } from "node:worker_threads"
 import { envelopeFormat, envelopeLayout, envelopeOverheadBytes, keyIdOf, tagBytes } from "../../Envelope.js"
 import { StorageError } from "../../StorageError.js"
 import { keyBytes, unwrapKey, wrapKey } from "./keyWrap.js"
@@ -25,12 +26,29 @@ const cachedKeysMax = 16_384
 const damaged = (context: Uint8Array) =>
   new StorageError({ reason: "corrupt", message: `encrypted data of ${Buffer.from(context)} fail their authentication` })
 
-/** Node allocates the result of each `update`, and copies it once more. In pieces that stays in the processor's cache, at half the cost. */
+/** Node allocates the result of each `update`. In pieces that are freed at once, that stays in the processor's cache, at a third of the cost. */
 const pieceBytes = 64 * 1024
+/** Less is left to the garbage collector. */
+const freedBytesMin = 8 * 1024
 
+let closedPort: MessagePort | undefined
+
+/** Node 20 has no `ArrayBuffer.transfer`. A closed port takes the memory, and frees it. */
+const free = ({ buffer, length }: Buffer): void => {
+  if (length < freedBytesMin || length !== buffer.byteLength) return
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1
+    closedPort.close()
+  }
+  closedPort.postMessage(undefined, [buffer as ArrayBuffer])
+}
+
+/** `source` may be the same memory as `target` from `at` on. */
 const updateInto = (target: Buffer, at: number, cipher: { update(bytes: Uint8Array): Buffer }, source: Uint8Array): Buffer => {
   for (let done = 0; done < source.length; done += pieceBytes) {
-    target.set(cipher.update(source.length <= pieceBytes ? source : source.subarray(done, done + pieceBytes)), at + done)
+    const piece = cipher.update(source.length <= pieceBytes ? source : source.subarray(done, done + pieceBytes))
+    target.set(piece, at + done)
+    free(piece)
   }
   return target
 }
@@ -57,11 +75,11 @@ export class DataKeys {
   }
 
   /** The envelope begins at `headroom` of the result. */
-  encrypt(tenant: string, context: Uint8Array, plain: Uint8Array, headroom = 0): Buffer {
+  encrypt(tenant: string, context: Uint8Array, plain: Uint8Array, headroom = 0, memory?: Buffer): Buffer {
     const data = this.activeOf(tenant)
     const counter = data.counter++
     data.usedBytes += plain.length + envelopeOverheadBytes
-    const result = Buffer.allocUnsafe(headroom + plain.length + envelopeOverheadBytes)
+    const result = memory ?? Buffer.allocUnsafe(headroom + plain.length + envelopeOverheadBytes)
     result.set(data.prefix, headroom)
     result.writeUInt32BE(counter, headroom + envelopeLayout.counter)
     this.nonce.writeUInt32BE(counter, 8)
@@ -73,7 +91,7 @@ export class DataKeys {
   }
 
   /** undefined if its node key is not in memory. Throws `corrupt`. */
-  decrypt(context: Uint8Array, bytes: Uint8Array): Buffer | undefined {
+  decrypt(context: Uint8Array, bytes: Uint8Array, mayOverwrite = false): Buffer | undefined {
     const envelope = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     const key = this.keyOf(context, envelope)
     if (key === undefined) return undefined
@@ -81,8 +99,9 @@ export class DataKeys {
     const tagAt = envelope.length - tagBytes
     const decipher = createDecipheriv(algorithm, key, this.nonce).setAAD(context).setAuthTag(envelope.subarray(tagAt))
     const body = envelope.subarray(envelopeLayout.ciphertext, tagAt)
-    const plain =
-      body.length <= pieceBytes ? decipher.update(body) : updateInto(Buffer.allocUnsafe(body.length), 0, decipher, body)
+    const isInPlace = mayOverwrite && body.length >= freedBytesMin
+    const target = isInPlace ? body : body.length > pieceBytes ? Buffer.allocUnsafe(body.length) : undefined
+    const plain = target === undefined ? decipher.update(body) : updateInto(target, 0, decipher, body)
     try {
       decipher.final()
     } catch {

@@ -3,12 +3,14 @@
  */
 import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
-import { isEncryptedBatch } from "../../Envelope.js"
+import { batchOverheadBytes, isEncryptedBatch } from "../../Envelope.js"
 import { ForwardingShard } from "../../ForwardingShard.js"
+import { frameBytesMin, leaveFrame, lendRecords, takeFrame } from "../../FrameMemory.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { offsetInBatch } from "../BatchTail.js"
+import { appending, isHandedOver } from "../Handover.js"
 import { type Decrypt, type KeyIndexes, KeySearch } from "./KeySearch.js"
 import type { RecentBatches } from "./RecentBatches.js"
 import type { ShardCipher } from "./ShardCipher.js"
@@ -62,32 +64,49 @@ export class EncryptedShard extends ForwardingShard {
       return -1
     }
     setBaseOffset(plain, this.shard.endOffset())
-    const batch = this.cipher.encrypt(plain)
+    const batch = this.encrypt(plain)
     const answered: AppendCallback = (error, baseOffset) => {
       if (error === undefined && batch !== plain) this.recent.add(batch, plain)
       done(error, baseOffset)
     }
-    return kind === "fresh" ? super.append(batch, answered) : super.appendStored(batch, answered)
+    appending.sealed = batch
+    try {
+      return kind === "fresh" ? super.append(batch, answered) : super.appendStored(batch, answered)
+    } finally {
+      appending.sealed = undefined
+    }
   }
 
-  private readonly decrypt: Decrypt = (result) => {
-    const batches: Array<Uint8Array> = []
+  /** A large batch is lent to the engine: new memory of that size costs as much as the cipher. */
+  private encrypt(plain: Uint8Array): Uint8Array {
+    if (plain.length < frameBytesMin) return this.cipher.encrypt(plain)
+    const frame = takeFrame(plain.length + batchOverheadBytes)
+    const batch = this.cipher.encrypt(plain, frame)
+    lendRecords(frame)
+    leaveFrame(frame)
+    return batch
+  }
+
+  private readonly decrypt: Decrypt = (result) => this.decryptRest(result, [])
+
+  /** `batches`: those of the result that are decrypted already. */
+  private decryptRest(result: ReadResult, batches: Array<Uint8Array>): Effect.Effect<ReadResult, StorageError> {
+    const mayOverwrite = isHandedOver(result, this.shard)
     try {
-      for (const batch of result.batches) {
-        const plain = this.recent.plainOf(batch) ?? this.cipher.decryptNow(batch)
-        if (plain === undefined) return this.fetchKeyOf(batch, result)
+      while (batches.length < result.batches.length) {
+        const batch = result.batches[batches.length]
+        const plain = this.recent.plainOf(batch) ?? this.cipher.decryptNow(batch, mayOverwrite)
+        if (plain === undefined) {
+          return Effect.tryPromise({ try: () => this.cipher.decrypt(batch), catch: (error) => error }).pipe(
+            Effect.catchAll(asFailure),
+            Effect.flatMap((fetched) => this.decryptRest(result, [...batches, fetched]))
+          )
+        }
         batches.push(plain)
       }
     } catch (error) {
       return asFailure(error)
     }
     return Effect.succeed({ batches, nextOffset: result.nextOffset })
-  }
-
-  private fetchKeyOf(batch: Uint8Array, result: ReadResult): Effect.Effect<ReadResult, StorageError> {
-    return Effect.tryPromise({ try: () => this.cipher.decrypt(batch), catch: (error) => error }).pipe(
-      Effect.catchAll(asFailure),
-      Effect.flatMap(() => this.decrypt(result))
-    )
   }
 }

@@ -32,9 +32,9 @@ export class ShardCipher implements BatchCipher {
     return this.keyring.current().generation
   }
 
-  encrypt(plain: Uint8Array): Uint8Array {
+  encrypt(plain: Uint8Array, memory?: Buffer): Uint8Array {
     if (plain.length === batchHeaderSizeBytes) return plain
-    const batch = this.keyring.encrypt(this.tenant, this.context, plain, batchHeaderSizeBytes)
+    const batch = this.keyring.encrypt(this.tenant, this.context, plain, batchHeaderSizeBytes, memory)
     batch.set(plain.subarray(0, batchHeaderSizeBytes))
     batch[batchLayout.attributes + 1] |= encryptedCompression
     sealBatch(batch, 0, batch.length, batchRecordCount(plain))
@@ -52,9 +52,9 @@ export class ShardCipher implements BatchCipher {
   }
 
   /** undefined if its key must be fetched first. Throws `corrupt`. */
-  decryptNow(batch: Uint8Array): Uint8Array | undefined {
+  decryptNow(batch: Uint8Array, mayOverwrite = false): Uint8Array | undefined {
     if (!isEncryptedBatch(batch)) return batch
-    const plain = this.keyring.decryptNow(this.context, batch.subarray(batchHeaderSizeBytes))
+    const plain = this.keyring.decryptNow(this.context, batch.subarray(batchHeaderSizeBytes), mayOverwrite)
     return plain && this.checked(batch, plain)
   }
 

@@ -14,6 +14,7 @@ import { withKeyTest } from "../../KeyPatterns.js"
 import { keep } from "../../LentBatch.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { handOver } from "../Handover.js"
 import { BaseShard } from "../BaseShard.js"
 import { BatchTail } from "../BatchTail.js"
 import type { RetainedRun } from "../Retention.js"
@@ -142,6 +143,7 @@ export class FileShard extends BaseShard implements Shard {
       } else {
         try {
           result = await this.host.readAhead.read(segment, offset, options)
+          if (this.options.cipher !== undefined) handOver(result, this)
         } catch (error) {
           if (!segment.dropped) throw error
           // Retention or compaction took the segment while it was read.

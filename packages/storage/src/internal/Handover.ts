@@ -1,0 +1,15 @@
+/**
+ * What `EncryptedShard` and the engine directly below it tell each other, to save a pass over a batch. Nothing depends on it but speed.
+ */
+import type { ReadResult, Shard } from "../Shard.js"
+
+/** The batch that is being appended, if its checksum was computed in the same call. */
+export const appending: { sealed: Uint8Array | undefined } = { sealed: undefined }
+
+const readerByResult = new WeakMap<ReadResult, Shard>()
+
+/** The shard has read these batches into new memory, and does not look at it again. */
+export const handOver = (result: ReadResult, shard: Shard): void => void readerByResult.set(result, shard)
+
+/** Only whoever asked that very shard may write to them: a shard in between may have kept them. */
+export const isHandedOver = (result: ReadResult, shard: Shard): boolean => readerByResult.get(result) === shard
