@@ -122,6 +122,29 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
     expect(grant).toMatchObject({ name: "bob", isInForce: false })
   })
 
+  it("holds a grant only in its weekly hours, by their time zone", async () => {
+    await role("shift")
+    // Kiritimati is 14 hours ahead of UTC all year.
+    const clock = (hoursAhead: number) => new Date(Date.now() + hoursAhead * 3_600_000).toISOString().slice(11, 16)
+    const hours = `Mon-Sun ${clock(13)}-${clock(15)}`
+    const subscribe = async () => (await mqtt(as("bob"))).subscribeAsync("shift/#")
+    await set("PUT", "roles/shift/grants/user/bob", { validity: { hours } })
+    await expect(subscribe()).rejects.toThrow(/Not authorized/)
+    const granted = await command(
+      "role",
+      "grant",
+      "shift",
+      "--user",
+      "bob",
+      "--hours",
+      hours,
+      "--time-zone",
+      "Pacific/Kiritimati"
+    )
+    expect(granted).toMatchObject({ code: 0 })
+    await subscribe()
+  })
+
   it("refuses roles and times that make no sense, and deletes a role with its grants", async () => {
     const rule = { effect: "allow", action: "all", filter: "#" }
     const answers = await Promise.all([
