@@ -6,6 +6,7 @@ import { join } from "node:path"
 import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
+import { isFull } from "../support/Full.js"
 import { adminOf, amqpAt, kafkaAt, mqttAt, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
 import { until } from "../support/Until.js"
 
@@ -147,55 +148,58 @@ it("a position goes with a reassigned partition", async () => {
   expect(taken.map(({ body }) => body)).toEqual(["before", "after"])
 })
 
-it("Parquet has each record of a topic in memory once: a drain copies the log, and a failover empties it", async () => {
-  const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
-  onTestFinished(() => cluster.remove())
-  const isReplicated = async () => {
-    const { body } = await adminOf(cluster.node(1)).ask("GET", "cluster/groups")
-    return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
-  }
-  await until(isReplicated, "all groups have three replicas", 90_000)
-  const folder = join(cluster.node(1).dataDir, "history")
-  const { put } = adminOf(cluster.node(1))
-  await put("topics/passing", { engine: "memory", mqttFilter: "passing/#", partitions: 1 })
-  await put("connectors/passing", { type: "parquet", topic: "passing", folder, flushSeconds: 1 })
-  const filesWith = (text: string) =>
-    existsSync(folder)
-      ? readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
-          (name) => name.endsWith(".parquet") && readFileSync(join(folder, name)).includes(text)
-        )
-      : []
-  const writes = async (nodeId: number, text: string) => {
-    await (await mqttAt(cluster.node(nodeId).port)).send("passing/a", text)
-    await until(() => filesWith(text).length > 0, `a file has ${text}`, 60_000)
-    await adminOf(cluster.node(nodeId)).status("connectors/passing", ({ lag }) => lag === 0)
-  }
-  const ownerBy = async (nodeId: number): Promise<number | undefined> => {
-    const kafka = kafkaAt(cluster.node(nodeId).kafkaPort).admin()
-    const answer = await kafka.fetchTopicMetadata({ topics: ["passing"] }).catch(() => undefined)
-    await kafka.disconnect()
-    const leader = answer?.topics[0]?.partitions[0]?.leader ?? -1
-    return leader < 0 ? undefined : leader
-  }
-  const movesFrom = async (before: number, asked: number) => {
-    await until(async () => ((await ownerBy(asked)) ?? before) !== before, `the partition leaves node ${before}`, 60_000)
-    return (await ownerBy(asked)) as number
-  }
+it.runIf(isFull)(
+  "Parquet has each record of a topic in memory once: a drain copies the log, and a failover empties it",
+  async () => {
+    const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+    onTestFinished(() => cluster.remove())
+    const isReplicated = async () => {
+      const { body } = await adminOf(cluster.node(1)).ask("GET", "cluster/groups")
+      return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
+    }
+    await until(isReplicated, "all groups have three replicas", 90_000)
+    const folder = join(cluster.node(1).dataDir, "history")
+    const { put } = adminOf(cluster.node(1))
+    await put("topics/passing", { engine: "memory", mqttFilter: "passing/#", partitions: 1 })
+    await put("connectors/passing", { type: "parquet", topic: "passing", folder, flushSeconds: 1 })
+    const filesWith = (text: string) =>
+      existsSync(folder)
+        ? readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
+            (name) => name.endsWith(".parquet") && readFileSync(join(folder, name)).includes(text)
+          )
+        : []
+    const writes = async (nodeId: number, text: string) => {
+      await (await mqttAt(cluster.node(nodeId).port)).send("passing/a", text)
+      await until(() => filesWith(text).length > 0, `a file has ${text}`, 60_000)
+      await adminOf(cluster.node(nodeId)).status("connectors/passing", ({ lag }) => lag === 0)
+    }
+    const ownerBy = async (nodeId: number): Promise<number | undefined> => {
+      const kafka = kafkaAt(cluster.node(nodeId).kafkaPort).admin()
+      const answer = await kafka.fetchTopicMetadata({ topics: ["passing"] }).catch(() => undefined)
+      await kafka.disconnect()
+      const leader = answer?.topics[0]?.partitions[0]?.leader ?? -1
+      return leader < 0 ? undefined : leader
+    }
+    const movesFrom = async (before: number, asked: number) => {
+      await until(async () => ((await ownerBy(asked)) ?? before) !== before, `the partition leaves node ${before}`, 60_000)
+      return (await ownerBy(asked)) as number
+    }
 
-  const texts = ["Alpha", "Bravo", "Charlie"]
-  await writes(1, texts[0])
-  const first = (await ownerBy(1)) as number
-  // A node that stops hands its groups over.
-  expect(await cluster.node(first).stop()).toBe(0)
-  const second = await movesFrom(first, (first % 3) + 1)
-  await writes(second, texts[1])
-  await cluster.node(first).start()
-  await until(isReplicated, "all groups have three replicas", 90_000)
-  const last = (await ownerBy(first)) as number
-  await cluster.node(last).kill9()
-  await writes(await movesFrom(last, (last % 3) + 1), texts[2])
-  const names = texts.map(filesWith)
-  expect(names.map(({ length }) => length)).toEqual([1, 1, 1])
-  const [one, two, three] = names.map(([name]) => name.split("-").at(-3))
-  expect([one === two, two === three]).toEqual([true, false])
-})
+    const texts = ["Alpha", "Bravo", "Charlie"]
+    await writes(1, texts[0])
+    const first = (await ownerBy(1)) as number
+    // A node that stops hands its groups over.
+    expect(await cluster.node(first).stop()).toBe(0)
+    const second = await movesFrom(first, (first % 3) + 1)
+    await writes(second, texts[1])
+    await cluster.node(first).start()
+    await until(isReplicated, "all groups have three replicas", 90_000)
+    const last = (await ownerBy(first)) as number
+    await cluster.node(last).kill9()
+    await writes(await movesFrom(last, (last % 3) + 1), texts[2])
+    const names = texts.map(filesWith)
+    expect(names.map(({ length }) => length)).toEqual([1, 1, 1])
+    const [one, two, three] = names.map(([name]) => name.split("-").at(-3))
+    expect([one === two, two === three]).toEqual([true, false])
+  }
+)

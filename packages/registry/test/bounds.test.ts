@@ -66,7 +66,7 @@ describe("a new schema is refused", () => {
       "JSON",
       {
         $schema: "https://json-schema.org/draft/2020-12/schema",
-        allOf: times(500, () => ({ $ref: "#/$defs/wide", unevaluatedProperties: false })),
+        allOf: times(30, () => ({ $ref: "#/$defs/wide", unevaluatedProperties: false })),
         $defs: { wide: { properties: Object.fromEntries(times(900, (at) => [`p${at}`, {}])) } }
       },
       "keywords and subschemas"

@@ -91,7 +91,8 @@ class AclPermissions implements Permissions {
 
   publish(topic: string, retain: boolean): boolean {
     this.follow()
-    if (this.superuser) return true
+    // Without rules there is nothing to remember, and a client with many topics would only churn the cache.
+    if (this.superuser || (this.rules.length === 0 && this.defaultFor(topic))) return true
     const cache = retain ? this.retained : this.plain
     let allowed = cache.get(topic)
     if (allowed === undefined) {
