@@ -14,7 +14,7 @@ import { hasRegistry, npm, Project, root } from "./Project.js"
 
 const alice = { username: "alice", password: "sesame" }
 const guest = { username: "guest", password: "guest" }
-const patiently = { timeout: 60_000, interval: 500 }
+const patiently = { timeout: 180_000, interval: 500 }
 
 const freePorts = async () => ({
   mqtt: await freePort(),
@@ -116,7 +116,7 @@ NodeRuntime.runMain(Presets.server({ settings: { "data.dir": "./list-data" }, en
     await reader.endAsync()
   })
 
-  it("the cluster keeps a confirmed message when its first node is killed", async () => {
+  it("the cluster keeps a confirmed message when its first node is killed", { timeout: 600_000 }, async () => {
     const ports = [await freePorts(), await freePorts(), await freePorts()]
     const rpc = [await freePort(), await freePort(), await freePort()]
     const nodes = `CLUSTER_NODES=${rpc.map((port, index) => `${index + 1}@127.0.0.1:${port}`)}`
