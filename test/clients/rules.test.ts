@@ -105,7 +105,7 @@ describe("a rule", () => {
     await admin.put("rules/ring2", { sql: 'SELECT 2 AS n FROM "$topics/ring"', actions: [back] })
     await send("ring/start", "")
     const { errors } = await admin.status("rules/ring1", ({ failed }) => failed === 1)
-    expect(errors[0].message).toContain("a loop is stopped")
+    expect(errors[0].message).toContain("loop detected")
     await mqttAt(broker.port, { clientId: "new" })
     await reaches(got, 3)
     expect(got).toEqual(["ring/start ", 'ring/again {"n":2}', 'seen {"clientid":"new"}'])

@@ -289,7 +289,7 @@ describe("the route explorer", () => {
     })
     await admin.put("rules/loop", { sql: 'SELECT payload FROM "loop"', actions: [{ to: "mqtt", topic: "loop" }] })
     expect((await explore({ protocol: "mqtt", destination: "loop", payload: "{}" })).steps.at(-1)?.detail).toContain(
-      "a loop is stopped"
+      "loop detected"
     )
     const { stdout } = await broker.command("route", "mqtt", "plant/1", "--user", "mallory")
     expect(stdout).toContain("Stopped by ACL rule no-mallory: user mallory may not publish to plant/1 (deny publish plant/#)")

@@ -82,7 +82,7 @@ const storageOf = (wish: TopicStorage, before?: Topic) =>
 const createTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
-  if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is the broker's own`))
+  if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is reserved`))
   const { replicas, ...wished } = yield* body(CreateTopicBody)
   const usual = (yield* ServerSettings).live.current["storage.engine"]
   const storage = yield* storageOf({ engine: wished.engine ?? usual, replicas })

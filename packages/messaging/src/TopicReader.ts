@@ -60,7 +60,7 @@ const unpacked = (batch: Uint8Array) =>
   Effect.tryPromise({
     try: () => decompressBatchAsync(batch),
     catch: (cause) =>
-      new StorageError({ reason: "corrupt", message: `the batch at offset ${batchBaseOffset(batch)} cannot be unpacked`, cause })
+      new StorageError({ reason: "corrupt", message: `cannot decompress the batch at offset ${batchBaseOffset(batch)}`, cause })
   })
 
 /** An open shard, and what was fetched of it and is not taken yet. */

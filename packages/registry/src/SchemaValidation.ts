@@ -77,7 +77,7 @@ const make = Effect.gen(function* () {
       if (bound.codec === undefined || bound.codecOf !== definitions) bound.codec = codecs.subject(tenant, bound.binding)
       bound.codecOf = definitions
       if (frame !== undefined && !isWholeFrame(frame, bound.codec.type === "PROTOBUF")) {
-        throw new PayloadError(`the header ${schemaIdHeader} is no schema id`)
+        throw new PayloadError(`the header ${schemaIdHeader} is not a valid schema id`)
       }
       // With the framing `bare` a payload stands alone, whatever its headers say.
       bound.codec.decode(frame === undefined || bound.binding.framing === "bare" ? payload : Buffer.concat([frame, payload]))
@@ -125,7 +125,7 @@ const make = Effect.gen(function* () {
     const { clientId, destination, protocol, tenant } = source
     const count = lines.take(`${tenant} ${binding.subject}`, clientId)
     const fields = { tenant, protocol, destination, clientId, reason, action, count }
-    if (count > 0) run(Effect.annotateLogs(Effect.logInfo("a message does not fit its schema"), fields))
+    if (count > 0) run(Effect.annotateLogs(Effect.logInfo("a message does not match its schema"), fields))
   }
 
   const explain = (source: Interceptor.MessageSource, message: Interceptor.MessageView, bound: Bound): Interceptor.Finding => {

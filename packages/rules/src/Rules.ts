@@ -37,7 +37,7 @@ const addMeters = (meters: MetersService, tallies: Tallies): void => {
   counter("rule_outputs", "Outputs of rules that their destination took", "rule", "sent")
   counter("rule_failures", "Messages that a rule failed on", "rule", "failed")
   counter("connector_sent", "Messages that connectors delivered", "connector", "sent")
-  counter("connector_dead_letters", "Messages that connectors gave up", "connector", "deadLetters")
+  counter("connector_dead_letters", "Messages that connectors dead-lettered", "connector", "deadLetters")
   meters.gauges?.("effectmq_connector_lag", "Offsets that a connector has yet to send", () => tallies.lags("connector"))
   meters.gauges?.("effectmq_rule_lag", "Offsets of stored topics that a rule has yet to read", () => tallies.lags("rule"))
 }

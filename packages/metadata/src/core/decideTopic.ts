@@ -140,9 +140,7 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   const wrong = checkConfig(config) ?? checkReplicas(image, command.replicas)
   if (wrong !== undefined) return refuse(wrong)
   if (config.partitions < topic.partitions) {
-    return refuse(
-      new InvalidTopic({ name, reason: `it has ${topic.partitions} partitions, and partitions are never taken away` })
-    )
+    return refuse(new InvalidTopic({ name, reason: `it has ${topic.partitions} partitions, and partitions cannot be removed` }))
   }
   const added = config.partitions - topic.partitions
   const placed = place(image, command, { first: topic.partitions, count: added, replicas: config.replicas })

@@ -151,7 +151,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         } else if (uptimeMs() < untilMs) {
           time.after(againMs, () => claim(tenant, clientId, isClean, untilMs, done))
         } else {
-          parts.log("warn", "the shard group that looks after a client id does not answer", { clientId, group: target.nodeId })
+          parts.log("warn", "the shard group that owns a client id does not answer", { clientId, group: target.nodeId })
           for (const nodeId of known) compareLater(nodeId)
           done(lacksSession() ? undefined : own, () => {})
         }

@@ -51,7 +51,7 @@ const existing = (tenant: string, name: string) =>
 
 export const ensureTopic = (tenant: string, name: string, settings: TopicSettings) =>
   Effect.gen(function* () {
-    if (isReservedTopic(name)) return yield* new InvalidField({ field: "name", value: name, reason: "it is the broker's own" })
+    if (isReservedTopic(name)) return yield* new InvalidField({ field: "name", value: name, reason: "it is reserved" })
     const metadata = yield* Metadata
     if (topicOf(metadata.image(), tenant, name) === undefined) {
       const storage = yield* storageOfTopic(metadata.image(), yield* ShardEngines, { engine: settings.engine ?? "file" })
@@ -141,7 +141,7 @@ export const subscription = ({ engine, group, name, partitions, tenant, unacknow
       const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
       const unknown = partitions?.find((partition) => !all.includes(partition))
       if (unknown !== undefined)
-        return yield* new InvalidField({ field: "partitions", value: String(unknown), reason: "there is none such" })
+        return yield* new InvalidField({ field: "partitions", value: String(unknown), reason: "it does not exist" })
       const isInMemory = topic.engine === "memory"
       const ofPositions = yield* ensureTopic(tenant, `${name}.positions`, {
         cleanup: "compact",

@@ -74,7 +74,7 @@ export const parseSchemaJson = (text: string): unknown => {
   try {
     return JSON.parse(text)
   } catch (error) {
-    throw new InvalidSchema(`the schema is no JSON: ${(error as Error).message}`)
+    throw new InvalidSchema(`the schema is not valid JSON: ${(error as Error).message}`)
   }
 }
 

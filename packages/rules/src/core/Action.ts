@@ -43,7 +43,9 @@ const compileAddress = (action: RuleAction, hasUser: boolean): Address => {
   const confined = (source: string, what: string) => {
     const template = new Template(source)
     if (!template.isFixed && template.literals[0] === "" && !hasUser) {
-      fail(`the ${what} begins with a placeholder, so messages could go anywhere: give it a fixed beginning, or the rule a user`)
+      fail(
+        `the ${what} begins with a placeholder, so messages could go anywhere: give it a fixed prefix, or give the rule a user`
+      )
     }
     return template
   }

@@ -30,9 +30,9 @@ export class CompiledRule {
 
   /** `before`: the verified chain that the message came with. @throws RuleError */
   render(frame: Frame, outputs: ReadonlyArray<Fields>, before: Chain): ReadonlyArray<Outgoing> {
-    if (before.includes(this.mark)) fail("a loop is stopped: the message comes from this rule")
+    if (before.includes(this.mark)) fail("loop detected: the message comes from this rule")
     if (before.filter((mark) => !isRejection(mark)).length >= chainMax) {
-      fail(`a loop is stopped: the message has come through ${chainMax} rules`)
+      fail(`loop detected: the message has passed through ${chainMax} rules`)
     }
     const sign = (payload: Buffer) => signChain([...before, this.mark], this.rule.run, payload)
     const outgoing: Array<Outgoing> = []

@@ -100,7 +100,7 @@ export class AvroParser {
   private named(kind: string, json: Fields, outer: string): Parsed {
     const { name: given, namespace: own, ...rest } = json
     if (typeof given !== "string" || !isName(given.split(".").at(-1)) || isPrimitive(given)) {
-      throw new InvalidSchema(`${JSON.stringify(given)} is no name for a ${kind}`)
+      throw new InvalidSchema(`${JSON.stringify(given)} is not a valid name for a ${kind}`)
     }
     const name = qualified(given, typeof own === "string" ? own : outer)
     if (this.limitsNames) checkNameLength(name)

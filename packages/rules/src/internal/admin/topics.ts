@@ -20,7 +20,7 @@ import * as Effect from "effect/Effect"
 
 export const createTopic = (tenant: string, name: string, more: Pick<Topic, "mqttFilter" | "settings"> = {}) =>
   Effect.gen(function* () {
-    if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is the broker's own`))
+    if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is reserved`))
     const image = (yield* Metadata).image()
     if (topicOf(image, tenant, name) !== undefined) return
     const engine = (yield* ServerSettings).live.current["storage.engine"]
