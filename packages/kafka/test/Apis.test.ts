@@ -116,6 +116,15 @@ describe.each(["oldest", "newest"] as const)("in the %s version", (age) => {
     expect(await changed()).toEqual({ "retention.bytes": "9000" })
   })
 
+  it("AlterReplicaLogDirs accepts only the directory that a partition is in", async () => {
+    const dirs = ["/memory", "/other"].map((path) => ({ path, topics: [{ name: "t", partitions: [0, 9] }] }))
+    const { results } = await call("AlterReplicaLogDirs", { dirs })
+    expect(results.map(({ partitions }: Fields) => codesOf(partitions))).toEqual([
+      [0, ErrorCode.unknownTopicOrPartition],
+      [ErrorCode.logDirNotFound, ErrorCode.unknownTopicOrPartition]
+    ])
+  })
+
   it("DescribeLogDirs names a directory also where there is no topic", async () => {
     await world.submit({ _tag: "DeleteTopic", tenant: "default", name: "t" })
     expect((await call("DescribeLogDirs", { topics: null })).results).toMatchObject([{ logDir: "/memory", topics: [] }])

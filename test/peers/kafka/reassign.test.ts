@@ -73,8 +73,13 @@ it("generates, executes, lists, cancels and verifies plans, and no transaction i
   const topicsFile = fileOf({ topics: [{ topic: "orders" }] })
   const generated = await reassign(`--generate --broker-list 1,2,3 --topics-to-move-json-file ${topicsFile}`)
   const proposed: ReadonlyArray<Placement> = JSON.parse(generated.trim().split("\n").at(-1) ?? "").partitions
-  expect(await withPlan("--execute", proposed)).toContain("Successfully started")
+  const executed = await withPlan("--execute", proposed)
+  expect(executed).toContain("Successfully started")
   await untilDone(proposed)
+
+  const rollback: ReadonlyArray<Placement> = JSON.parse(/^\{.*/m.exec(executed)?.[0] ?? "").partitions
+  expect(await withPlan("--execute", rollback)).toContain("Successfully started")
+  await untilDone(rollback)
 
   const fewer = planOf("orders", [2, 1], [1, 2], [2, 1])
   await expect(withPlan("--execute --disallow-replication-factor-change", fewer)).rejects.toThrow("forbids a change")
