@@ -113,7 +113,14 @@ const isHealthy = (port) =>
   })
 
 /** Starts EffectMQ on a data directory of its own, or on the given one; `settings` are configuration keys. */
-export const startEffectmq = async ({ settings = {}, dataDir, isTls = false, processes = 1, program = bin } = {}) => {
+export const startEffectmq = async ({
+  settings = {},
+  dataDir,
+  isTls = false,
+  processes = 1,
+  program = bin,
+  isPinned = true
+} = {}) => {
   const folder = dataDir ?? temporaryFolder()
   const port = await freePort()
   const adminPort = await freePort()
@@ -129,21 +136,27 @@ export const startEffectmq = async ({ settings = {}, dataDir, isTls = false, pro
   const flags = Object.entries(keys).flatMap(([key, value]) => ["--set", `${key}=${value}`])
   const profiles = process.env.BENCH_PROFILES
   const profiling = profiles === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profiles}`]
-  const child = start(brokerCore, process.execPath, [
+  const args = [
     ...profiling,
     program,
     "start",
     ...(processes === 1 ? [] : ["--processes", String(processes)]),
     "--data-dir",
-    folder,
-    ...flags
-  ])
-  await untilReady(child, () => isHealthy(adminPort))
+    folder
+  ]
+  let child
+  const begin = async () => {
+    child = start(isPinned ? brokerCore : undefined, process.execPath, [...args, ...flags])
+    await untilReady(child, () => isHealthy(adminPort))
+    return child.pid
+  }
+  const hasEnded = () => child.signalCode !== null
+  await begin()
   const end = async (signal) => {
     await stop(child, signal)
     if (dataDir === undefined) remove(folder)
   }
-  return { port, adminPort, pid: child.pid, stop: end }
+  return { port, adminPort, pid: child.pid, stop: end, hasEnded, restart: begin }
 }
 
 const effectmq = {

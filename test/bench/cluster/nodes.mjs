@@ -11,7 +11,7 @@ import { freePort, start, stop, untilReady } from "../processes.mjs"
 
 const brokerCore = 0
 
-export const withNodes = async (count, more, use) => {
+export const withNodes = async (count, more, use, isPinned = true) => {
   const all = []
   for (let id = 1; id <= count; id++) all.push({ id, rpc: await freePort(), kafka: await freePort(), amqp: await freePort() })
   const cluster = count === 1 ? {} : { "cluster.nodes": all.map(({ id, rpc }) => `${id}@127.0.0.1:${rpc}`).join(","), ...more }
@@ -24,7 +24,7 @@ export const withNodes = async (count, more, use) => {
         "kafka.tcp.port": one.kafka,
         "amqp.tcp.port": one.amqp
       }
-      return { ...one, ...(await startEffectmq({ settings })) }
+      return { ...one, ...(await startEffectmq({ settings, isPinned })) }
     })
   )
   try {

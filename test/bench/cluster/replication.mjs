@@ -105,6 +105,7 @@ const rates = {
   kafka: {
     title: "Kafka: 1 KiB records in batches of 1 MB, acks=all; beside Apache Kafka, which does not sync",
     must: 0.8,
+    mustUnsynced: 1.2,
     peer: "kafka",
     ours: (runs) => withNodes(3, {}, kafkaRate(runs)),
     beside: (runs) => withKafka(kafkaRate(runs))
@@ -146,12 +147,12 @@ const longestPause = async ([first, second], disturb) => {
       longest = Math.max(longest, performance.now() - from)
     }
   }
-  await publish(200)
+  await publish(50)
   longest = 0
   let isOver = false
   const moved = (async () => {
     await disturb(first)
-    while ((await ask(second, "groups")).some(({ owner, state }) => owner === 1 || state === "recovering")) await sleep(250)
+    await untilGroups(second, ({ owner, state }) => owner !== 1 && state !== "recovering")
   })().finally(() => (isOver = true))
   while (!isOver) await publish(10)
   await moved
@@ -160,62 +161,91 @@ const longestPause = async ([first, second], disturb) => {
   return longest
 }
 
+const untilGroups = async (node, holds) => {
+  for (const endMs = Date.now() + 120_000; !(await ask(node, "groups")).every(holds); await sleep(250)) {
+    if (Date.now() > endMs) throw new Error("the shard groups did not settle")
+  }
+}
+
+/** Brings back the node that was stopped or killed, and waits until its groups have returned to it. */
+const recover = async (nodes) => {
+  for (const node of nodes) {
+    if (node.hasEnded()) node.pid = await node.restart()
+    else process.kill(node.pid, "SIGCONT")
+  }
+  for (const node of nodes) await untilGroups(node, ({ state }) => state === "online")
+}
+
 const drain = (node) => ask(node, "drain", { nodeId: 1 })
 const signal = (name) => (node) => process.kill(node.pid, name)
-const mqttPause = (disturb, settings) => () => withNodes(3, settings, (nodes) => longestPause(nodes, disturb))
+
+/** The nodes are not pinned: a pause includes the work of all three, which have machines of their own in production. */
+const withCluster = (settings, use) => withNodes(3, settings, use, false)
+
+/** Each in a new cluster, whose code has never run a move. */
+const drainPauses = (settings) => (runs) => repeat(runs, () => withCluster(settings, (nodes) => longestPause(nodes, drain)))
+
+/** In one cluster, which recovers between them. */
+const failoverPauses = (runs, pause) =>
+  withCluster({}, (nodes) =>
+    repeat(runs, async () => {
+      await recover(nodes)
+      return pause(nodes)
+    })
+  )
+
+const mqttFailover = (name) => (runs) => failoverPauses(runs, (nodes) => longestPause(nodes, signal(name)))
 
 const pauseWithSessions = () =>
-  withNodes(3, {}, async (nodes) => {
+  withCluster({}, async (nodes) => {
     const fleet = { kind: "fleetLeaves", clients: 100_000, atOnce: 1000, messages: 0, port: nodes[0].port }
     await generate(nodes, "../load.mjs", fleet)
-    return longestPause(nodes, signal("SIGKILL"))
+    return [await longestPause(nodes, signal("SIGKILL"))]
   })
 
 const kafkaFailover = (name) => {
+  const created = new WeakSet()
   const pause = async (nodes) => {
-    await createTopic(nodes, "bench", 1)
+    if (!created.has(nodes)) await createTopic(nodes, "bench", 1)
+    created.add(nodes)
     return Number((await java("failover", serversOf(nodes), "bench", name, nodes.map(({ pid }) => pid).join())).at(-1))
   }
-  return { msMax: 5000, peer: "kafka", ours: () => withNodes(3, {}, pause), beside: () => withKafka(pause) }
+  return { msMax: 5000, peer: "kafka", ours: (runs) => failoverPauses(runs, pause), beside: () => withKafka(pause) }
 }
 
-/** `ours` and `beside` give the pause of one run. Apache Kafka gets one run: its pause is a time-out, and it takes long to start. */
+/** `ours` gives the pauses of so many runs, `beside` that of one: Apache Kafka's is a time-out, and it takes long to start. */
 const pauses = {
-  move: { title: "pause while a node is drained", msMax: 1000, runsMax: 2, ours: mqttPause(drain) },
-  "move-one": { title: "the same with one replica", msMax: 1000, runsMax: 2, ours: mqttPause(drain, { "cluster.replicas": 1 }) },
-  kill: { title: "MQTT: pause after `kill -9` of the owner", msMax: 5000, ours: mqttPause(signal("SIGKILL")) },
-  stop: { title: "the same after SIGSTOP", msMax: 5000, ours: mqttPause(signal("SIGSTOP")) },
+  move: { title: "pause while a node is drained", msMax: 1000, runsMax: 3, ours: drainPauses({}) },
+  "move-one": { title: "the same with one replica", msMax: 1000, runsMax: 3, ours: drainPauses({ "cluster.replicas": 1 }) },
+  kill: { title: "MQTT: pause after `kill -9` of the owner", msMax: 5000, ours: mqttFailover("SIGKILL") },
+  stop: { title: "the same after SIGSTOP", msMax: 5000, ours: mqttFailover("SIGSTOP") },
   "kafka-kill": { title: "Kafka: pause after `kill -9` of the leader; beside Apache Kafka", ...kafkaFailover("KILL") },
   "kafka-stop": { title: "the same after SIGSTOP", ...kafkaFailover("STOP") },
-  sessions: {
-    title: "MQTT: pause after `kill -9` of the owner of 100,000 sessions",
-    msMax: 10_000,
-    runsMax: 1,
-    ours: pauseWithSessions
-  }
+  sessions: { title: "MQTT: pause after `kill -9` of the owner of 100,000 sessions", msMax: 10_000, ours: pauseWithSessions }
 }
 
 export const replicationCases = Object.keys({ ...rates, ...pauses })
 const rateRunsMax = 3
 
-const rateRow = async ({ beside, mebibytesMax, must, ours }, hasBeside, runs, timing) => {
+const rateRow = async ({ beside, mebibytesMax, must, mustUnsynced, ours }, hasBeside, runs, timing) => {
   const own = await ours(Math.min(runs, rateRunsMax), timing)
   const other = hasBeside ? await beside(Math.min(runs, rateRunsMax), timing) : []
   const of = (results, key) => median(results.map((result) => result[key]))
   const cell = (results) => `${number(of(results, "value"))} msg/s (arrived ${number(of(results, "arrived"))})`
   const ratio = (key) => of(own, key) / of(other, key)
   const memory = mebibytesMax && own.at(-1).memory
+  const verdict = (factor) => (ratio("value") >= factor && !(memory >= mebibytesMax) ? "yes" : "no")
   return {
     EffectMQ: `${cell(own)}${memory ? `, ${number(memory)} MiB a node` : ""}`,
     beside: hasBeside ? cell(other) : "",
     ratio: hasBeside ? `${ratio("value").toFixed(2)}x (arrived ${ratio("arrived").toFixed(2)}x)` : "",
-    goal: `${must}x${memory ? `, below ${mebibytesMax} MiB` : ""}`,
-    met: hasBeside ? (ratio("value") >= must && !(memory >= mebibytesMax) ? "yes" : "no") : ""
+    goal: `${must}x${memory ? `, below ${mebibytesMax} MiB` : ""}${mustUnsynced ? `; with durability \`os\` ${mustUnsynced}x` : ""}`,
+    met: hasBeside ? `${verdict(must)}${mustUnsynced ? `; ${verdict(mustUnsynced)}` : ""}` : ""
   }
 }
 
 const pauseRow = async ({ beside, msMax, ours, runsMax }, hasBeside, runs) => {
-  const all = await repeat(Math.min(runs, runsMax ?? runs), ours)
+  const all = await ours(Math.min(runs, runsMax ?? runs))
   const worst = Math.max(...all)
   const other = hasBeside ? await beside() : undefined
   return {
