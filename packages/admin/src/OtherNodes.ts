@@ -37,6 +37,7 @@ import { AdminCaller, administrator } from "./AdminCaller.js"
 import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
+import { requestOf, textOf } from "./internal/forwardedHttp.js"
 import { type Answered, type Asked, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import type { Resources } from "./Protocol.js"
@@ -57,13 +58,7 @@ const progressMsMax = 2_000
 
 /** What this node itself answers, refusals included. */
 const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked): Effect.Effect<Answered> => {
-  const hasBody = method !== "GET" && method !== "HEAD"
-  const request = HttpServerRequest.fromWeb(
-    new Request(`http://localhost${url}`, {
-      method,
-      ...(hasBody ? { body, headers: { "content-type": "application/json" } } : {})
-    })
-  )
+  const request = requestOf(method, url, body)
   return app.pipe(
     withErrors,
     Effect.catchAllCause((cause) =>
@@ -78,7 +73,7 @@ const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked
     Effect.provideService(AdminCaller, caller),
     Effect.flatMap((response) =>
       Effect.promise(async (): Promise<Answered> => {
-        const body = await HttpServerResponse.toWeb(response).text()
+        const body = await textOf(response)
         return { status: response.status, body, stale: response.headers[staleHeader] }
       })
     )

@@ -1,0 +1,23 @@
+/**
+ * Requests and responses of other nodes, without Node's `Request` and `Response`: their first use loads an HTTP client, which stalls the node.
+ */
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+
+/** Its body can be read as text or JSON. */
+export const requestOf = (method: string, url: string, body: string | undefined): HttpServerRequest.HttpServerRequest => {
+  const hasBody = method !== "GET" && method !== "HEAD"
+  const source = {
+    method,
+    url: new URL(`http://localhost${url}`).href,
+    headers: hasBody ? { "content-type": "application/json" } : {},
+    text: async () => (hasBody ? (body ?? "") : "")
+  }
+  return HttpServerRequest.fromWeb(source as unknown as Request)
+}
+
+export const textOf = async (response: HttpServerResponse.HttpServerResponse): Promise<string> => {
+  const { body } = response
+  if (body._tag === "Empty") return ""
+  return body._tag === "Uint8Array" ? new TextDecoder().decode(body.body) : HttpServerResponse.toWeb(response).text()
+}
