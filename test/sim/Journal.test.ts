@@ -18,3 +18,7 @@ it("what was acknowledged is in every later epoch, writes go on after faults, an
   }
   expect(epochs).toBeGreaterThan(5 * seeds.length)
 })
+
+it("a lone replica is in sync again after a change of replicas was called off", async () => {
+  expect((await simulateJournal(3681)).faults).toEqual([])
+})

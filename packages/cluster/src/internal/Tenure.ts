@@ -196,7 +196,7 @@ export class Tenure {
         const step = owner && this.nextStep(owner, group)
         if (owner && step?.is === "handOver") return yield* Effect.as(this.handOver(owner, group, step), false)
         if (owner && step?.is === "changeReplicas") yield* this.propose(owner, group, step.replicas, {})
-        else yield* this.report(group, step?.is === "report" ? step.inSync : group.inSync)
+        else yield* this.report(group, step?.is === "report" ? step.inSync : this.knownInSync(group))
       }
       return !isStopping
     })
@@ -229,6 +229,11 @@ export class Tenure {
       }
     }
     return ownerStep(group, progressOf, isStopping || replica.options.logEngine.fenced() !== undefined, this.isOverdue(group))
+  }
+
+  /** A group that is written directly has nobody to keep up with, whatever an epoch with a journal has reported. */
+  private knownInSync({ inSync, primary }: ShardGroup): ReadonlyArray<number> {
+    return this.owner === undefined && !inSync.includes(primary) ? [primary] : inSync
   }
 
   private isOverdue({ isNew }: ShardGroup): boolean {
