@@ -1,22 +1,18 @@
 /**
  * The page for operators, in a real browser.
  */
-import { existsSync } from "node:fs"
 import { readFile } from "node:fs/promises"
 import type { History } from "@effectmq/schemas/admin/History"
 import amqp from "amqplib"
 import { Kafka, logLevel } from "kafkajs"
 import mqtt from "mqtt"
-import { type Browser, chromium, type Page } from "playwright-core"
+import type { Browser, Page } from "playwright-core"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
+import { launchBrowser, stumblingBlocks } from "../support/Browser.js"
 import { needs } from "../support/Tool.js"
 
 const canRun = needs("the dashboard in a browser", "chromium")
-const executablePath = (process.env["PATH"] ?? "")
-  .split(":")
-  .map((folder) => `${folder}/chromium`)
-  .find((path) => existsSync(path))
 
 const adminToken = "of the tests"
 
@@ -27,19 +23,6 @@ const paths = [
   ...["amqp-clients", "queues", "queues/print", "exchanges", "exchanges/amq.topic", "policies", "find/r"],
   ...["rules", "rules/hot", "connectors", "connectors/hook"]
 ]
-
-/** What somebody with a telephone, or who hears the page, would stumble over. Runs in the page. */
-const stumblingBlocks = `(() => {
-  const nameOf = (control) => control.getAttribute("aria-label") ?? control.labels?.[0]?.textContent ?? control.textContent
-  const ids = Array.from(document.querySelectorAll("[id]"), ({ id }) => id)
-  return {
-    tooWide: Math.max(0, document.documentElement.scrollWidth - innerWidth, ...Array.from(document.querySelectorAll(".scroll"), (table) => table.scrollWidth - table.clientWidth)),
-    unnamed: Array.from(document.querySelectorAll("input, select, button, a, summary"))
-      .filter((control) => !nameOf(control))
-      .map(({ outerHTML }) => outerHTML),
-    twice: ids.filter((id, at) => ids.indexOf(id) !== at)
-  }
-})()`
 
 describe.runIf(canRun)("the dashboard", () => {
   let broker: BrokerProcess
@@ -64,7 +47,7 @@ describe.runIf(canRun)("the dashboard", () => {
     broker = await BrokerProcess.start({
       settings: { "kafka.tcp.port": kafkaPort, "amqp.tcp.port": amqpPort, "mqtt.clientIdLengthMax": 65_535 }
     })
-    browser = await chromium.launch(executablePath === undefined ? {} : { executablePath })
+    browser = await launchBrowser()
     page = await newPage()
   })
   afterAll(async () => {
@@ -121,8 +104,8 @@ describe.runIf(canRun)("the dashboard", () => {
     await open("clients")
     await page.getByLabel("Client id contains").fill("SRC=x")
     await page.getByRole("link", { name: clientId }).click()
-    await page.getByRole("button", { name: "End connection" }).click()
-    await page.getByRole("dialog").getByRole("button", { name: "End connection" }).click()
+    await page.getByRole("button", { name: "Disconnect" }).click()
+    await page.getByRole("dialog").getByRole("button", { name: "Disconnect" }).click()
     await closed
     expect(await page.title()).toBe("MQTT clients · EffectMQ")
     await page.getByText("connected from").waitFor({ state: "detached" })
@@ -134,8 +117,8 @@ describe.runIf(canRun)("the dashboard", () => {
     const closed = new Promise<void>((resolve) => client.once("close", () => resolve()))
     await open("clients")
     await page.getByRole("link", { name: "€€€" }).click()
-    await page.getByRole("button", { name: "End connection" }).click()
-    await page.getByRole("dialog").getByRole("button", { name: "End connection" }).click()
+    await page.getByRole("button", { name: "Disconnect" }).click()
+    await page.getByRole("dialog").getByRole("button", { name: "Disconnect" }).click()
     await closed
   })
 
@@ -160,20 +143,20 @@ describe.runIf(canRun)("the dashboard", () => {
     await fetch(`${broker.adminUrl}/api/v1/bans/clientId/rogue`, { method: "PUT", body: "{}" })
 
     await open("")
-    await page.getByText("All is well.").waitFor()
-    const panel = (name: string) => page.getByRole("region", { name })
-    await panel("What piles up").getByRole("listitem").filter({ hasText: "=1+1" }).getByText("3", { exact: true }).waitFor()
-    await panel("What piles up").getByRole("listitem").filter({ hasText: "print" }).getByText("2", { exact: true }).waitFor()
-    await panel("Who is connected").getByRole("listitem").filter({ hasText: "AMQP" }).getByText("1 connection").waitFor()
-    await panel("What changed").getByText("ban of clientId rogue saved").waitFor()
-    await panel("Who is connected").getByRole("link", { name: "Kafka" }).click()
+    await page.getByText("Healthy").waitFor()
+    const panel = (name: string) => page.getByRole("region", { name, exact: true })
+    await panel("Backlog").getByRole("listitem").filter({ hasText: "=1+1" }).getByText("3", { exact: true }).waitFor()
+    await panel("Backlog").getByRole("listitem").filter({ hasText: "print" }).getByText("2", { exact: true }).waitFor()
+    await panel("Clients").getByRole("listitem").filter({ hasText: "AMQP" }).getByText("1 connection").waitFor()
+    await panel("Recent changes").getByText("ban of clientId rogue saved").waitFor()
+    await panel("Clients").getByRole("link", { name: "Kafka" }).click()
     await page.getByRole("cell", { name: "billing" }).first().waitFor()
 
-    await page.getByLabel("Find", { exact: true }).fill("SHO")
+    await page.getByLabel("Search by name", { exact: true }).fill("SHO")
     await page.keyboard.press("Enter")
     await page.getByRole("region", { name: "AMQP clients" }).getByRole("link", { name: "shop" }).click()
-    await page.getByRole("button", { name: "End connection" }).click()
-    await page.getByRole("dialog").getByRole("button", { name: "End connection" }).click()
+    await page.getByRole("button", { name: "Disconnect" }).click()
+    await page.getByRole("dialog").getByRole("button", { name: "Disconnect" }).click()
     await closed
     await client.endAsync()
     await admin.disconnect()
@@ -270,8 +253,8 @@ describe.runIf(canRun)("the dashboard", () => {
 
   it("asks before a shorter retention deletes records", async () => {
     await open("topics/orders")
-    await page.getByText("Change how long it is kept").click()
-    await page.getByLabel("Kept for days").fill("1")
+    await page.getByText("Change retention or partitions").click()
+    await page.getByLabel("Retention (days)").fill("1")
     await page.getByRole("button", { name: "Change" }).click()
     await page
       .getByRole("dialog", { name: /records are deleted/ })
@@ -330,11 +313,11 @@ describe.runIf(canRun)("the dashboard", () => {
     await page.getByText("Add a user").click()
     await page.getByLabel("Name", { exact: true }).fill("alice")
     await page.getByLabel("Password").fill("secret")
-    await page.getByLabel("Role in this page").selectOption("viewer")
+    await page.getByRole("region", { name: "Users" }).getByLabel("Admin role").selectOption("viewer")
     await page.getByRole("button", { name: "Add user" }).click()
     await page.getByRole("cell", { name: "alice" }).waitFor()
     await broker.stop()
-    await page.getByRole("alert").getByText("The broker does not answer").waitFor()
+    await page.getByRole("alert").getByText("The broker is not responding").waitFor()
     await broker.start({ "admin.token": adminToken })
 
     const asUser = page.getByRole("region", { name: "Sign in as a user" })
@@ -362,7 +345,7 @@ describe.runIf(canRun)("the dashboard", () => {
     const clientProperties = { connection_name: "shop" }
     await expect(amqp.connect(`amqp://alice:wrong@127.0.0.1:${amqpPort}`, { clientProperties })).rejects.toThrow(/ACCESS_REFUSED/)
     await open("clients")
-    const trouble = page.getByRole("region", { name: "Clients in trouble" })
+    const trouble = page.getByRole("region", { name: "Client errors" })
     await trouble.getByRole("row", { name: /^billing Kafka client refused/ }).waitFor()
     await trouble.getByRole("row", { name: /^shop AMQP client refused/ }).waitFor()
     expect(problems).toEqual([])

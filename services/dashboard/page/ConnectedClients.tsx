@@ -11,8 +11,16 @@ import { Ago, Field, Name, Problem, Table, useSettled } from "./ui.js"
 
 const limit = 100
 
-/** `sought`: what a search has found. */
-export const ConnectedClients = ({ protocol, sought }: { readonly protocol: ConnectionProtocol; readonly sought: string }) => {
+/** `sought`: what a search has found. `details`: the place that shows one connection, by its id. */
+export const ConnectedClients = ({
+  protocol,
+  sought,
+  details
+}: {
+  readonly protocol: ConnectionProtocol
+  readonly sought: string
+  readonly details?: string
+}) => {
   const [text, setText] = useState(sought)
   const connections = useLive<ConnectionList>(["connections"], { protocol, contains: useSettled(text), limit })
   return (
@@ -27,9 +35,19 @@ export const ConnectedClients = ({ protocol, sought }: { readonly protocol: Conn
         label="Connections"
         items={connections.data?.connections}
         id={(each) => each.id}
-        none="No such client is connected."
+        none="No connections found."
         columns={[
-          { head: "Client id", cell: (each) => <Name text={each.clientId} /> },
+          {
+            head: "Client id",
+            cell: (each) =>
+              details === undefined ? (
+                <Name text={each.clientId} />
+              ) : (
+                <a href={`#/${details}/${encodeURIComponent(each.id)}`}>
+                  <Name text={each.clientId} />
+                </a>
+              )
+          },
           { head: "User", cell: (each) => <Name text={each.user} /> },
           { head: "Address", cell: (each) => each.address },
           { head: "Connected", cell: (each) => <Ago ms={each.sinceMs} /> },
@@ -38,8 +56,8 @@ export const ConnectedClients = ({ protocol, sought }: { readonly protocol: Conn
             unseen: true,
             cell: (each) => (
               <Act
-                label="End connection"
-                question={`End this connection of ${short(each.clientId)}? The client may connect again.`}
+                label="Disconnect"
+                question={`Disconnect ${short(each.clientId)}? It can reconnect.`}
                 act={() => call(["connections", each.id], { method: "DELETE" })}
                 done={connections.reload}
               />
@@ -47,7 +65,7 @@ export const ConnectedClients = ({ protocol, sought }: { readonly protocol: Conn
           }
         ]}
       />
-      {connections.data?.more === true ? <p class="quiet">The first {limit} are shown: search for a part of the name.</p> : null}
+      {connections.data?.more === true ? <p class="quiet">Showing the first {limit}. Search to narrow the list.</p> : null}
     </>
   )
 }

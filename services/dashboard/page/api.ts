@@ -32,7 +32,7 @@ export type Query = Readonly<Record<string, string | number | undefined>>
 
 const withoutTenant = new Set(["status", "history", "changes", "cluster", "alarms", "config", "tenants", "sign-in"])
 
-/** Below `/api/v1`: each part is escaped, and another tenant than the default one is named. */
+/** Below `/api/v1`: each part is escaped, and another tenant than (default) is named. */
 export const addressOf = (path: ReadonlyArray<string>, query: Query = {}): string => {
   const parameters = new URLSearchParams()
   for (const [name, value] of Object.entries(query)) if (value !== undefined) parameters.set(name, String(value))
@@ -44,7 +44,7 @@ export const authorization = (): Record<string, string> => (token.value === "" ?
 
 export const refusalOf = (status: number, body: unknown): string => {
   const { message } = (body ?? {}) as { readonly message?: string }
-  return message ?? (status === 431 ? "the name is too long to ask for" : `the broker answered ${status}`)
+  return message ?? (status === 431 ? "the name is too long" : `request failed with status ${status}`)
 }
 
 /** A browser resolves these in an address, however they are escaped: the request would go to another path. */
@@ -58,7 +58,7 @@ interface Wish {
 }
 
 export const call = async <A>(path: ReadonlyArray<string>, { method = "GET", body, query, mustBeNew }: Wish = {}): Promise<A> => {
-  if (path.some(isDotSegment)) throw new Refused(400, "the names . and .. cannot be part of a web address")
+  if (path.some(isDotSegment)) throw new Refused(400, "the names . and .. cannot be used in a URL")
   const response = await fetch(`/api/v1${addressOf(path, query)}`, {
     method,
     headers: {

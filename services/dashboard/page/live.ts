@@ -90,7 +90,7 @@ const listen = async (paths: ReadonlyArray<string>, { signal }: AbortController)
         await read(response.body)
       } else silence.value = refusalOf(response.status, await response.json().catch(() => undefined))
     } catch {
-      if (!signal.aborted) silence.value = "The broker does not answer. Trying again; what is shown may be old."
+      if (!signal.aborted) silence.value = "The broker is not responding. Reconnecting; the data shown may be stale."
     }
     await wait(retryMs, signal)
   }
@@ -147,7 +147,7 @@ export const useLive = <A>(path: ReadonlyArray<string> | undefined, query: Query
       setAnswer((before) => ({
         data: before.of === address ? before.data : undefined,
         of: address,
-        ...(problem instanceof Refused ? refusal(problem.status, problem.message) : { error: "the broker does not answer" })
+        ...(problem instanceof Refused ? refusal(problem.status, problem.message) : { error: "the broker is not responding" })
       }))
     }
   }

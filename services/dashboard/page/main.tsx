@@ -7,7 +7,7 @@ import { useEffect, useRef, useState } from "preact/hooks"
 import { signInWanted, tenant } from "./api.js"
 import { silence, useLive } from "./live.js"
 import { Asked } from "./ask.js"
-import { finding, places } from "./places.js"
+import { finding, places, unlisted } from "./places.js"
 import { Needs } from "./rights.js"
 import { SignedInAs, SignIn, useCaller } from "./signIn.js"
 import { finishSignOn } from "./signOn.js"
@@ -57,8 +57,8 @@ const FindField = ({ sought }: { readonly sought: string }) => (
       <input
         name="text"
         type="search"
-        aria-label="Find"
-        placeholder="Find by name"
+        aria-label="Search by name"
+        placeholder="Search by name"
         autocomplete="off"
         key={sought}
         defaultValue={sought}
@@ -81,7 +81,7 @@ const App = () => {
   const heading = useRef<HTMLHeadingElement>(null)
   const [path = "", ...rest] = address.value.replace(/^#\/?/, "").split("/")
   const item = decoded(rest.join("/"))
-  const all = [...places.flatMap((group) => group.places), finding]
+  const all = [...places.flatMap((group) => group.places), ...unlisted]
   const {
     title: inMenu,
     heading: title = inMenu,
@@ -101,7 +101,7 @@ const App = () => {
   return (
     <div class="app">
       <button type="button" class="skip" onClick={() => heading.current?.focus()}>
-        Skip the menu
+        Skip to content
       </button>
       <header>
         <a class="brand" href="#/">

@@ -4,6 +4,7 @@
 import type { ComponentType } from "preact"
 import { Access } from "./access/Access.js"
 import { AmqpClients } from "./amqp/AmqpClients.js"
+import { Connection } from "./amqp/Connection.js"
 import { Exchanges } from "./amqp/Exchanges.js"
 import { Policies } from "./amqp/Policies.js"
 import { Queues } from "./amqp/Queues.js"
@@ -12,12 +13,14 @@ import { Groups } from "./kafka/Groups.js"
 import { KafkaClients } from "./kafka/KafkaClients.js"
 import { Clients } from "./mqtt/Clients.js"
 import { Messages } from "./mqtt/Messages.js"
+import { Subscriptions } from "./mqtt/Subscriptions.js"
 import { TryIt } from "./mqtt/TryIt.js"
 import { Changes } from "./node/Changes.js"
 import { Nodes } from "./node/Nodes.js"
 import { Overview } from "./node/Overview.js"
 import { Settings } from "./node/Settings.js"
 import { Tenants } from "./node/Tenants.js"
+import { RouteExplorer } from "./routing/RouteExplorer.js"
 import { Connectors } from "./rules/Connectors.js"
 import { Rules } from "./rules/Rules.js"
 import { Schemas } from "./stored/Schemas.js"
@@ -36,13 +39,17 @@ export interface Route {
 }
 
 /** What the field above the menu leads to. */
-export const finding: Route = { path: "find", title: "Find", page: Find }
+export const finding: Route = { path: "find", title: "Search", page: Find }
+
+/** Reached by links, not from the menu. */
+export const unlisted: ReadonlyArray<Route> = [finding, { path: "amqp-connection", title: "AMQP connection", page: Connection }]
 
 export const places: ReadonlyArray<{ readonly group: string; readonly places: ReadonlyArray<Route> }> = [
   {
     group: "Broker",
     places: [
       { path: "", title: "Overview", page: Overview },
+      { path: "routes", title: "Route explorer", page: RouteExplorer },
       { path: "changes", title: "Changes", page: Changes },
       { path: "nodes", title: "Nodes", page: Nodes, changes: "administrator" },
       { path: "topics", title: "Topics", page: Topics },
@@ -58,8 +65,9 @@ export const places: ReadonlyArray<{ readonly group: string; readonly places: Re
     group: "MQTT",
     places: [
       { path: "clients", title: "Clients", heading: "MQTT clients", page: Clients },
+      { path: "subscriptions", title: "Subscriptions", page: Subscriptions },
       { path: "messages", title: "Retained and delayed", page: Messages },
-      { path: "try", title: "Try it", page: TryIt, changes: "anybody" }
+      { path: "try", title: "Test client", page: TryIt, changes: "anybody" }
     ]
   },
   {

@@ -72,7 +72,7 @@ export const SignIn = () => (
           </Field>
         </Form>
       </section>
-      <p class="quiet">or with the broker's setting admin.token:</p>
+      <p class="quiet">or with the admin token:</p>
       <section class="card" aria-label="Sign in with the admin token">
         <Form label="Use token" send={(field) => signIn({ token: field("token") })}>
           <Field label="Admin token">

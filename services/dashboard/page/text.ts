@@ -84,11 +84,11 @@ const indentedJson = (text: string): string => {
   })
 }
 
-/** A payload: JSON set out in lines, text as it is, anything else as hexadecimal bytes. */
-export const payloadText = (given: string | Uint8Array | null): string => {
+/** A payload: JSON set out in lines, text as it is, anything else as hexadecimal bytes. `sizeBytes`: before it was cut. */
+export const payloadText = (given: string | Uint8Array | null, sizeBytes?: number): string => {
   if (given === null) return "(no value)"
   const whole = typeof given === "string" ? Uint8Array.from(atob(given), (character) => character.charCodeAt(0)) : given
-  const cutAt = (bytesMax: number) => (whole.length > bytesMax ? `\n… ${whole.length} bytes in all` : "")
+  const cutAt = (bytesMax: number) => (whole.length > bytesMax ? `\n… ${sizeBytes ?? whole.length} bytes in total` : "")
   const cut = cutAt(shownMax)
   try {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(whole.subarray(0, shownMax), { stream: cut !== "" })
@@ -104,6 +104,18 @@ export const payloadText = (given: string | Uint8Array | null): string => {
     return [...whole.subarray(0, shownMax / 4)].map((byte) => byte.toString(16).padStart(2, "0")).join(" ") + cutAt(shownMax / 4)
   }
 }
+
+export const utf8Of = (text: string): Uint8Array => new TextEncoder().encode(text)
+
+export const base64Of = (text: string): string => btoa(Array.from(utf8Of(text), (byte) => String.fromCharCode(byte)).join(""))
+
+export const count = (value: number, noun: string): string => `${number(value)} ${noun}${value === 1 ? "" : "s"}`
+
+/** In local time, with milliseconds. A producer may set a timestamp that is no date. */
+export const instant = (ms: number): string =>
+  Math.abs(ms) > 8e15
+    ? String(ms)
+    : `${new Date(ms).toLocaleString("sv")}.${String(new Date(ms).getMilliseconds()).padStart(3, "0")}`
 
 const lineMax = 100
 

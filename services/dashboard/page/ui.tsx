@@ -25,12 +25,23 @@ export const Ago = ({ ms }: { readonly ms: number | null | undefined }) =>
   )
 
 /** Begins the page of one thing: the way back to all of them, and its name. */
-export const ItemHead = ({ place, all, name }: { readonly place: string; readonly all: string; readonly name: string }) => (
+export const ItemHead = ({
+  place,
+  all,
+  name,
+  children
+}: {
+  readonly place: string
+  readonly all: string
+  readonly name: string
+  readonly children?: ComponentChildren
+}) => (
   <div class="item-head">
     <a href={`#/${place}`}>← {all}</a>
     <h2>
       <Name text={name} />
     </h2>
+    {children === undefined ? null : <div class="acts">{children}</div>}
   </div>
 )
 
@@ -52,9 +63,9 @@ export const NameLink = ({ place, name }: { readonly place: string; readonly nam
 
 export const Payload = ({ of }: { readonly of: string | Uint8Array | null }) => <pre>{payloadText(of)}</pre>
 
-/** Of one among many: a line of it, and the whole for who opens it. */
 export const PayloadLine = ({ of }: { readonly of: string | Uint8Array | null }) => <TextLine text={payloadText(of)} />
 
+/** One line of it, and the whole on request. */
 export const TextLine = ({ text }: { readonly text: string }) => {
   const line = lineOf(text)
   return line === text ? (
@@ -73,11 +84,12 @@ export interface Column<A> {
   readonly head: string
   readonly cell: (item: A) => ComponentChildren
   readonly right?: boolean
+  readonly wide?: boolean
   /** The heading is for those who hear the page. */
   readonly unseen?: boolean
 }
 
-const classOf = ({ right, unseen }: Column<never>) => (unseen ? "last" : right ? "right" : "")
+const classOf = ({ right, unseen, wide }: Column<never>) => (unseen ? "last" : right ? "right" : wide ? "wide" : "")
 
 export const Table = <A,>({
   items,

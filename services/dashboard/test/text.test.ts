@@ -37,7 +37,7 @@ describe("payloads", () => {
     expect(payloadText(base64("two\nlines\u0007"))).toBe("two\nlines\\u0007")
     expect(payloadText(base64(Uint8Array.of(0, 255)))).toBe("00 ff")
     expect(payloadText(null)).toBe("(no value)")
-    expect(payloadText(base64("x".repeat(10_000)))).toBe(`${"x".repeat(4096)}\n… 10000 bytes in all`)
+    expect(payloadText(base64("x".repeat(10_000)))).toBe(`${"x".repeat(4096)}\n… 10000 bytes in total`)
   })
 })
 
@@ -88,7 +88,7 @@ describe("a payload", () => {
   })
 
   it("says its size wherever it is cut, also inside a character", () => {
-    expect(payloadText(new Uint8Array(2000).fill(255))).toMatch(/ff\n… 2000 bytes in all$/)
-    expect(payloadText(new TextEncoder().encode("€".repeat(5000)))).toMatch(/€\n… 15000 bytes in all$/)
+    expect(payloadText(new Uint8Array(2000).fill(255))).toMatch(/ff\n… 2000 bytes in total$/)
+    expect(payloadText(new TextEncoder().encode("€".repeat(5000)))).toMatch(/€\n… 15000 bytes in total$/)
   })
 })

@@ -20,9 +20,9 @@ export const Bans = () => {
         label="Bans"
         items={bans.data}
         id={(each) => `${each.kind} ${each.value}`}
-        none="Nobody is banned."
+        none="No bans."
         columns={[
-          { head: "What", cell: (each) => each.kind },
+          { head: "Type", cell: (each) => each.kind },
           { head: "Value", cell: (each) => <Name text={each.value} /> },
           { head: "Reason", cell: (each) => <Name text={each.reason} /> },
           { head: "Until", cell: (each) => (each.untilMs === undefined ? "forever" : date(each.untilMs)) },
@@ -32,7 +32,7 @@ export const Bans = () => {
             cell: (each) => (
               <Act
                 label="Delete"
-                question={`Let ${short(each.value)} connect again?`}
+                question={`Remove the ban of ${short(each.value)}?`}
                 act={() => call(["bans", each.kind, each.value], { method: "DELETE" })}
                 done={bans.reload}
               />
@@ -40,7 +40,7 @@ export const Bans = () => {
           }
         ]}
       />
-      <More label="Ban somebody">
+      <More label="Add a ban">
         <Form
           label="Ban"
           send={async (field) => {
@@ -50,12 +50,12 @@ export const Bans = () => {
             bans.reload()
           }}
         >
-          <Field label="What">
+          <Field label="Type">
             <select name="kind">
               <option value="clientId">client id</option>
               <option value="user">user</option>
               <option value="address">address</option>
-              <option value="pattern">client ids like</option>
+              <option value="pattern">client id pattern</option>
             </select>
           </Field>
           <Field label="Value">
@@ -64,7 +64,7 @@ export const Bans = () => {
           <Field label="Reason">
             <input name="reason" autocomplete="off" />
           </Field>
-          <Field label="For hours">
+          <Field label="Duration (hours)">
             <input name="hours" type="number" min="0" step="any" placeholder="forever" />
           </Field>
         </Form>

@@ -27,12 +27,12 @@ export const Roles = () => {
         label="Roles"
         items={roles.data}
         id={(each) => each.name}
-        none="There are no roles. A role is a set of rules for users and groups."
+        none="No roles. A role is a set of rules for users and groups."
         columns={[
           { head: "Name", cell: (each) => <Name text={each.name} /> },
           { head: "Rules", cell: (each) => each.ruleIds.length },
           { head: "Grants", cell: (each) => each.grantCount },
-          { head: "In this page", cell: (each) => each.adminRole ?? "nothing" },
+          { head: "Admin role", cell: (each) => each.adminRole ?? "none" },
           { head: "When", cell: whenOf },
           {
             head: "Actions",
@@ -48,7 +48,7 @@ export const Roles = () => {
           }
         ]}
       />
-      <More label="Set a role">
+      <More label="Add or change a role">
         <Form
           label="Set role"
           send={async (field) => {
@@ -61,7 +61,7 @@ export const Roles = () => {
             <input name="name" required maxLength={256} autocomplete="off" />
           </Field>
           {tenant.value !== "default" ? null : (
-            <Field label="Holders in this page">
+            <Field label="Admin role">
               <select name="adminRole">
                 <option value="">nothing</option>
                 <option>viewer</option>
@@ -79,7 +79,7 @@ export const Roles = () => {
             label="Grants"
             items={grants}
             id={({ kind, name, role }) => JSON.stringify([role, kind, name])}
-            none="No role is granted."
+            none="No grants."
             columns={[
               { head: "Role", cell: (each) => <Name text={each.role} /> },
               { head: "Granted to", cell: (each) => <Name text={`${each.kind} ${each.name}`} /> },
@@ -98,7 +98,7 @@ export const Roles = () => {
               }
             ]}
           />
-          {isCut ? <p class="quiet">There are more: effectmq role show lists all grants of a role.</p> : null}
+          {isCut ? <p class="quiet">More grants exist: see effectmq role show.</p> : null}
           <More label="Grant a role">
             <Form
               label="Grant"

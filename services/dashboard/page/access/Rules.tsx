@@ -20,7 +20,7 @@ const whatOf = (rule: AclRule) => `${rule.effect === "allow" ? "allows" : "denie
 
 const Lost = ({ shutOut }: { readonly shutOut: ShutOut }) => (
   <Table<ShutOutClient>
-    label="Clients that lose something"
+    label="Affected clients"
     items={shutOut.clients}
     id={(each) => each.clientId}
     none=""
@@ -52,14 +52,14 @@ const Lost = ({ shutOut }: { readonly shutOut: ShutOut }) => (
 
 const Verdict = ({ of }: { readonly of: AclVerdict }) => (
   <p role="status" class={of.allowed ? "well" : "problem"}>
-    {of.allowed ? "Yes" : "No"}:{" "}
+    {of.allowed ? "Allowed" : "Denied"}:{" "}
     {of.by === "superuser"
-      ? "no rule applies to this user."
+      ? "this user is a superuser."
       : of.rule === null
-        ? "no rule decides, and the default does."
+        ? "no rule matches, so the default applies."
         : `a rule ${whatOf(of.rule)}.`}{" "}
-    {of.user !== null && !of.userExists ? `There is no user ${short(of.user)} yet. ` : ""}
-    <span class="quiet">Asked for the client id {short(of.clientId)}.</span>
+    {of.user !== null && !of.userExists ? `User ${short(of.user)} does not exist. ` : ""}
+    <span class="quiet">Checked for client id {short(of.clientId)}.</span>
   </p>
 )
 
@@ -83,22 +83,22 @@ const Try = () => {
         )
       }}
     >
-      <Field label="May the user">
+      <Field label="Check user">
         <input name="user" placeholder="anonymous" autocomplete="off" />
       </Field>
-      <Field label="as client">
+      <Field label="With client id">
         <input name="clientId" placeholder="same as the user" autocomplete="off" />
       </Field>
-      <Field label="do">
+      <Field label="Operation">
         <select name="action">
           <option>publish</option>
           <option>subscribe</option>
         </select>
       </Field>
-      <Field label="to">
+      <Field label="Topic or filter">
         <input name="target" required placeholder="a/b" />
       </Field>
-      <button type="submit">Ask</button>
+      <button type="submit">Check</button>
       {verdict === undefined ? null : <Verdict of={verdict} />}
       <Problem of={problem} />
     </form>
@@ -109,20 +109,20 @@ export const Rules = () => {
   const acl = useLive<AclView>(["acl"])
   return (
     <section aria-labelledby="rules">
-      <h2 id="rules">Rules</h2>
-      <p class="quiet">The first rule that applies decides; where none does, the default: {acl.data?.default ?? "…"}.</p>
+      <h2 id="rules">ACL rules</h2>
+      <p class="quiet">The first matching rule applies. Default: {acl.data?.default ?? "…"}.</p>
       <Try />
       <Problem of={acl} />
       <Table<AclRule>
         label="Rules"
         items={acl.data?.rules}
         id={(each) => each.id}
-        none="There are no rules."
+        none="No rules."
         columns={[
           { head: "Effect", cell: (each) => each.effect },
           { head: "Action", cell: (each) => each.action },
           { head: "Filter", cell: (each) => <Name text={aclTarget(each)} /> },
-          { head: "Who", cell: (each) => <Name text={whomOf(each) || "everybody"} /> },
+          { head: "Who", cell: (each) => <Name text={whomOf(each) || "everyone"} /> },
           { head: "When", cell: (each) => validityText(each.validity) },
           {
             head: "Actions",
@@ -163,7 +163,7 @@ export const Rules = () => {
             }
             ask({
               label: "Add rule",
-              question: `${shutOut.clients.length}${shutOut.more ? " and more" : ""} clients that are there, or have a session, lose something by this rule. Add it?`,
+              question: `${shutOut.clients.length}${shutOut.more ? " or more" : ""} clients or sessions would lose access. Add the rule?`,
               details: <Lost shutOut={shutOut} />,
               act: add,
               done: acl.reload
@@ -187,13 +187,13 @@ export const Rules = () => {
             <input name="filter" required placeholder="devices/%c/#" />
           </Field>
           <Field label="User">
-            <input name="user" placeholder="everybody" autocomplete="off" />
+            <input name="user" placeholder="everyone" autocomplete="off" />
           </Field>
           <Field label="Client id">
             <input name="clientId" placeholder="any" autocomplete="off" />
           </Field>
-          <Field label="Holders of">
-            <input name="role" placeholder="any role, or none" autocomplete="off" />
+          <Field label="Role">
+            <input name="role" placeholder="any" autocomplete="off" />
           </Field>
           <ValidityFields />
         </Form>

@@ -13,7 +13,7 @@ import { Field, Form, More, Name, pageOf, Pages, Problem, SearchField, Table, us
 /** Only users of the tenant `default` have one. */
 const Role = ({ now }: { readonly now: UserSummary["role"] }) =>
   tenant.value !== "default" ? null : (
-    <Field label="Role in this page">
+    <Field label="Admin role">
       <select name="role">
         <option value="">no role</option>
         {["viewer", "operator", "administrator"].map((role) => (
@@ -27,7 +27,7 @@ const Role = ({ now }: { readonly now: UserSummary["role"] }) =>
 
 const Superuser = ({ now }: { readonly now: boolean }) => (
   <label class="check">
-    <input name="superuser" type="checkbox" defaultChecked={now} /> no rule applies to them
+    <input name="superuser" type="checkbox" defaultChecked={now} /> Superuser
   </label>
 )
 
@@ -50,10 +50,10 @@ export const Users = () => {
         label="Users"
         items={pageOf(users.data)}
         id={nameOf}
-        none="There are no such users. Without any, only clients on the broker's own machine may connect, or everybody where the configuration says so."
+        none="No users found. Without users, only local clients can connect, unless auth.allowAnonymous is set."
         columns={[
           { head: "Name", cell: (each) => <Name text={each.name} /> },
-          { head: "Rules", cell: (each) => (each.superuser ? "none apply" : "apply") },
+          { head: "Superuser", cell: (each) => (each.superuser ? "yes" : "no") },
           { head: "Role", cell: (each) => each.role ?? "no role" },
           { head: "Changed", cell: (each) => date(each.updatedAtMs) },
           {
@@ -77,7 +77,7 @@ export const Users = () => {
                   }}
                 >
                   <Field label="New password">
-                    <input name="password" type="password" placeholder="stays as it is" autocomplete="new-password" />
+                    <input name="password" type="password" placeholder="unchanged" autocomplete="new-password" />
                   </Field>
                   <Role now={each.role} />
                   <Superuser now={each.superuser} />
@@ -92,7 +92,7 @@ export const Users = () => {
                   </button>
                   <Act
                     label="Delete"
-                    question={`Delete the user ${short(each.name)}? ${isLast ? "It is the last one: after a restart only clients on the broker's own machine may connect." : "Its clients are disconnected, and their sessions end."}`}
+                    question={`Delete the user ${short(each.name)}? ${isLast ? "It is the last user: after a restart only local clients can connect." : "Its clients are disconnected, and their sessions end."}`}
                     act={() => call(["users", each.name], { method: "DELETE" })}
                     done={users.reload}
                   />

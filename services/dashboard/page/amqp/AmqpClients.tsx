@@ -3,4 +3,6 @@
  */
 import { ConnectedClients } from "../ConnectedClients.js"
 
-export const AmqpClients = ({ item }: { readonly item: string }) => <ConnectedClients protocol="amqp" sought={item} />
+export const AmqpClients = ({ item }: { readonly item: string }) => (
+  <ConnectedClients protocol="amqp" sought={item} details="amqp-connection" />
+)

@@ -17,13 +17,13 @@ export const Bindings = (end: { readonly source: string } | { readonly destinati
   const isSource = "source" in end
   return (
     <section aria-labelledby="bindings">
-      <h2 id="bindings">{isSource ? "Leads to" : "Gets from"}</h2>
+      <h2 id="bindings">Bindings</h2>
       <Problem of={bindings} />
       <Table<AmqpBindingBody>
         label="Bindings"
         items={bindings.data}
         id={(each) => JSON.stringify([each.source, each.destinationKind, each.destination, each.routingKey, each.arguments])}
-        none="There are no bindings. The default exchange leads to every queue by its name."
+        none="No bindings. The default exchange routes to every queue by name."
         columns={[
           isSource
             ? { head: "Destination", cell: (each) => <NameLink place={placeOf(each)} name={each.destination} /> }
@@ -39,7 +39,7 @@ export const Bindings = (end: { readonly source: string } | { readonly destinati
             cell: (each) => (
               <Act
                 label="Unbind"
-                question={`Take away the binding of ${short(each.source)} to ${short(each.destination)}? Messages go that way no more.`}
+                question={`Remove the binding from ${short(each.source)} to ${short(each.destination)}?`}
                 act={() => call(["amqp", "bindings", "delete"], { method: "POST", body: each })}
                 done={bindings.reload}
               />

@@ -5,16 +5,21 @@ import type { AmqpExchangeSummary } from "@effectmq/schemas/admin/Amqp"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
+import { RouteLink } from "../details.js"
 import { short } from "../text.js"
 import { Field, Form, ItemHead, More, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
 import { Bindings } from "./Bindings.js"
+import { Publish } from "./Publish.js"
 import { tableOf } from "./table.js"
 
 const nameOf = (exchange: AmqpExchangeSummary) => exchange.name
 
 const One = ({ name }: { readonly name: string }) => (
   <>
-    <ItemHead place="exchanges" all="All exchanges" name={name} />
+    <ItemHead place="exchanges" all="All exchanges" name={name}>
+      <RouteLink to={["amqp", name]} />
+    </ItemHead>
+    <Publish exchange={name} />
     <Bindings source={name} />
   </>
 )
@@ -32,11 +37,11 @@ const List = () => {
         label="Exchanges"
         items={pageOf(exchanges.data)}
         id={nameOf}
-        none="There are no such exchanges."
+        none="No exchanges found."
         columns={[
           {
             head: "Exchange",
-            cell: (each) => (each.name === "" ? "the default one" : <NameLink place="exchanges" name={each.name} />)
+            cell: (each) => (each.name === "" ? "(default)" : <NameLink place="exchanges" name={each.name} />)
           },
           { head: "Type", cell: (each) => each.type },
           { head: "Durable", cell: (each) => (each.durable ? "yes" : "no") },
@@ -47,7 +52,7 @@ const List = () => {
               each.name === "" || each.name.startsWith("amq.") ? null : (
                 <Act
                   label="Delete"
-                  question={`Delete the exchange ${short(each.name)}? Its bindings are lost, and what is published to it is refused.`}
+                  question={`Delete the exchange ${short(each.name)}? Its bindings are deleted too, and publishing to it will fail.`}
                   act={() => call(["amqp", "exchanges", each.name], { method: "DELETE" })}
                   done={exchanges.reload}
                 />
@@ -76,7 +81,7 @@ const List = () => {
               <option>headers</option>
             </select>
           </Field>
-          <Field label="Arguments, JSON">
+          <Field label="Arguments (JSON)">
             <input name="arguments" autocomplete="off" />
           </Field>
         </Form>

@@ -34,7 +34,7 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
             cell: (each) => (
               <Act
                 label="Delete"
-                question={`Delete the policy ${short(each.name)}? Queues and exchanges follow the next one that finds them, or none.`}
+                question={`Delete the policy ${short(each.name)}? The next matching policy applies instead, if there is one.`}
                 act={() => call(["amqp", kind, each.name], { method: "DELETE" })}
                 done={policies.reload}
               />
@@ -42,7 +42,7 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
           }
         ]}
       />
-      <More label="Add or change one">
+      <More label="Add or change a policy">
         <Form
           label="Save policy"
           send={async (field) => {
@@ -72,7 +72,7 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
           <Field label="Priority">
             <input name="priority" type="number" defaultValue="0" required />
           </Field>
-          <Field label="Definition, JSON">
+          <Field label="Definition (JSON)">
             <input name="definition" required placeholder='{"message-ttl":60000}' autocomplete="off" />
           </Field>
         </Form>
@@ -83,11 +83,11 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
 
 export const Policies = () => (
   <>
-    <List kind="policies" none="There are no policies." />
+    <List kind="policies" none="No policies." />
     <h2>Operator policies</h2>
-    <p class="quiet">What holds at most, whatever clients and the policies above say. Administrators set it.</p>
+    <p class="quiet">Upper limits that override queue arguments and policies. Only administrators can change them.</p>
     <Needs by="administrator">
-      <List kind="operator-policies" none="There are no operator policies." />
+      <List kind="operator-policies" none="No operator policies." />
     </Needs>
   </>
 )

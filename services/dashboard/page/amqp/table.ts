@@ -10,7 +10,7 @@ export const tableOf = (text: string): Readonly<Record<string, unknown>> => {
     value = undefined
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    throw new Error('expected a JSON object, for instance {"x-max-length":1000}')
+    throw new Error('expected a JSON object, such as {"name": "value"}')
   }
   return value as Readonly<Record<string, unknown>>
 }

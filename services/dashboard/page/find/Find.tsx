@@ -16,7 +16,7 @@ const Found = ({ finder, text }: { readonly finder: Finder; readonly text: strin
       <Problem of={answer} />
       {names === undefined ? (
         answer.error === undefined ? (
-          <p class="quiet">Looking…</p>
+          <p class="quiet">Loading…</p>
         ) : null
       ) : names.length === 0 ? (
         <p class="quiet">None</p>
@@ -29,16 +29,14 @@ const Found = ({ finder, text }: { readonly finder: Finder; readonly text: strin
           ))}
         </ul>
       )}
-      {names !== undefined && names.length > shownMax ? (
-        <p class="panel-more quiet">There are more: type more of the name.</p>
-      ) : null}
+      {names !== undefined && names.length > shownMax ? <p class="panel-more quiet">More results: refine your search.</p> : null}
     </section>
   )
 }
 
 export const Find = ({ item }: { readonly item: string }) =>
   item === "" ? (
-    <p class="quiet">Write a part of a name into the field “Find” and press Enter.</p>
+    <p class="quiet">Type part of a name in the search field and press Enter.</p>
   ) : (
     <div class="panels">
       {finders.map((finder) => (

@@ -21,7 +21,7 @@ const each =
 
 export const finders: ReadonlyArray<Finder> = [
   { title: "MQTT clients", path: ["sessions"], namesOf: each("clientId", "sessions"), place: "clients" },
-  { title: "Clients in trouble", path: ["client-errors"], namesOf: each("clientId", "clients"), place: "clients" },
+  { title: "Client errors", path: ["client-errors"], namesOf: each("clientId", "clients"), place: "clients" },
   { title: "Topics", path: ["topics"], namesOf: each("name"), place: "topics" },
   { title: "Queues", path: ["amqp", "queues"], namesOf: each("name"), place: "queues" },
   { title: "Exchanges", path: ["amqp", "exchanges"], namesOf: each("name"), place: "exchanges" },

@@ -16,13 +16,13 @@ const One = ({ name }: { readonly name: string }) => {
       <ItemHead place="groups" all="All groups" name={name} />
       <Problem of={group} />
       <Problem
-        of={group.data?.unavailable?.map((each) => `${each.topic} ${each.partition} is left out: ${each.reason}.`).join(" ")}
+        of={group.data?.unavailable?.map((each) => `${each.topic} ${each.partition} is unavailable: ${each.reason}.`).join(" ")}
       />
       <Table<GroupPartition>
         label="Partitions"
         items={group.data?.partitions}
         id={(each) => `${each.topic} ${each.partition}`}
-        none={group.data?.unavailable ? "No partition can be read now." : "It has committed nothing yet."}
+        none={group.data?.unavailable ? "All partitions are unavailable." : "No committed offsets."}
         columns={[
           { head: "Topic", cell: (each) => <NameLink place="topics" name={each.topic} /> },
           { head: "Partition", cell: (each) => each.partition, right: true },
@@ -36,7 +36,7 @@ const One = ({ name }: { readonly name: string }) => {
         label="Members"
         items={group.data?.memberList}
         id={(each) => each.memberId}
-        none="Nobody is connected."
+        none="No members."
         columns={[
           { head: "Member", cell: (each) => <Name text={each.memberId} /> },
           { head: "Client id", cell: (each) => <Name text={each.clientId} /> },
@@ -75,7 +75,7 @@ const List = () => {
         <SearchField label="Name contains" search={search} />
         <SaveCsv
           name="groups.csv"
-          heads={["group", "state", "members", "behind"]}
+          heads={["group", "state", "members", "lag"]}
           rows={pageOf(groups.data)?.map((each) => [each.group, each.state, each.members, each.lag])}
         />
       </div>
@@ -84,7 +84,7 @@ const List = () => {
         label="Consumer groups"
         items={pageOf(groups.data)}
         id={nameOf}
-        none="There are no such groups."
+        none="No groups found."
         columns={[
           { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
           { head: "Type", cell: (each) => each.type ?? "classic" },
@@ -97,7 +97,7 @@ const List = () => {
             cell: (each) => (
               <Act
                 label="Delete"
-                question={`Delete the group ${short(each.group)}? Where it was in each topic is forgotten.`}
+                question={`Delete the group ${short(each.group)}? Its committed offsets are deleted.`}
                 act={() => call(["groups", each.group], { method: "DELETE" })}
                 done={groups.reload}
               />

@@ -2,20 +2,17 @@
  * One device among many: found by any part of its client id, seen with all that is on its way to it and all that went wrong, ended, cleared
  * or banned.
  */
-import type {
-  ClientError,
-  InflightMessage,
-  SessionSummary,
-  SessionView,
-  SubscriptionSummary
-} from "@effectmq/schemas/admin/Sessions"
+import type { ClientError, InflightMessage, SessionSummary, SessionView, Traffic } from "@effectmq/schemas/admin/Sessions"
 import { useState } from "preact/hooks"
 import { call, isDotSegment } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { SaveCsv } from "../SaveCsv.js"
-import { bytes, date, number, short } from "../text.js"
+import { Figures } from "../details.js"
+import { RecentChart } from "../node/RecentChart.js"
+import { bytes, count, date, number, rate, short } from "../text.js"
 import { Ago, ItemHead, Name, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import { SubscriptionTable } from "./Subscriptions.js"
 
 interface Erring {
   readonly clientId: string
@@ -24,101 +21,109 @@ interface Erring {
 
 const Errors = ({ errors }: { readonly errors: ReadonlyArray<ClientError> }) => (
   <Table<ClientError>
-    label="What went wrong"
+    label="Recent errors"
     items={errors}
     id={(each) => `${each.atMs} ${each.what} ${each.detail}`}
     none="No recent errors."
     columns={[
-      { head: "Last time", cell: (each) => <Ago ms={each.atMs} /> },
-      { head: "What", cell: (each) => each.what },
+      { head: "Last seen", cell: (each) => <Ago ms={each.atMs} /> },
+      { head: "Error", cell: (each) => each.what },
       { head: "Detail", cell: (each) => <Name text={each.detail} /> },
       { head: "From", cell: (each) => <Name text={each.address} /> },
-      { head: "Times", cell: (each) => number(each.count), right: true }
+      { head: "Count", cell: (each) => number(each.count), right: true }
     ]}
   />
 )
 
-const stateWords = { unsent: "to be sent", sent: "sent", received: "received, to be released" } as const
+const stateWords = { unsent: "pending", sent: "sent", received: "awaiting release" } as const
+
+const ClientTraffic = ({ rates, totals }: { readonly totals: Traffic; readonly rates: Traffic }) => (
+  <div class="charts">
+    <RecentChart title="Messages per second" values={{ in: rates.messagesIn, out: rates.messagesOut }} show={rate} />
+    <RecentChart
+      title="Payload per second"
+      values={{ in: rates.bytesIn, out: rates.bytesOut }}
+      show={(value) => bytes(Math.round(value))}
+    />
+    <section class="card facts" aria-label="Traffic">
+      <h2>Since it connected</h2>
+      <dl>
+        <dt>Published</dt>
+        <dd>
+          {count(totals.messagesIn, "message")}, {bytes(totals.bytesIn)}
+        </dd>
+        <dt>Received</dt>
+        <dd>
+          {count(totals.messagesOut, "message")}, {bytes(totals.bytesOut)}
+        </dd>
+      </dl>
+    </section>
+  </div>
+)
 
 const Session = ({ now, reload }: { readonly now: SessionView; readonly reload: () => void }) => {
   const { clientId, queued, inflight, subscriptions } = now
   const waiting = queued + (now.connected ? 0 : inflight)
   return (
     <>
-      <dl>
-        <dt>State</dt>
-        <dd>
-          {now.connected ? `connected from ${now.address ?? "?"}` : "away"}, since {date(now.sinceMs)}
-        </dd>
-        <dt>User</dt>
-        <dd>
-          <Name text={now.user} />
-        </dd>
-        <dt>MQTT</dt>
-        <dd>{now.protocolVersion}</dd>
-        <dt>Waiting</dt>
-        <dd>{number(queued)} messages</dd>
-        <dt>In flight</dt>
-        <dd>{number(inflight)} messages</dd>
-        <dt>Lost</dt>
-        <dd>{number(now.dropped)} messages</dd>
-      </dl>
+      <Figures
+        of={[
+          [now.connected ? `Connected from ${now.address ?? "?"}` : "Offline", <Ago key="since" ms={now.sinceMs} />],
+          ["User", <Name key="user" text={now.user} />],
+          ["MQTT version", now.protocolVersion],
+          ["Queued", number(queued)],
+          ["In flight", number(inflight)],
+          ["Dropped", number(now.dropped)],
+          ["Refused publishes", number(now.refused)]
+        ]}
+      />
+      {now.traffic && now.rates && <ClientTraffic totals={now.traffic} rates={now.rates} />}
       <div class="row">
         {now.connected ? (
           <Act
-            label="End connection"
-            question={`End the connection of ${short(clientId)}? Its session stays, and it may connect again.`}
+            label="Disconnect"
+            question={`Disconnect ${short(clientId)}? Its session is kept, and it can reconnect.`}
             act={() => call(["sessions", clientId, "kick"], { method: "POST" })}
             done={reload}
           />
         ) : null}
         <Act
           label="Clear queue"
-          question={`Drop what waits for ${short(clientId)}? About ${number(waiting)} messages are lost; its session and its ${number(subscriptions)} subscriptions stay.`}
+          question={`Clear the queue of ${short(clientId)}? This deletes about ${count(waiting, "message")}. The session and its subscriptions are kept.`}
           act={() => call(["sessions", clientId, "clear"], { method: "POST" })}
           done={reload}
         />
         <Act
           label="Ban"
-          question={`Ban the client id ${short(clientId)}? Its connection and its session end, with ${number(subscriptions)} subscriptions and ${number(queued + inflight)} messages, and it can't connect until the ban is deleted.`}
+          question={`Ban the client id ${short(clientId)}? This deletes its session with ${count(subscriptions, "subscription")} and ${count(queued + inflight, "message")}. It cannot connect until the ban is removed.`}
           act={() => call(["bans", "clientId", clientId], { method: "PUT", body: { reason: "banned in the dashboard" } })}
           done={reload}
         />
         <Act
           label="Delete session"
-          question={`Delete the session of ${short(clientId)}? Its ${number(subscriptions)} subscriptions and ${number(queued + inflight)} messages are lost.`}
+          question={`Delete the session of ${short(clientId)}? This deletes ${count(subscriptions, "subscription")} and ${count(queued + inflight, "message")}.`}
           act={() => call(["sessions", clientId], { method: "DELETE" })}
           done={() => {
             location.hash = "#/clients"
           }}
         />
       </div>
-      <h2>What went wrong</h2>
-      <Errors errors={now.errors} />
       <h2>Subscriptions</h2>
-      <Table<SubscriptionSummary>
-        label="Subscriptions"
-        items={now.subscriptionList}
-        id={(each) => each.filter}
-        none="It subscribes to nothing."
-        columns={[
-          { head: "Filter", cell: (each) => <Name text={each.filter} /> },
-          { head: "QoS", cell: (each) => each.qos, right: true },
-          { head: "Own messages", cell: (each) => (each.noLocal ? "no" : "yes") }
-        ]}
-      />
+      <SubscriptionTable of={now.subscriptionList} />
+      <h2>Recent errors</h2>
+      <Errors errors={now.errors} />
       <h2>In flight</h2>
       <Table<InflightMessage>
         label="Messages in flight"
         items={now.inflightList}
         id={(each) => each.packetId}
-        none="The client has acknowledged all that it was sent."
+        none="No messages in flight."
         columns={[
           { head: "Packet", cell: (each) => each.packetId, right: true },
           { head: "QoS", cell: (each) => each.qos, right: true },
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
           { head: "Size", cell: (each) => bytes(each.payloadBytes), right: true },
-          { head: "State", cell: (each) => `${stateWords[each.state]}${each.duplicate ? ", again" : ""}` },
+          { head: "State", cell: (each) => `${stateWords[each.state]}${each.duplicate ? ", duplicate" : ""}` },
           { head: "Published", cell: (each) => date(each.publishedAtMs) }
         ]}
       />
@@ -140,7 +145,7 @@ const Client = ({ clientId }: { readonly clientId: string }) => {
       {errors === undefined || isDotSegment(clientId) ? (
         <Problem of={session} />
       ) : (
-        <p class="quiet">It has no MQTT session: it was not let in, its session is over, or it speaks another protocol.</p>
+        <p class="quiet">No MQTT session: the client was refused, its session has expired, or it uses another protocol.</p>
       )}
       {session.data === undefined ? <Errors errors={errors ?? []} /> : <Session now={session.data} reload={session.reload} />}
     </>
@@ -152,9 +157,11 @@ const nameOf = (session: SessionSummary) => session.clientId
 const List = () => {
   const search = useSearch()
   const [isConnected, setConnected] = useState(false)
+  const [isByTraffic, setByTraffic] = useState(false)
   const sessions = useLive<{ readonly sessions: ReadonlyArray<SessionSummary> }>(["sessions"], {
     ...search.query,
-    connected: isConnected ? "true" : undefined
+    connected: isConnected ? "true" : undefined,
+    order: isByTraffic ? "traffic" : undefined
   })
   const erring = useLive<{ readonly clients: ReadonlyArray<Erring> }>(["client-errors"], {
     contains: search.query.contains,
@@ -167,7 +174,11 @@ const List = () => {
         <SearchField label="Client id contains" search={search} />
         <label class="check">
           <input type="checkbox" checked={isConnected} onChange={(event) => setConnected(event.currentTarget.checked)} />
-          connected only
+          Connected only
+        </label>
+        <label class="check">
+          <input type="checkbox" checked={isByTraffic} onChange={(event) => setByTraffic(event.currentTarget.checked)} />
+          Most traffic first
         </label>
         <SaveCsv
           name="clients.csv"
@@ -187,31 +198,33 @@ const List = () => {
         label="Clients"
         items={shown}
         id={nameOf}
-        none="No client matches."
+        none="No clients found."
         columns={[
           { head: "Client id", cell: (each) => <NameLink place="clients" name={each.clientId} /> },
           { head: "User", cell: (each) => <Name text={each.user} /> },
-          { head: "State", cell: (each) => (each.connected ? "connected" : "away") },
+          { head: "State", cell: (each) => (each.connected ? "connected" : "offline") },
           { head: "Address", cell: (each) => each.address ?? "–" },
           { head: "Subscriptions", cell: (each) => number(each.subscriptions), right: true },
-          { head: "Waiting", cell: (each) => number(each.queued + each.inflight), right: true },
+          { head: "Queued", cell: (each) => number(each.queued + each.inflight), right: true },
+          { head: "In/s", cell: (each) => each.rates && rate(each.rates.messagesIn), right: true },
+          { head: "Out/s", cell: (each) => each.rates && rate(each.rates.messagesOut), right: true },
           { head: "Since", cell: (each) => <Ago ms={each.sinceMs} /> }
         ]}
       />
-      <Pages search={search} items={sessions.data?.sessions} nameOf={nameOf} />
+      {isByTraffic ? null : <Pages search={search} items={sessions.data?.sessions} nameOf={nameOf} />}
       {(erring.data?.clients.length ?? 0) === 0 ? null : (
         <>
           <h2>Recent errors and refusals</h2>
           <Table<Erring>
-            label="Clients in trouble"
+            label="Client errors"
             items={erring.data?.clients}
             id={(each) => each.clientId}
             none=""
             columns={[
               { head: "Client id", cell: (each) => <NameLink place="clients" name={each.clientId} /> },
-              { head: "What", cell: (each) => each.errors[0]?.what },
+              { head: "Error", cell: (each) => each.errors[0]?.what },
               { head: "Detail", cell: (each) => <Name text={each.errors[0]?.detail} /> },
-              { head: "Last time", cell: (each) => <Ago ms={each.errors[0]?.atMs} /> }
+              { head: "Last seen", cell: (each) => <Ago ms={each.errors[0]?.atMs} /> }
             ]}
           />
         </>

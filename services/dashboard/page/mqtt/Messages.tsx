@@ -68,7 +68,7 @@ export const Messages = () => {
         label="Retained messages"
         items={retained.data?.messages}
         id={(each) => each.topic}
-        none="No retained message matches."
+        none="No retained messages found."
         columns={[
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
           { head: "Message", cell: (each) => <Content path={["retained", each.topic]} size={each.payloadBytes} /> },
@@ -88,14 +88,14 @@ export const Messages = () => {
           }
         ]}
       />
-      {retained.data?.more === true ? <p class="quiet">The first {limit} are shown: narrow the filter.</p> : null}
+      {retained.data?.more === true ? <p class="quiet">Showing the first {limit}. Narrow the filter to see others.</p> : null}
       <h2>Delayed messages</h2>
       <Problem of={delayed} />
       <Table<DelayedSummary>
         label="Delayed messages"
         items={delayed.data?.messages}
         id={(each) => each.id}
-        none="No message waits for its time."
+        none="No delayed messages."
         columns={[
           { head: "Due", cell: (each) => date(each.dueMs) },
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
@@ -106,7 +106,7 @@ export const Messages = () => {
             cell: (each) => (
               <Act
                 label="Delete"
-                question={`Do not publish this message to ${short(each.topic)}? It is lost.`}
+                question={`Cancel this delayed message to ${short(each.topic)}? It will not be published.`}
                 act={() => call(["delayed", each.id], { method: "DELETE" })}
                 done={delayed.reload}
               />

@@ -40,9 +40,9 @@ export interface MqttEvents {
 
 const refusals = [
   "",
-  "the protocol version is refused",
-  "the client id is refused",
-  "the broker is not available",
+  "unsupported protocol version",
+  "client id rejected",
+  "broker unavailable",
   "wrong user name or password",
   "not authorized"
 ]
@@ -124,6 +124,6 @@ export class MqttClient {
     } else if (first >> 4 === 3) {
       const end = 2 + ((body[0] as number) << 8) + (body[1] as number)
       this.events.message(text.decode(body.subarray(2, end)), body.subarray(end))
-    } else if (first === 0x90 && body[2] === 0x80) this.events.state("the subscription is refused", true)
+    } else if (first === 0x90 && body[2] === 0x80) this.events.state("subscription refused", true)
   }
 }

@@ -30,7 +30,7 @@ export const TryIt = () => {
   const secure = location.protocol === "https:"
   const listener = status.data?.listeners.find(({ name }) => name === (secure ? "mqtt.wss" : "mqtt.ws"))
   if (status.data === undefined) return <p class="quiet">Loading…</p>
-  if (listener === undefined) return <p>The broker does not listen for MQTT over WebSocket here.</p>
+  if (listener === undefined) return <p>MQTT over WebSocket is not enabled on this node.</p>
   return (
     <>
       <p role="status">{state}</p>
@@ -92,7 +92,7 @@ export const TryIt = () => {
         label="Messages"
         items={messages}
         id={(each) => each.id}
-        none="Nothing has come yet."
+        none="No messages received yet."
         columns={[
           { head: "Time", cell: (each) => new Date(each.atMs).toLocaleTimeString() },
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },

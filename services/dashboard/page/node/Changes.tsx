@@ -25,7 +25,7 @@ const happeningsOf = (
   const all: Array<Happening> = changes.map((change) => ({ atMs: change.atMs, what: changeWords(change), by: change.by }))
   for (const { clearedAtMs, message, raisedAtMs } of [...(alarms?.active ?? []), ...(alarms?.history ?? [])]) {
     all.push({ atMs: raisedAtMs, what: `alarm: ${visible(message)}`, by: "the broker" })
-    if (clearedAtMs !== null) all.push({ atMs: clearedAtMs, what: `alarm over: ${visible(message)}`, by: "the broker" })
+    if (clearedAtMs !== null) all.push({ atMs: clearedAtMs, what: `alarm cleared: ${visible(message)}`, by: "the broker" })
   }
   if (status !== undefined) all.push({ atMs: status.startedAtMs, what: `node ${status.nodeId} started`, by: "the broker" })
   return all.sort((left, right) => right.atMs - left.atMs)
@@ -45,11 +45,11 @@ const shownMax = 6
 
 export const Changed = () => (
   <Panel
-    title="What changed"
+    title="Recent changes"
     rows={useHappenings(shownMax)
       .happenings?.slice(0, shownMax)
       .map((each) => ({ id: idOf(each), what: each.what, detail: each.by, value: <Ago ms={each.atMs} /> }))}
-    none="Nothing has changed since the node started."
+    none="No changes since the node started."
     more={<a href="#/changes">All changes</a>}
   />
 )
@@ -58,7 +58,7 @@ export const Changes = () => {
   const { error, happenings } = useHappenings(500)
   return (
     <>
-      <p class="quiet">Since the nodes started. The broker's log keeps it for longer, as lines with audit.</p>
+      <p class="quiet">Changes since the nodes started. The audit log keeps older ones.</p>
       <div class="row">
         <SaveCsv
           name="changes.csv"
@@ -71,10 +71,10 @@ export const Changes = () => {
         label="Changes"
         items={happenings}
         id={idOf}
-        none="Nothing has changed since the node started."
+        none="No changes since the node started."
         columns={[
-          { head: "When", cell: (each) => date(each.atMs) },
-          { head: "What", cell: (each) => <bdi>{each.what}</bdi> },
+          { head: "Time", cell: (each) => date(each.atMs) },
+          { head: "Change", cell: (each) => <bdi>{each.what}</bdi> },
           { head: "By", cell: (each) => visible(each.by) }
         ]}
       />

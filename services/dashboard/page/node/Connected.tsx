@@ -4,7 +4,7 @@
 import type { ClientError } from "@effectmq/schemas/admin/Sessions"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { useLive } from "../live.js"
-import { number } from "../text.js"
+import { count, number } from "../text.js"
 import { Ago, NameLink } from "../ui.js"
 import { Panel, type Row } from "./Panel.js"
 
@@ -13,7 +13,8 @@ interface Erring {
   readonly errors: ReadonlyArray<ClientError>
 }
 
-const count = (value: number, one: string): string => `${number(value)} ${one}${value === 1 ? "" : "s"}`
+/** Each has a place `<name>-clients` and a gauge of its connections. */
+const otherProtocols = { kafka: "Kafka", amqp: "AMQP" }
 
 export const Connected = ({ status }: { readonly status: Status | undefined }) => {
   const erring = useLive<{ readonly clients: ReadonlyArray<Erring> }>(["client-errors"], { limit: 3 })
@@ -24,11 +25,14 @@ export const Connected = ({ status }: { readonly status: Status | undefined }) =
     {
       id: "mqtt",
       what: <a href="#/clients">MQTT</a>,
-      detail: sessions > connected ? `${number(sessions - connected)} more with a session are away` : undefined,
+      detail: sessions > connected ? `${number(sessions - connected)} offline with a session` : undefined,
       value: count(connected, "client")
     },
-    { id: "kafka", what: <a href="#/kafka-clients">Kafka</a>, value: count(meter("kafka_connections"), "connection") },
-    { id: "amqp", what: <a href="#/amqp-clients">AMQP</a>, value: count(meter("amqp_connections"), "connection") },
+    ...Object.entries(otherProtocols).map(([id, title]) => ({
+      id,
+      what: <a href={`#/${id}-clients`}>{title}</a>,
+      value: count(meter(`${id}_connections`), "connection")
+    })),
     ...(erring.data?.clients ?? []).map(({ clientId, errors: [last] }) => ({
       id: `erring ${clientId}`,
       what: <NameLink place="clients" name={clientId} />,
@@ -36,5 +40,5 @@ export const Connected = ({ status }: { readonly status: Status | undefined }) =
       value: <Ago ms={last?.atMs} />
     }))
   ]
-  return <Panel title="Who is connected" rows={status === undefined ? undefined : rows} none="" />
+  return <Panel title="Clients" rows={status === undefined ? undefined : rows} none="" />
 }

@@ -13,13 +13,13 @@ const standings = {
   alive: "alive",
   starting: "starting or stopping",
   joining: "joining",
-  takenOut: "was taken out",
-  noSpace: "waits for space on its disk",
-  fault: "takes part no more"
+  takenOut: "removed",
+  noSpace: "disk full",
+  fault: "failed"
 } as const
 
 const stateOf = ({ fenced, report }: ClusterNode): string => {
-  if (report === undefined) return fenced ? "silent: its work goes to others" : "no answer"
+  if (report === undefined) return fenced ? "fenced" : "not responding"
   return `${standings[report.standing ?? "alive"]}${report.fault === undefined ? "" : `: ${visible(report.fault)}`}`
 }
 
@@ -28,7 +28,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
     label="Nodes"
     items={of?.nodes}
     id={(node) => node.nodeId}
-    none="This node does not know its cluster yet."
+    none="This node has not joined its cluster yet."
     columns={[
       {
         head: "Node",
@@ -50,14 +50,14 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
                   {node.part !== "voter" || node.nodeId === of.leaderId ? null : (
                     <Act
                       label="Make leader"
-                      question={`Let node ${node.nodeId} lead the cluster? Changes wait for a moment.`}
+                      question={`Make node ${node.nodeId} the leader? Metadata changes pause briefly.`}
                       act={() => call(["cluster", "leader"], { method: "POST", body: { nodeId: node.nodeId } })}
                       done={acts}
                     />
                   )}
                   <Act
                     label="Remove"
-                    question={`Take node ${node.nodeId} out of the cluster? It serves nobody any more, and does not come back by itself.${of.groups?.some(({ replicas }) => String(replicas) === String(node.nodeId)) === true ? " It has the only copy of some data, which is lost: drain it first." : ""}`}
+                    question={`Remove node ${node.nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${of.groups?.some(({ replicas }) => String(replicas) === String(node.nodeId)) === true ? " It has the only copy of some data, which would be lost: drain it first." : ""}`}
                     act={() => call(["cluster", "nodes", String(node.nodeId)], { method: "DELETE" })}
                     done={acts}
                   />
@@ -74,7 +74,7 @@ const GroupTable = () => (
     label="Shard groups"
     items={useLive<ReadonlyArray<GroupStatus>>(["cluster", "groups"]).data}
     id={(group) => group.groupId}
-    none="There are no shard groups yet."
+    none="No shard groups yet."
     columns={[
       { head: "Shard group", cell: ({ groupId }) => String(groupId) },
       { head: "State", cell: ({ problem, state }) => (problem === undefined ? state : `${state}: ${visible(problem)}`) },
@@ -84,7 +84,7 @@ const GroupTable = () => (
       { head: "In sync", cell: ({ inSync }) => inSync.join(", ") },
       { head: "Partitions", cell: ({ partitions }) => number(partitions), right: true },
       {
-        head: "Lag, bytes",
+        head: "Lag (bytes)",
         cell: ({ followers }) =>
           followers.some(({ lagBytes }) => lagBytes === undefined)
             ? "unknown"
@@ -102,7 +102,7 @@ export const Nodes = () => {
     <>
       <Problem of={cluster} />
       {now?.stale === true ? (
-        <Problem of="Most nodes do not answer: this may be old, and nothing can be changed until they are back." />
+        <Problem of="No quorum: this data may be stale, and changes fail until a majority of nodes is back." />
       ) : null}
       <NodeTable of={now} acts={cluster.reload} />
       {now?.groups === undefined ? null : <GroupTable />}
@@ -118,14 +118,14 @@ export const Nodes = () => {
             cluster.reload()
           }}
         >
-          <Field label="Number">
+          <Field label="Node id">
             <input name="nodeId" type="number" min="1" required />
           </Field>
           <Field label="Address">
             <input name="address" required placeholder="10.0.0.4:9645" autocomplete="off" />
           </Field>
           <label class="check">
-            <input name="voter" type="checkbox" defaultChecked /> it votes
+            <input name="voter" type="checkbox" defaultChecked /> Voter
           </label>
         </Form>
       </More>

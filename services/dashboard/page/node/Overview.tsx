@@ -18,15 +18,15 @@ import { Trends } from "./Trends.js"
 const problemOf = ({ fault, phase }: Status, alarms: number): string | undefined => {
   if (fault !== undefined) return fault
   if (phase !== "serving") return `The node is ${phase}.`
-  return alarms === 0 ? undefined : alarms === 1 ? "One thing needs your attention." : `${alarms} things need your attention.`
+  return alarms === 0 ? undefined : alarms === 1 ? "1 active alarm" : `${alarms} active alarms`
 }
 
 const Health = ({ status, alarms }: { readonly status: Status | undefined; readonly alarms: number }) => {
-  if (status === undefined) return <p class="health quiet">Looking…</p>
+  if (status === undefined) return <p class="health quiet">Loading…</p>
   const problem = problemOf(status, alarms)
   return (
     <div class={`health ${problem === undefined ? "well" : "unwell"}`}>
-      <p role="status">{problem === undefined ? "All is well." : visible(problem)}</p>
+      <p role="status">{problem === undefined ? "Healthy" : visible(problem)}</p>
       <span class="quiet">
         {visible(status.nodeName)}, version {status.version}, up for {duration(status.uptimeSeconds)}
       </span>
@@ -58,12 +58,12 @@ export const Overview = () => {
       </div>
       <h2>Nodes</h2>
       <NodeTable of={cluster.data} />
-      <h2>Where clients connect</h2>
+      <h2>Listeners</h2>
       <Table
         label="Listeners"
         items={status.data?.listeners}
         id={(listener) => `${listener.name} ${listener.host} ${listener.port}`}
-        none="Nothing listens."
+        none="No listeners."
         columns={[
           { head: "Protocol", cell: (listener) => listener.name },
           { head: "Address", cell: (listener) => `${listener.host}:${listener.port}` }

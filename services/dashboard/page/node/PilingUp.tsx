@@ -21,14 +21,14 @@ export const PilingUp = () => {
   const most = backlog.data?.toSorted((left, right) => right.messages - left.messages).slice(0, shownMax)
   return (
     <Panel
-      title="What piles up"
+      title="Backlog"
       rows={most?.map(({ kind, messages, name }) => ({
         id: `${kind} ${name}`,
         what: <NameLink place={kinds[kind].place} name={name} />,
         detail: kinds[kind].words,
         value: number(messages)
       }))}
-      none="Nothing waits: every message has been taken."
+      none="No backlog."
     />
   )
 }

@@ -62,7 +62,7 @@ const SettingsTable = ({
       label={label}
       items={entries}
       id={(each) => each.key}
-      none="No setting matches."
+      none="No settings found."
       columns={[
         {
           head: "Setting",
@@ -87,13 +87,13 @@ const SettingsTable = ({
               </>
             )
         },
-        { head: "From", cell: (each) => <Name text={each.source} /> },
+        { head: "Source", cell: (each) => <Name text={each.source} /> },
         {
           head: "Actions",
           unseen: true,
           cell: (each) =>
             !each.dynamic ? (
-              <span class="quiet">read at start</span>
+              <span class="quiet">needs a restart</span>
             ) : edited === each.key || !mayChange ? null : (
               <div class="acts">
                 <button type="button" class="small" onClick={() => setEdited(each.key)}>
@@ -102,7 +102,7 @@ const SettingsTable = ({
                 {each.hidden === undefined ? null : (
                   <Act
                     label="Unset"
-                    question={`Unset ${each.key}? The nodes go back to what they were started with; here that is ${shown(each.hidden.value) || "nothing"}.`}
+                    question={`Unset ${each.key}? Each node returns to its startup value, here ${shown(each.hidden.value) || "none"}.`}
                     act={() => call(["config", each.key], { method: "DELETE" })}
                     done={reload}
                   />

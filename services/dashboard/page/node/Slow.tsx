@@ -25,8 +25,8 @@ export const Slow = () => {
   const samples = history.data?.samples ?? []
   const slowest = slow.data?.toSorted((left, right) => right.latencyMs - left.latencyMs).slice(0, shownMax)
   const rows: ReadonlyArray<Row> = [
-    ...figure("sync", "A write to the disk", samples, ({ syncMs }) => syncMs),
-    ...figure("loop", "The broker's own delay", samples, ({ eventLoopMs }) => eventLoopMs),
+    ...figure("sync", "Disk sync", samples, ({ syncMs }) => syncMs),
+    ...figure("loop", "Event loop delay", samples, ({ eventLoopMs }) => eventLoopMs),
     ...(slowest ?? []).map(({ clientId, latencyMs, topic }) => ({
       id: `${clientId} ${topic}`,
       what: <NameLink place="clients" name={clientId} />,
@@ -36,10 +36,10 @@ export const Slow = () => {
   ]
   return (
     <Panel
-      title="What is slow"
+      title="Latency"
       rows={history.data === undefined || slowest === undefined ? undefined : rows}
-      none="Nothing has been measured yet."
-      more={slowest?.length === 0 ? <span class="quiet">All clients take their messages in time.</span> : undefined}
+      none="No data yet."
+      more={slowest?.length === 0 ? <span class="quiet">No slow subscribers.</span> : undefined}
     />
   )
 }

@@ -12,8 +12,8 @@ import { Field, Form, More, Name, Problem, Table } from "../ui.js"
 const limits = [
   ["connectionsMax", "Connections"],
   ["subscriptionsMax", "Subscriptions"],
-  ["publishMessagesPerSecondMax", "Messages a second"],
-  ["publishBytesPerSecondMax", "Bytes a second"]
+  ["publishMessagesPerSecondMax", "Messages per second"],
+  ["publishBytesPerSecondMax", "Bytes per second"]
 ] as const
 
 const shown = (limit: number | undefined) => (limit === undefined ? "no limit" : number(limit))
@@ -30,7 +30,7 @@ export const Tenants = () => {
         label="Tenants"
         items={tenants.data}
         id={(each) => each.name}
-        none="There are no tenants."
+        none="No tenants."
         columns={[
           { head: "Name", cell: (each) => <Name text={each.name} /> },
           ...limits.map(([key, head]) => ({ head, cell: (each: TenantSummary) => shown(each[key]), right: true })),
@@ -42,7 +42,7 @@ export const Tenants = () => {
               each.name === "default" ? null : (
                 <Act
                   label="Delete"
-                  question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are lost. It may have no users and no topics.`}
+                  question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are deleted too. It must have no users or topics.`}
                   act={() => call(["tenants", each.name], { method: "DELETE" })}
                   done={tenants.reload}
                 />

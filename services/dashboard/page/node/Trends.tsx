@@ -27,12 +27,12 @@ export const Trends = () => {
   const times = samples.map(({ atMs }) => atMs / 1000)
   const free = samples.at(-1)?.diskFreeBytes
   // What is not there yet has its place already.
-  if (samples.length < 2) return <p class="quiet trends-to-come">Figures over time come in a few seconds.</p>
+  if (samples.length < 2) return <p class="quiet trends-to-come">Collecting data…</p>
   return (
     <div class="charts">
       <Chart
         wide
-        title="Messages a second"
+        title="Messages per second"
         times={times}
         lines={[
           { label: "in", values: ratesOf(samples, ({ messagesIn }) => messagesIn) },
@@ -41,9 +41,9 @@ export const Trends = () => {
         show={rate}
       />
       <Chart
-        title="Waiting messages"
+        title="Queued messages"
         times={times}
-        lines={[{ label: "waiting", values: of(({ waiting = null }) => waiting) }]}
+        lines={[{ label: "queued", values: of(({ waiting = null }) => waiting) }]}
         show={number}
       />
       <Chart
@@ -53,13 +53,13 @@ export const Trends = () => {
         show={number}
       />
       <Chart
-        title="Memory, MiB"
+        title="Memory (MiB)"
         times={times}
         lines={[{ label: "used", values: of(({ residentMemoryBytes }) => residentMemoryBytes / mebibyte) }]}
         show={(value) => bytes(value * mebibyte)}
       />
       <Chart
-        title="Disk, GiB"
+        title="Disk (GiB)"
         times={times}
         lines={[{ label: free === undefined ? "used" : `used, ${bytes(free)} free`, values: of(diskUsed) }]}
         show={(value) => bytes(value * gibibyte)}

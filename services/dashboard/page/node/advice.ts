@@ -2,28 +2,25 @@
  * What to do about each alarm.
  */
 const adviceByAlarm: Readonly<Record<string, string>> = {
-  "storage-takes-no-writes":
-    "Make room on the disk, or replace it; then start the node again where it says that the log is fenced.",
-  "storage-slow": "Look for other programs that use this disk. Topics with the durability interval wait for no sync.",
-  "object-store-away": "Check that S3 or HDFS is reachable and takes the credentials. Topics of other engines keep working.",
+  "storage-takes-no-writes": "Free disk space or replace the disk. If the log is fenced, restart the node.",
+  "storage-slow": "Look for other programs that use this disk. Topics with durability interval do not wait for syncs.",
+  "object-store-away": "Check that S3 or HDFS is reachable and accepts the credentials. Topics of other engines keep working.",
   "storage-tier-away":
     "Check the address, keys and bucket of the tier; the log has the cause. Topics grow on the disk meanwhile.",
-  "event-loop-slow": "The node has more to do than one core can: move clients to another node, or look for one that floods it.",
-  "memory-high": "Look for clients that read slowly, and for long queues, under Clients; lower the limits of what may wait.",
+  "event-loop-slow": "The node is CPU-bound. Move clients to another node, or look for a client that floods it.",
+  "memory-high": "Look for slow consumers and long queues, or lower the queue limits.",
   "connections-near-limit": "Raise limits.connectionsMax, or add a node.",
-  "sessions-near-limit":
-    "Delete sessions that nobody comes back to, let them expire sooner, or raise mqtt.session.persistentMax.",
-  "retained-near-limit": "Forget retained messages that nobody needs, or raise mqtt.retained.messagesMax.",
-  "retained-bytes-near-limit": "Forget retained messages that nobody needs, or raise mqtt.retained.bytesMax.",
+  "sessions-near-limit": "Delete abandoned sessions, shorten their expiry, or raise mqtt.session.persistentMax.",
+  "retained-near-limit": "Delete unused retained messages, or raise mqtt.retained.messagesMax.",
+  "retained-bytes-near-limit": "Delete unused retained messages, or raise mqtt.retained.bytesMax.",
   "delayed-near-limit": "Cancel delayed messages, or raise mqtt.delayed.countMax.",
   "delayed-bytes-near-limit": "Cancel delayed messages, or raise mqtt.delayed.bytesMax.",
-  "metadata-fault": "See the log of this node; it takes part again after a new start, once its disk is mended.",
-  "metadata-no-leader": "Most nodes must run and reach each other: look at those that are silent below.",
-  "data-unreachable": "Start the lost nodes again: what lies on them is on no other node.",
+  "metadata-fault": "Check this node's log, fix its disk and restart it.",
+  "metadata-no-leader": "A majority of nodes must be running and connected. Check the unreachable nodes below.",
+  "data-unreachable": "Restart the offline nodes: they hold the only copy of some data.",
   "replicas-missing":
     "Start the nodes that are down, or add one. Data with one copy is replicated with effectmq cluster replicate.",
-  "nodes-silent":
-    "Start these nodes, or mend the network between them. One that will not come back is taken out with effectmq cluster remove."
+  "nodes-silent": "Start these nodes or fix the network. Remove a node that is gone for good with effectmq cluster remove."
 }
 
 export const adviceFor = (alarm: string): string | undefined => adviceByAlarm[alarm]

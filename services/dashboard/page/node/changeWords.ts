@@ -6,7 +6,7 @@ import { short } from "../text.js"
 
 const verbs: Readonly<Record<string, string>> = {
   put: "saved",
-  create: "made",
+  create: "created",
   configure: "changed",
   set: "changed",
   unset: "unset",
@@ -20,18 +20,18 @@ const verbs: Readonly<Record<string, string>> = {
   clear: "cleared",
   kick: "disconnected",
   end: "disconnected",
-  reset: "moved",
+  reset: "reset",
   cancel: "cancelled",
   import: "imported",
   open: "opened",
   export: "exported",
-  add: "taken in",
-  remove: "taken out"
+  add: "added",
+  remove: "removed"
 }
 
 /** Where the first words of a change do not say it well. */
 const nouns: Readonly<Record<string, string>> = {
-  acl: "rule",
+  acl: "ACL rule",
   rule: "SQL rule",
   ban: "ban of",
   config: "setting",
@@ -41,18 +41,21 @@ const nouns: Readonly<Record<string, string>> = {
   retained: "retained message of",
   group: "consumer group",
   "cluster-node": "node",
-  "amqp-definitions": "definitions of RabbitMQ:"
+  "amqp-definitions": "RabbitMQ definitions:"
 }
 
 const sentences: Readonly<Record<string, string>> = {
   "sign-in": "signed in",
   "auth-try": "tried the login of",
-  "device-secrets": "device secrets made:",
-  "password-policy": "changed how passwords are hashed in",
-  backup: "fetched a backup of",
-  "cluster-leader": "let another node lead:",
+  "device-secrets": "generated device secrets:",
+  "password-policy": "changed the password policy of",
+  backup: "downloaded a backup of",
+  "cluster-leader": "transferred leadership:",
+  "topic-produce": "produced a record to",
+  "amqp-publish": "published to exchange",
+  "amqp-queue-send-back": "sent back dead letters from",
   "cluster-export": "exported the",
-  "acl-default": "default of all rules is now"
+  "acl-default": "ACL default set to"
 }
 
 export const changeWords = ({ change, count, detail, target }: Omit<ChangeSummary, "atMs" | "by" | "tenant">): string => {

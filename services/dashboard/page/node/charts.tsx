@@ -6,6 +6,7 @@ import uPlot from "uplot"
 import "uplot/dist/uPlot.min.css"
 
 const heightPx = 130
+const spanSecondsMin = 120
 const dark = matchMedia("(prefers-color-scheme: dark)")
 
 const minutes = [1, 2, 5, 10, 15].map((count) => count * 60)
@@ -30,7 +31,10 @@ const draw = (element: HTMLDivElement, labels: ReadonlyArray<string>, data: uPlo
       height: heightPx,
       legend: { show: false },
       cursor: { drag: { x: false, y: false }, y: false },
-      scales: { y: { range: (_, __, max) => [0, Math.max(1, max * 1.15)] } },
+      scales: {
+        x: { range: (_, min, max) => [Math.min(min, max - spanSecondsMin), max] },
+        y: { range: (_, __, max) => [0, Math.max(1, max * 1.15)] }
+      },
       series: [
         {},
         ...labels.map((label, index) => ({

@@ -13,7 +13,7 @@ type Input = readonly [path: string, label: string, placeholder?: string]
 
 const source: ReadonlyArray<Input> = [
   ["topic", "Stored topic"],
-  ["filter", "or MQTT filter", "neither: rules feed it"]
+  ["filter", "or MQTT filter", "empty: fed by rules"]
 ]
 
 const inputsByType: Readonly<Record<string, ReadonlyArray<Input>>> = {
@@ -21,7 +21,7 @@ const inputsByType: Readonly<Record<string, ReadonlyArray<Input>>> = {
   mqtt: [
     ["url", "URL", "mqtt://user:password@host"],
     ["filter", "Filter to send"],
-    ["subscribe", "Filter to bring in"]
+    ["subscribe", "Filter to subscribe to"]
   ],
   shovel: [
     ["from.url", "From URL", "this broker"],
@@ -84,7 +84,9 @@ export const Connectors = ({ item }: { readonly item: string }) => {
         items={shown}
         id={({ name }) => name}
         none={
-          item === "" ? "There are no connectors to webhooks, other brokers or Parquet files." : "There is no such connector."
+          item === ""
+            ? "No connectors. A connector sends messages to a webhook, another broker or Parquet files."
+            : "Connector not found."
         }
         columns={[
           { head: "Name", cell: ({ name }) => <NameLink place="connectors" name={name} /> },

@@ -45,7 +45,7 @@ const Trial = ({ rule }: { readonly rule?: string }) => {
             <textarea rows={3} cols={30} {...bound("payload")} />
           </Field>
           <Field label="Topic">
-            <input placeholder="one that matches" autocomplete="off" {...bound("topic")} />
+            <input placeholder="any matching topic" autocomplete="off" {...bound("topic")} />
           </Field>
         </Form>
         <div role="status">
@@ -103,7 +103,7 @@ const Add = ({ done }: { readonly done: () => void }) => (
       <Field label="Payload template">
         <input name="payload" placeholder="the output as JSON" autocomplete="off" />
       </Field>
-      <Field label="Encode by subject">
+      <Field label="Encode with subject">
         <input name="schema" autocomplete="off" />
       </Field>
     </Form>
@@ -123,9 +123,7 @@ export const Rules = ({ item }: { readonly item: string }) => {
         label="Rules"
         items={shown}
         id={({ name }) => name}
-        none={
-          item === "" ? "There are no rules. A rule filters, changes and forwards messages by SQL." : "There is no such rule."
-        }
+        none={item === "" ? "No rules. A rule filters, changes and forwards messages by SQL." : "Rule not found."}
         columns={[
           { head: "Name", cell: ({ name }) => <NameLink place="rules" name={name} /> },
           state,

@@ -29,7 +29,7 @@ export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: 
     unseen: true,
     cell: (job) => {
       const [label, verb] = isPaused(job) ? ["Resume", "resume"] : ["Pause", "pause"]
-      const missed = noun === "rule" && !isPaused(job) ? " It misses what is published to its filters meanwhile." : ""
+      const missed = noun === "rule" && !isPaused(job) ? " It will miss MQTT messages published while paused." : ""
       return (
         <>
           <Needs by="operator">
@@ -42,7 +42,7 @@ export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: 
           </Needs>{" "}
           <Act
             label="Delete"
-            question={`Delete the ${noun} ${job.name}${noun === "rule" ? "" : ", and what waits in its own topic"}?`}
+            question={`Delete the ${noun} ${job.name}${noun === "rule" ? "" : " and its unsent messages"}?`}
             act={() => call([`${noun}s`, job.name], { method: "DELETE" })}
             done={reload}
           />
@@ -61,10 +61,10 @@ export const Errors = ({ status }: { readonly status: JobStatus }) => (
       label="Last errors"
       items={status.errors}
       id={({ atMs, message }) => `${atMs} ${message}`}
-      none="There has been none since the nodes started."
+      none="No errors since the nodes started."
       columns={[
         { head: "Last", cell: ({ atMs }) => <Ago ms={atMs} /> },
-        { head: "Times", right: true, cell: ({ count }) => number(count) },
+        { head: "Count", right: true, cell: ({ count }) => number(count) },
         { head: "Error", cell: ({ message }) => <TextLine text={message} /> }
       ]}
     />

@@ -1,69 +1,16 @@
 /**
- * What lies in a topic, the newest as it comes; and how long it is kept.
+ * One topic: its size, records and partitions; producing to it, and its retention.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { TopicPartition, TopicRecord, TopicRecords } from "@effectmq/schemas/admin/Topics"
+import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { ask } from "../ask.js"
+import { ContentFields, Figures, RepeatForm, RouteLink, textHeadersOf } from "../details.js"
 import { useLive } from "../live.js"
-import { bytes, date, duration, number } from "../text.js"
-import { Field, Form, ItemHead, More, Name, PayloadLine, Problem, Table } from "../ui.js"
-
-const pageSize = 50
-
-const Records = ({ topic, partition }: { readonly topic: string; readonly partition: TopicPartition }) => {
-  const newest = Math.max(partition.startOffset, partition.endOffset - pageSize)
-  const [from, setFrom] = useState<number>()
-  const at = from ?? newest
-  const where = from === undefined ? { last: pageSize } : { from, limit: pageSize }
-  const records = useLive<TopicRecords>(["topics", topic, "records"], { partition: partition.partition, ...where })
-  return (
-    <>
-      <div class="row">
-        <button
-          type="button"
-          disabled={at <= partition.startOffset}
-          onClick={() => setFrom(Math.max(partition.startOffset, at - pageSize))}
-        >
-          Older
-        </button>
-        <button
-          type="button"
-          disabled={from === undefined}
-          onClick={() => setFrom(at + pageSize >= newest ? undefined : at + pageSize)}
-        >
-          Newer
-        </button>
-        <span class="quiet" role="status">
-          {from === undefined ? "following the newest" : `from offset ${at}`}
-        </span>
-      </div>
-      <Problem of={records} />
-      <Table<TopicRecord>
-        label="Records"
-        items={records.data === undefined ? undefined : [...records.data.records].reverse()}
-        id={(each) => each.offset}
-        none="Nothing is stored here."
-        columns={[
-          { head: "Offset", cell: (each) => each.offset, right: true },
-          { head: "Time", cell: (each) => date(each.timestampMs) },
-          { head: "Key", cell: (each) => <Name text={each.key} /> },
-          {
-            head: "Headers",
-            cell: (each) =>
-              each.headers?.map(({ name, value }, at) => (
-                <div key={at}>
-                  <Name text={`${name}: ${value}`} />
-                </div>
-              ))
-          },
-          { head: "Value", cell: (each) => <PayloadLine of={each.payloadBase64} /> }
-        ]}
-      />
-    </>
-  )
-}
+import { bytes, duration, number } from "../text.js"
+import { Field, Form, ItemHead, More, Name, Problem, Table } from "../ui.js"
+import { Records } from "./Records.js"
 
 const dayMs = 86_400_000
 
@@ -82,14 +29,14 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
       }
       const act = () => call(["topics", topic.name], { method: "PATCH", body })
       if (isLower(body.retentionMs, topic.retentionMs) || isLower(body.retentionBytes, topic.retentionBytes)) {
-        const question = `Keep less of ${topic.name}? Its oldest records are deleted until it is within the new limit.`
+        const question = `Reduce the retention of ${topic.name}? Its oldest records are deleted until it is within the new limit.`
         return ask({ label: "Change", question, act, done: reload })
       }
       await act()
       reload()
     }}
   >
-    <Field label="Kept for days">
+    <Field label="Retention (days)">
       <input
         name="days"
         type="number"
@@ -99,8 +46,8 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
         defaultValue={topic.retentionMs === undefined ? "" : String(topic.retentionMs / dayMs)}
       />
     </Field>
-    <Field label="Bytes of each partition">
-      <input name="bytes" type="number" min="1" placeholder="all" defaultValue={String(topic.retentionBytes ?? "")} />
+    <Field label="Bytes per partition">
+      <input name="bytes" type="number" min="1" placeholder="unlimited" defaultValue={String(topic.retentionBytes ?? "")} />
     </Field>
     <Field label="Partitions">
       <input name="partitions" type="number" min={topic.partitions} max="1024" defaultValue={String(topic.partitions)} />
@@ -111,70 +58,95 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
 const limitsOf = ({ retentionBytes, retentionMs }: Topic): string => {
   const limits = [
     ...(retentionMs === undefined ? [] : [duration(retentionMs / 1000)]),
-    ...(retentionBytes === undefined ? [] : [`${bytes(retentionBytes)} in each partition`])
+    ...(retentionBytes === undefined ? [] : [`${bytes(retentionBytes)} per partition`])
   ]
   return limits.length === 0 ? "forever" : limits.join(", or ")
 }
 
-const Facts = ({ topic }: { readonly topic: Topic }) => (
-  <dl>
-    <dt>Kept</dt>
-    <dd>{topic.cleanup === "compact" ? "the last record of each key" : limitsOf(topic)}</dd>
-    <dt>Storage</dt>
-    <dd>{topic.engine}</dd>
-    {topic.mqttFilter === undefined ? null : (
-      <>
-        <dt>Takes MQTT messages of</dt>
-        <dd>
-          <Name text={topic.mqttFilter} />
-        </dd>
-      </>
-    )}
-  </dl>
+const Produce = ({ topic, done }: { readonly topic: string; readonly done: () => void }) => (
+  <RepeatForm
+    label="Produce"
+    send={async (field) => {
+      const content = field("tombstone") === "on" ? {} : { payload: field("payload"), subject: field("subject") || undefined }
+      await call(["records", topic], {
+        method: "POST",
+        body: { key: field("key") || undefined, headers: textHeadersOf(field), ...content }
+      })
+      done()
+      return "Record stored."
+    }}
+  >
+    <Field label="Key">
+      <input name="key" placeholder="none" autocomplete="off" />
+    </Field>
+    <Field label="Encode with subject">
+      <input name="subject" placeholder="none" autocomplete="off" />
+    </Field>
+    <label class="check">
+      <input name="tombstone" type="checkbox" /> Tombstone
+    </label>
+    <ContentFields />
+  </RepeatForm>
 )
 
 export const OneTopic = ({ name }: { readonly name: string }) => {
-  const topic = useLive<Topic>(["topics", name])
+  const asked = useLive<Topic>(["topics", name])
   const partitions = useLive<ReadonlyArray<TopicPartition>>(["topics", name, "partitions"])
-  const [chosen, setChosen] = useState(0)
-  const partition = partitions.data?.[chosen]
+  const [revision, setRevision] = useState(0)
+  const topic = asked.data
+  const sum = (of: (partition: TopicPartition) => number) => partitions.data?.reduce((total, one) => total + of(one), 0) ?? 0
+  const refresh = () => {
+    setRevision((before) => before + 1)
+    partitions.reload()
+  }
   return (
     <>
-      <ItemHead place="topics" all="All topics" name={name} />
+      <ItemHead place="topics" all="All topics" name={name}>
+        <RouteLink to={["kafka", name]} />
+        <button type="button" class="small" onClick={refresh}>
+          Refresh
+        </button>
+      </ItemHead>
       <Problem of={partitions} />
-      {topic.data === undefined ? null : <Facts topic={topic.data} />}
-      <Table<TopicPartition>
-        label="Partitions"
-        items={partitions.data}
-        id={(each) => each.partition}
-        none="It has no partitions."
-        columns={[
-          {
-            head: "Partition",
-            cell: (each) => (
-              <button
-                type="button"
-                class="small"
-                aria-pressed={each.partition === chosen}
-                onClick={() => setChosen(each.partition)}
-              >
-                {each.partition}
-              </button>
-            )
-          },
-          { head: "Records", cell: (each) => number(each.endOffset - each.startOffset), right: true },
-          { head: "First offset", cell: (each) => number(each.startOffset), right: true },
-          { head: "Next offset", cell: (each) => number(each.endOffset), right: true },
-          { head: "Size", cell: (each) => bytes(each.sizeBytes), right: true }
-        ]}
-      />
-      {topic.data === undefined ? null : (
-        <More label="Change how long it is kept, or add partitions">
-          <Retention topic={topic.data} reload={topic.reload} key={JSON.stringify(topic.data)} />
-        </More>
+      {topic === undefined ? null : (
+        <>
+          <Figures
+            of={[
+              ["Records", partitions.data === undefined ? "–" : number(sum((one) => one.endOffset - one.startOffset))],
+              ["Size", partitions.data === undefined ? "–" : bytes(sum((one) => one.sizeBytes))],
+              ["Partitions", topic.partitions],
+              ["Retention", topic.cleanup === "compact" ? "compacted" : limitsOf(topic)],
+              ["Storage", topic.engine],
+              ["MQTT filter", <Name key="filter" text={topic.mqttFilter} />]
+            ]}
+          />
+          <div class="drawers">
+            <More label="Produce a record">
+              <Produce topic={name} done={refresh} />
+            </More>
+            <More label="Change retention or partitions">
+              <Retention topic={topic} reload={asked.reload} key={JSON.stringify(topic)} />
+            </More>
+            <details class="more">
+              <summary>Offsets by partition</summary>
+              <Table<TopicPartition>
+                label="Offsets"
+                items={partitions.data}
+                id={(each) => each.partition}
+                none="No partitions."
+                columns={[
+                  { head: "Partition", cell: (each) => each.partition },
+                  { head: "Records", cell: (each) => number(each.endOffset - each.startOffset), right: true },
+                  { head: "Start offset", cell: (each) => number(each.startOffset), right: true },
+                  { head: "End offset", cell: (each) => number(each.endOffset), right: true },
+                  { head: "Size", cell: (each) => bytes(each.sizeBytes), right: true }
+                ]}
+              />
+            </details>
+          </div>
+          <Records topic={topic} revision={revision} />
+        </>
       )}
-      <h2>Records{(partitions.data?.length ?? 0) > 1 ? ` of partition ${chosen}` : ""}</h2>
-      {partition === undefined ? null : <Records topic={name} partition={partition} key={partition.partition} />}
     </>
   )
 }

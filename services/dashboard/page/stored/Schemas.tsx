@@ -52,7 +52,7 @@ const Bindings = ({ subject }: { readonly subject?: string }) => {
         label="Bindings"
         items={bindings.data?.filter((one) => subject === undefined || one.subject === subject)}
         id={(one) => `${one.target}/${one.name}`}
-        none="No messages are checked. Bind a subject on its own page."
+        none="No bindings. Add one on a subject's page to validate messages."
         columns={[
           { head: "Bound", cell: (one) => <Name text={`${one.target} ${one.name}`} /> },
           { head: "Subject", cell: (one) => <NameLink place="schemas" name={one.subject} /> },
@@ -70,7 +70,7 @@ const Bindings = ({ subject }: { readonly subject?: string }) => {
             cell: (one) => (
               <Act
                 label="Unbind"
-                question={`Stop checking the messages for the ${one.target} ${short(one.name)}?`}
+                question={`Stop validating messages for the ${one.target} ${short(one.name)}?`}
                 act={() => call(["schema-bindings", one.target, one.name], { method: "DELETE" })}
                 done={bindings.reload}
               />
@@ -179,8 +179,8 @@ const OneSubject = ({ subject }: { readonly subject: string }) => {
               </select>
             </Field>
             <Act
-              label={isDeleted ? "Delete for good" : "Delete"}
-              question={`Delete ${short(subject)}? ${isDeleted ? "Records that name its ids can no longer be decoded." : "Its ids can still be read."}`}
+              label={isDeleted ? "Delete permanently" : "Delete"}
+              question={`Delete ${short(subject)}? ${isDeleted ? "Records that use its ids can no longer be decoded." : "Its ids can still be read."}`}
               act={() => call(["schemas", subject], { method: "DELETE", query: { permanent: String(isDeleted) } })}
               done={() => location.assign("#/schemas")}
             />
@@ -228,7 +228,7 @@ const AllSubjects = () => {
         label="Subjects"
         items={pageOf(subjects.data)}
         id={(one) => one.subject}
-        none="There are no subjects."
+        none="No subjects."
         columns={[
           { head: "Subject", cell: (one) => <NameLink place="schemas" name={one.subject} /> },
           { head: "Type", cell: (one) => one.type },

@@ -24,12 +24,12 @@ const List = () => {
         label="Topics"
         items={pageOf(topics.data)}
         id={nameOf}
-        none="There are no such topics."
+        none="No topics found."
         columns={[
           { head: "Topic", cell: (each) => <NameLink place="topics" name={each.name} /> },
           { head: "Partitions", cell: (each) => each.partitions, right: true },
-          { head: "Engine", cell: (each) => each.engine },
-          { head: "Clean-up", cell: (each) => each.cleanup },
+          { head: "Storage", cell: (each) => each.engine },
+          { head: "Cleanup", cell: (each) => each.cleanup },
           { head: "MQTT filter", cell: (each) => <Name text={each.mqttFilter} /> },
           {
             head: "Actions",
@@ -37,7 +37,7 @@ const List = () => {
             cell: (each) => (
               <Act
                 label="Delete"
-                question={`Delete the topic ${short(each.name)} and everything stored in it?`}
+                question={`Delete the topic ${short(each.name)} and all its records?`}
                 act={() => call(["topics", each.name], { method: "DELETE" })}
                 done={topics.reload}
               />
@@ -62,7 +62,7 @@ const List = () => {
           <Field label="Partitions">
             <input name="partitions" type="number" min="1" max="1024" defaultValue="1" required />
           </Field>
-          <Field label="Stores MQTT messages of">
+          <Field label="MQTT filter">
             <input name="mqttFilter" placeholder="sensors/#" />
           </Field>
         </Form>

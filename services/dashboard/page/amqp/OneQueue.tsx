@@ -1,0 +1,110 @@
+/**
+ * One queue: its rates, settings, messages, consumers and bindings.
+ */
+import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
+import type { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import { call } from "../api.js"
+import { Act } from "../ask.js"
+import { Figures, Pairs, pairsOf, RouteLink } from "../details.js"
+import { useLive } from "../live.js"
+import { RecentChart } from "../node/RecentChart.js"
+import { bytes, count, number, rate, short } from "../text.js"
+import { ItemHead, Name, NameLink, Problem } from "../ui.js"
+import { Bindings } from "./Bindings.js"
+import { Consumers } from "./Consumers.js"
+import { Publish } from "./Publish.js"
+import { QueueMessages } from "./QueueMessages.js"
+
+export const QueueActs = ({ queue, done }: { readonly queue: AmqpQueueSummary; readonly done: () => void }) => (
+  <>
+    {queue.kind === "stream" ? null : (
+      <Act
+        label="Purge"
+        question={`Purge ${short(queue.name)}? This deletes ${count(queue.ready, "ready message")}.`}
+        act={() => call(["amqp", "queues", queue.name, "purge"], { method: "POST" })}
+        done={done}
+      />
+    )}
+    <Act
+      label="Delete"
+      question={`Delete the queue ${short(queue.name)}? This deletes ${count(queue.ready + queue.unacknowledged, "message")} and its bindings, and cancels ${count(queue.consumers, "consumer")}.`}
+      act={() => call(["amqp", "queues", queue.name], { method: "DELETE" })}
+      done={done}
+    />
+  </>
+)
+
+const Table = ({ of }: { readonly of: object }) => (Object.keys(of).length === 0 ? <Name text="" /> : <Pairs of={pairsOf(of)} />)
+
+const Settings = ({ queue }: { readonly queue: AmqpQueueDetails }) => (
+  <section class="card facts" aria-label="Queue settings">
+    <dl>
+      <dt>Type</dt>
+      <dd>
+        {queue.kind}, {queue.durable ? "durable" : "transient"}
+        {queue.exclusive ? ", exclusive" : ""}
+        {queue.autoDelete ? ", auto-delete" : ""}
+      </dd>
+      <dt>Arguments</dt>
+      <dd>
+        <Table of={queue.arguments} />
+      </dd>
+      <dt>Policy</dt>
+      <dd>
+        {queue.policy === null ? <Name text="" /> : <a href="#/policies">{short(queue.policy)}</a>}
+        {queue.operatorPolicy === null ? "" : `, operator policy ${short(queue.operatorPolicy)}`}
+        <Pairs of={pairsOf(queue.policyDefinition)} />
+      </dd>
+    </dl>
+  </section>
+)
+
+export const OneQueue = ({ name }: { readonly name: string }) => {
+  const asked = useLive<AmqpQueueDetails>(["amqp", "details", "queues", name])
+  const consumers = useLive<ReadonlyArray<AmqpConnectionSummary>>(["amqp-connections"], { queue: name })
+  const queue = asked.data
+  return (
+    <>
+      <ItemHead place="queues" all="All queues" name={name}>
+        <RouteLink to={["amqp", "", name]} />
+        {queue && <QueueActs queue={queue} done={asked.reload} />}
+      </ItemHead>
+      <Problem of={queue?.available === false ? "The storage of this queue is unavailable." : asked} />
+      {queue === undefined ? null : (
+        <>
+          <Figures
+            of={[
+              ["Ready", number(queue.ready)],
+              ["Unacked", number(queue.unacknowledged)],
+              ["Ready size", bytes(queue.readyBytes)],
+              ["Consumers", number(queue.consumers)],
+              ["Acked/s", rate(queue.rates.acknowledged)],
+              ["Redelivered/s", rate(queue.rates.redelivered)],
+              ["Node", <Name key="node" text={queue.node} />]
+            ]}
+          />
+          <div class="charts">
+            <RecentChart
+              title="Messages per second"
+              values={{ in: queue.rates.published, out: queue.rates.delivered }}
+              show={rate}
+            />
+            <RecentChart title="Queued messages" values={{ ready: queue.ready, unacked: queue.unacknowledged }} show={number} />
+            <Settings queue={queue} />
+          </div>
+          {queue.topic === undefined ? (
+            <QueueMessages queue={queue} changed={asked.reload} />
+          ) : (
+            <p>
+              The messages of this stream are in the topic <NameLink place="topics" name={queue.topic} />.
+            </p>
+          )}
+          <Publish exchange="" routingKey={name} done={asked.reload} />
+          <Consumers of={consumers.data} shows="connection" />
+          <Problem of={consumers} />
+          <Bindings destination={name} />
+        </>
+      )}
+    </>
+  )
+}

@@ -1,0 +1,107 @@
+/**
+ * What the detail pages share: a row of figures, forms that keep their input, and messages.
+ */
+import type { ComponentChildren } from "preact"
+import { useState } from "preact/hooks"
+import { tableOf } from "./amqp/table.js"
+import { Field, Name, Problem } from "./ui.js"
+
+export const Figures = ({ of }: { readonly of: ReadonlyArray<readonly [label: string, value: ComponentChildren]> }) => (
+  <dl class="figures card">
+    {of.map(([label, value]) => (
+      <div key={label}>
+        <dt>{label}</dt>
+        <dd>{value}</dd>
+      </div>
+    ))}
+  </dl>
+)
+
+export type Fields = (name: string) => string
+
+/** Keeps its fields for the next time, and shows the sentence that `send` answers. */
+export const RepeatForm = ({
+  label,
+  send,
+  children
+}: {
+  readonly label: string
+  readonly send: (fields: Fields) => Promise<string | undefined>
+  readonly children: ComponentChildren
+}) => {
+  const [state, setState] = useState<{ isBusy?: boolean; said?: string | undefined; problem?: string }>({})
+  return (
+    <form
+      class="row"
+      onSubmit={(event) => {
+        event.preventDefault()
+        const data = new FormData(event.currentTarget)
+        setState({ isBusy: true })
+        send((name) => String(data.get(name) ?? "")).then(
+          (said) => setState({ said }),
+          (error: Error) => setState({ problem: error.message })
+        )
+      }}
+    >
+      {children}
+      <button type="submit" disabled={state.isBusy}>
+        {label}
+      </button>
+      {state.said === undefined ? null : <p role="status">{state.said}</p>}
+      <Problem of={state.problem} />
+    </form>
+  )
+}
+
+export const ContentFields = ({ placeholder = "" }: { readonly placeholder?: string }) => (
+  <div class="content-fields">
+    <Field label="Payload">
+      <textarea name="payload" rows={2} placeholder={placeholder} spellcheck={false} />
+    </Field>
+    <Field label="Headers (JSON)">
+      <textarea name="headers" rows={2} placeholder='{"name": "value"}' spellcheck={false} />
+    </Field>
+  </div>
+)
+
+export const textHeadersOf = (field: Fields): Record<string, string> =>
+  Object.fromEntries(
+    Object.entries(tableOf(field("headers"))).map(([name, value]) => [
+      name,
+      typeof value === "string" ? value : JSON.stringify(value)
+    ])
+  )
+
+type Pair = { readonly name: string; readonly value: string }
+
+export const pairsOf = (table: object): ReadonlyArray<Pair> =>
+  Object.entries(table).map(([name, value]) => ({ name, value: typeof value === "string" ? value : JSON.stringify(value) }))
+
+export const Pairs = ({ of }: { readonly of: ReadonlyArray<Pair> }) => (
+  <>
+    {of.map(({ name, value }, at) => (
+      <div key={at} class="pair">
+        <span class="quiet">
+          <Name text={name} />:
+        </span>{" "}
+        <Name text={value === "" ? '""' : value} />
+      </div>
+    ))}
+  </>
+)
+
+/** A few are shown at once, more on request. */
+export const Headers = ({ of }: { readonly of: ReadonlyArray<Pair> }) =>
+  of.length <= 2 ? (
+    <Pairs of={of} />
+  ) : (
+    <details class="payload">
+      <summary class="quiet">{of.length} entries</summary>
+      <Pairs of={of} />
+    </details>
+  )
+
+/** Opens the route explorer for this destination. */
+export const RouteLink = ({ to }: { readonly to: readonly [protocol: string, destination: string, key?: string] }) => (
+  <a href={`#/routes/${encodeURIComponent(JSON.stringify(to))}`}>Explore route</a>
+)

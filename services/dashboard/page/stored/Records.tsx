@@ -1,0 +1,192 @@
+/**
+ * The records of a topic, of all partitions together: paged, searched, or followed live.
+ */
+import type { BrowsedRecord, RecordPage } from "@effectmq/schemas/admin/Records"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { useEffect, useState } from "preact/hooks"
+import { call, type Query } from "../api.js"
+import { Headers } from "../details.js"
+import { count, instant, payloadText, utf8Of } from "../text.js"
+import { Field, Name, Problem, Table, TextLine, useSettled } from "../ui.js"
+
+const tailMs = 1000
+const tailRowsMax = 200
+
+type Start = "newest" | "oldest" | "time" | "offset"
+
+interface Shown {
+  readonly page?: RecordPage
+  readonly error?: string
+  /** The live tail has left records out. */
+  readonly hasSkipped?: boolean
+}
+
+const Value = ({ of: { decoded, valueBase64, valueBytes } }: { readonly of: BrowsedRecord }) => (
+  <>
+    <TextLine text={decoded?.json === undefined ? payloadText(valueBase64, valueBytes) : payloadText(utf8Of(decoded.json))} />
+    {decoded === undefined ? null : (
+      <div class={decoded.error === undefined ? "pair quiet" : "pair problem"}>
+        <Name
+          text={decoded.error === undefined ? `schema ${decoded.schema}` : `Invalid for ${decoded.schema}: ${decoded.error}`}
+        />
+      </div>
+    )}
+  </>
+)
+
+/** The newest of both, which `next` follows. */
+const joined = ({ hasSkipped = false, page: before }: Shown, next: RecordPage): Shown =>
+  before === undefined
+    ? { page: next }
+    : {
+        page: {
+          ...next,
+          records: [...next.records, ...before.records].slice(0, tailRowsMax),
+          scanned: before.scanned + next.scanned
+        },
+        hasSkipped:
+          hasSkipped || next.from.split(",").some((offset, at) => Number(offset) > Number(before.to.split(",")[at] || offset))
+      }
+
+/** One page; or with `isLive` the newest records, and each second those that came since. */
+const usePage = (topic: string, query: Query, isLive: boolean, revision: number): Shown => {
+  const [shown, setShown] = useState<Shown>({})
+  useEffect(() => {
+    let timer: ReturnType<typeof setTimeout> | undefined
+    let isOver = false
+    let now: Shown = {}
+    const load = async () => {
+      if (now.page === undefined || !document.hidden) {
+        now = await call<RecordPage>(["records", topic], { query: { ...query, ...(now.page && { from: now.page.to }) } }).then(
+          (page) => joined(now, page),
+          (error: Error) => ({ ...now, error: error.message })
+        )
+      }
+      if (isOver) return
+      setShown(now)
+      if (isLive) timer = setTimeout(load, tailMs)
+    }
+    void load()
+    return () => {
+      isOver = true
+      clearTimeout(timer)
+    }
+  }, [topic, JSON.stringify(query), isLive, revision])
+  return shown
+}
+
+const startQuery = (start: Start, value: string): Query => {
+  if (start === "newest") return {}
+  if (start === "oldest" || value === "") return { end: "oldest" }
+  return { end: "oldest", ...(start === "time" ? { sinceMs: Math.max(0, new Date(value).getTime()) } : { offset: value }) }
+}
+
+/** `revision`: another one reads the page again. */
+export const Records = ({ topic, revision }: { readonly topic: Topic; readonly revision: number }) => {
+  const [partition, setPartition] = useState("")
+  const [start, setStart] = useState<Start>("newest")
+  const [value, setValue] = useState("")
+  const [text, setText] = useState("")
+  const [isLive, setLive] = useState(false)
+  const [turned, setTurned] = useState<{ readonly of: string; readonly query: Query }>()
+  const filter = { partition: partition || undefined, contains: useSettled(text) || undefined }
+  const first = startQuery(start, useSettled(value))
+  const chosen = JSON.stringify([filter, first, isLive, revision])
+  const query = { ...filter, ...(isLive ? {} : turned?.of === chosen ? turned.query : first) }
+  const { error, hasSkipped, page } = usePage(topic.name, query, isLive, isLive ? 0 : revision)
+  const isSearch = filter.contains !== undefined
+  const turn = (to: Query) => () => setTurned({ of: chosen, query: to })
+  return (
+    <section aria-labelledby="records">
+      <h2 id="records">Records</h2>
+      <div class="row">
+        <Field label="Partition">
+          <select value={partition} onChange={(event) => setPartition(event.currentTarget.value)}>
+            <option value="">All</option>
+            {Array.from({ length: topic.partitions }, (_, at) => (
+              <option key={at}>{at}</option>
+            ))}
+          </select>
+        </Field>
+        <Field label="Start at">
+          <select
+            value={start}
+            disabled={isLive}
+            onChange={(event) => {
+              setStart(event.currentTarget.value as Start)
+              setValue("")
+            }}
+          >
+            <option value="newest">Newest</option>
+            <option value="oldest">Oldest</option>
+            <option value="time">Time</option>
+            <option value="offset">Offset</option>
+          </select>
+        </Field>
+        {start === "time" || start === "offset" ? (
+          <Field label={start === "time" ? "From time" : "From offset"}>
+            <input
+              key={start}
+              {...(start === "time" ? { type: "datetime-local" } : { type: "number", min: 0 })}
+              step="1"
+              disabled={isLive}
+              onInput={(event) => setValue(event.currentTarget.value)}
+            />
+          </Field>
+        ) : null}
+        <Field label="Search">
+          <input
+            type="search"
+            placeholder="key, header or value"
+            value={text}
+            onInput={(event) => setText(event.currentTarget.value)}
+          />
+        </Field>
+        <button type="button" aria-pressed={isLive} onClick={() => setLive(!isLive)}>
+          Live tail
+        </button>
+        {isLive ? null : (
+          <nav class="acts apart" aria-label="Pages">
+            <button type="button" disabled={page?.hasNewer !== true} onClick={turn({ end: "oldest", from: page?.to })}>
+              Newer
+            </button>
+            <button type="button" disabled={page?.hasOlder !== true} onClick={turn({ to: page?.from })}>
+              Older
+            </button>
+          </nav>
+        )}
+      </div>
+      <Problem of={error} />
+      <Problem
+        of={page?.unavailable.map((one) => `Partition ${one.partition} is unavailable: ${one.reason}.`).join(" ") || undefined}
+      />
+      {page === undefined || !(isSearch || isLive) ? null : (
+        <p class="quiet" role="status">
+          {isSearch ? `Searched ${count(page.scanned, "record")}. ` : ""}
+          {isLive
+            ? `Showing up to ${tailRowsMax} of the newest. `
+            : page.hasOlder || page.hasNewer
+              ? "Older and Newer continue the search."
+              : ""}
+          {hasSkipped === true ? "Records arrive faster than they are shown: some were skipped." : ""}
+        </p>
+      )}
+      {error !== undefined && page === undefined ? null : (
+        <Table<BrowsedRecord>
+          label="Record list"
+          items={page?.records}
+          id={(each) => `${each.partition} ${each.offset}`}
+          none={isSearch ? "No matches." : "No records."}
+          columns={[
+            { head: "Time", cell: (each) => <time>{instant(each.timestampMs)}</time> },
+            { head: "Partition", cell: (each) => each.partition, right: true },
+            { head: "Offset", cell: (each) => each.offset, right: true },
+            { head: "Key", cell: (each) => <Name text={each.key} /> },
+            { head: "Value", cell: (each) => <Value of={each} />, wide: true },
+            { head: "Headers", cell: (each) => <Headers of={each.headers} /> }
+          ]}
+        />
+      )}
+    </section>
+  )
+}
