@@ -287,6 +287,8 @@ describe("the route explorer", () => {
       name: "full",
       verdict: "stops"
     })
+    await admin.put("sealed/filter/vault")
+    expect(await stopOf({ protocol: "mqtt", destination: "vault", payload: "plain" })).toBe("interceptor sealed")
     await admin.put("rules/loop", { sql: 'SELECT payload FROM "loop"', actions: [{ to: "mqtt", topic: "loop" }] })
     expect((await explore({ protocol: "mqtt", destination: "loop", payload: "{}" })).steps.at(-1)?.detail).toContain(
       "loop detected"

@@ -44,6 +44,7 @@ const make = Effect.gen(function* () {
     name: "sealed",
     // After those that change payloads, and before schemas, which would store a plain message as a dead letter.
     order: 90,
+    isPure: true,
     guardsDestinations: true,
     isActive: () => byTenant.size > 0,
     appliesTo: (source) => destinationsOf(source) !== undefined,
