@@ -289,6 +289,9 @@ describe("the route explorer", () => {
     })
     await admin.put("sealed/filter/vault")
     expect(await stopOf({ protocol: "mqtt", destination: "vault", payload: "plain" })).toBe("interceptor sealed")
+    await admin.put("sealed/exchange/history")
+    const guarded = await explore({ ...ways[0], payload: hot })
+    expect([guarded.stoppedBy, ...receivers(guarded)]).toEqual([null, "queue alarms", "queue direct", "topic plant"])
     await admin.put("rules/loop", { sql: 'SELECT payload FROM "loop"', actions: [{ to: "mqtt", topic: "loop" }] })
     expect((await explore({ protocol: "mqtt", destination: "loop", payload: "{}" })).steps.at(-1)?.detail).toContain(
       "loop detected"

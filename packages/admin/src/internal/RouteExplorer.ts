@@ -10,7 +10,7 @@ import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import { topicHash } from "@effectmq/messaging/core/topicHash"
-import type { Interceptor, MessageSource } from "@effectmq/messaging/Interceptor"
+import type { Interceptor, MessageReach, MessageSource } from "@effectmq/messaging/Interceptor"
 import { headerText } from "@effectmq/messaging/MessageHeaders"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/TopicRights"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
@@ -231,10 +231,22 @@ export class RouteExplorer {
         const address = { key: routingKey, topic: shared.topic, reach: { exchanges, topics } }
         place = this.intercept(place, { protocol: "amqp", destination: exchange }, message, address)
       }
+      /** What comes from an MQTT topic is checked again at each exchange and stream, for that one alone. */
+      const guarded = (here: Place, destination: string, reach: MessageReach): Place => {
+        if (topic === undefined) return here
+        const source = { protocol: "amqp", destination, isForwarded: true } as const
+        return this.intercept({ ...here, isOriginal: false }, source, message, { key: routingKey, topic, reach })
+      }
+      const inExchange = (here: Place, name: string) =>
+        guarded(here, name, { exchanges: [name], topics: [], skipsSubscribers: true })
+      const placesByDepth = [inExchange(place, exchange)]
       for (const { depth, topic: streamed, ...step } of steps) {
-        this.add(below(place, depth), step)
+        const parent = placesByDepth[depth] ?? below(place, depth)
+        const here = streamed === undefined ? parent : guarded(parent, streamed, { exchanges: [], topics: [streamed] })
+        this.add(here, step)
+        const inside = below(here)
+        placesByDepth[depth + 1] = step.kind === "exchange" ? inExchange(inside, step.name) : inside
         if (step.verdict !== "receives") continue
-        const inside = below(place, depth + 1)
         const stored = streamed === undefined ? undefined : topicOf(this.parts.image, this.parts.tenant, streamed)
         const fields = { topic: step.name, exchange, routing_key: routingKey }
         if (stored !== undefined) yield* this.inTopic(inside, stored, routingKey, message, topic === undefined)

@@ -64,6 +64,7 @@ const findingsOfOne = (
   message: TrialMessage,
   address: TrialAddress
 ): ReadonlyArray<Finding> => {
+  if (source.isForwarded === true && one.guardsDestinations !== true) return []
   if (one.isActive?.() === false || one.appliesTo?.(source) === false) return []
   if (one.explain !== undefined) return one.explain(source, new TrialDraft(message, address))
   const name = `interceptor ${one.name}`
