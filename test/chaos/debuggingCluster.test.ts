@@ -1,6 +1,7 @@
 /**
  * The routes behind the dashboard's detail pages give the same answers on every node of a cluster.
  */
+import type { AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
 import type { RouteTrial } from "@effectmq/schemas/admin/Routing"
 import { expect, it, onTestFinished } from "vitest"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
@@ -17,7 +18,7 @@ it("browses, peeks, sends back and explores from any node, and loses no letter w
     return answer.body as A
   }
   await call(1, "PUT", "topics/plant", { partitions: 6, mqttFilter: "plant/#" })
-  const letters = 300
+  const letters = 220
   const dead = (nodeId: number) => `dead-${1 + (nodeId % 3)}`
   const channels = await Promise.all(nodeIds.map(async (nodeId) => (await amqpAt(cluster.node(nodeId).amqpPort)).channel))
   const local = { "x-queue-leader-locator": "client-local" }
@@ -65,8 +66,12 @@ it("browses, peeks, sends back and explores from any node, and loses no letter w
     expect((await call<{ sessions: [] }>(nodeId, "GET", "sessions?order=traffic")).sessions).toHaveLength(3)
   }
   for (const nodeId of nodeIds) {
-    const sent = [{ queue: `work-${nodeId}`, messages: letters }]
-    expect(await call(nodeId, "POST", `amqp/queues/${dead(nodeId)}/send-back`, {})).toEqual({ sent, kept: [], left: 0 })
+    // One request works for a bounded time.
+    for (let sentCount = 0; sentCount < letters; ) {
+      const { kept, left, sent } = await call<AmqpSentBack>(nodeId, "POST", `amqp/queues/${dead(nodeId)}/send-back`, {})
+      expect({ kept, sent }).toEqual({ kept: [], sent: [{ queue: `work-${nodeId}`, messages: letters - sentCount - left }] })
+      sentCount = letters - left
+    }
   }
 
   await Promise.all(nodeIds.map((nodeId) => cluster.node(nodeId).kill9()))

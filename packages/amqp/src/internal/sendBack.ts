@@ -11,10 +11,12 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import type { NameRights } from "../connection/ConnectionContext.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import { lastDeathOf } from "../queue/Deaths.js"
-import type { Delivery, Queue } from "../queue/Queue.js"
+import type { Delivery, GetCallback, Queue } from "../queue/Queue.js"
 
 /** Letters that wait for their confirms together. */
 const batch = { countMax: 200, bytesMax: 4 * 1024 * 1024 }
+/** A queue on another node answers them in one round trip. */
+const getsAtOnce = 50
 /** No batch begins later, so that a request from another node is answered in time. */
 const workMsMax = 4000
 const keptBytesMax = 32 * 1024 * 1024
@@ -44,17 +46,30 @@ export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rig
       keptBytes += message.bodySize
     }
 
+    const get = (count: number) =>
+      called<ReadonlyArray<Letter>>((done) => {
+        const letters: Array<Letter> = []
+        let answered = 0
+        const heard: GetCallback = (message, _, delivery) => {
+          if (message !== undefined && delivery !== undefined) {
+            held.add(delivery)
+            letters.push({ message: message.compact(), delivery })
+          }
+          if (++answered === count) done(letters)
+        }
+        for (let asked = 0; asked < count; asked++) source.get(false, heard)
+      })
+
     const take = (count: number) =>
       Effect.gen(function* () {
         const letters: Array<Letter> = []
         for (let bytes = 0; letters.length < count && bytes < batch.bytesMax; ) {
-          const letter = yield* called<Letter | undefined>((done) =>
-            source.get(false, (message, _, delivery) => done(message && delivery && { message: message.compact(), delivery }))
-          )
-          if (letter === undefined) break
-          held.add(letter.delivery)
-          letters.push(letter)
-          bytes += letter.message.bodySize
+          const { ready, readyBytes } = source.counts()
+          const fitting = Math.ceil(batch.bytesMax / (1 + readyBytes / Math.max(1, ready)))
+          const gotten = yield* get(Math.min(count - letters.length, getsAtOnce, fitting))
+          if (gotten.length === 0) break
+          letters.push(...gotten)
+          for (const { message } of gotten) bytes += message.bodySize
         }
         return letters
       })
