@@ -24,6 +24,7 @@ import { RouteExplorer } from "./routing/RouteExplorer.js"
 import { Connectors } from "./rules/Connectors.js"
 import { Rules } from "./rules/Rules.js"
 import { Schemas } from "./stored/Schemas.js"
+import { RocketMqClients, RocketMqGroups } from "./rocketmq/RocketMq.js"
 import { Topics } from "./stored/Topics.js"
 
 export interface Route {
@@ -84,6 +85,13 @@ export const places: ReadonlyArray<{ readonly group: string; readonly places: Re
       { path: "queues", title: "Queues", page: Queues },
       { path: "exchanges", title: "Exchanges", page: Exchanges },
       { path: "policies", title: "Policies", page: Policies }
+    ]
+  },
+  {
+    group: "RocketMQ",
+    places: [
+      { path: "rocketmq-clients", title: "Clients", heading: "RocketMQ clients", page: RocketMqClients },
+      { path: "rocketmq-groups", title: "Groups", heading: "RocketMQ groups", page: RocketMqGroups }
     ]
   }
 ]

@@ -4,6 +4,7 @@
  * Each broker has one core and is started for each flush policy. Apache's name server shares its broker's process, which has the JVM's own heap size and
  * no proxy. Memory is the peak resident size, without the pages of mapped files.
  */
+import { spawnSync } from "node:child_process"
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -104,6 +105,7 @@ export const benchRocketMq = async ({
   write
 }) => {
   if (list) return say(Object.keys(cases).join("\n")) ?? 0
+  spawnSync("taskset", ["-a", "-c", "-p", "1", String(process.pid)])
   const rows = []
   for (const name of chosen) {
     const results = {}
