@@ -132,7 +132,11 @@ public class Classic {
     });
     transactional.start();
     for (var state : LocalTransactionState.values()) transactional.sendMessageInTransaction(message("halves", state.name()), state);
-    return sorted(take(listen("halves", "halves"), 2));
+    // Apache RocketMQ stores a message twice when two answers to its check-backs overlap.
+    var seen = listen("halves", "halves");
+    var bodies = new TreeSet<String>();
+    while (bodies.size() < 2) bodies.addAll(take(seen, 1));
+    return bodies;
   }
 
   static Object retries() throws Exception {

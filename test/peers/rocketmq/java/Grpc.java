@@ -79,7 +79,11 @@ public class Grpc {
       if (body.equals("commit")) transaction.commit();
       if (body.equals("rollback")) transaction.rollback();
     }
-    return receive(simple("g-halves", FilterExpression.SUB_ALL), 2).stream().map(Grpc::text).sorted().toList();
+    // Apache RocketMQ stores a message twice when a commit and a check-back overlap.
+    var consumer = simple("g-halves", FilterExpression.SUB_ALL);
+    var bodies = new TreeSet<String>();
+    while (bodies.size() < 2) for (var message : receive(consumer, 1)) bodies.add(text(message));
+    return bodies;
   }
 
   public static void main(String[] words) throws Exception {
