@@ -107,6 +107,7 @@ describe("no tenant holds more than is still free:", () => {
       "taken",
       { _tag: "LimitReached" }
     ])
+    expect([change(["a"], ["exchange/a"]), change(["a", "b"], ["exchange/a"])]).toMatchObject(["taken", { _tag: "LimitReached" }])
     const bans = Table.perTenant<never>().set(`${tenant}/user/u`, { tenant, kind: "user", value: "u", untilMs: 5 } as never)
     const banned = { ...begun, bansByKey: withCounts({ [tenant]: limits.bansMax, others: 1 }, bans) }
     expect([4, 5].map((passedMs) => decide(banned, ban("x"), passedMs)._tag)).toEqual(["Left", "Right"])

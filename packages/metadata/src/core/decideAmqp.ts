@@ -40,8 +40,9 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, put, tenan
     if (wrong !== undefined) return refuse(wrong)
     const key = amqpDefinitionKey(definition)
     const known = image.amqpByKey.get(nameKey(tenant, key))
-    if (known === undefined) own++
-    events.push({ _tag: "AmqpPut", tenant, definition: deleted.includes(key) ? definition : placedAs(known, definition) })
+    const isDeleted = deleted.includes(key)
+    if (known === undefined || isDeleted) own++
+    events.push({ _tag: "AmqpPut", tenant, definition: isDeleted ? definition : placedAs(known, definition) })
   }
   // A tenant that is over its share, because others have grown, may still change and delete what it has.
   if (own <= 0) return done(...events)
