@@ -58,6 +58,15 @@ it("has a member's commit only if it goes back, no refused one, and members that
   expect(audited()).toEqual(["members-remove g two"])
 })
 
+it("has only the first of a consumer's many steps back in detail, and the others as repeats", async () => {
+  const { audited, client } = await start()
+  const member = await join(client, "one")
+  for (let offset = 30; offset >= 0; offset--) expect(await commit(client, offset, member)).toBe(0)
+  const all = audited()
+  expect(all[9]).toBe("offsets-reset g t/0 from 21 to 20")
+  expect(all.slice(10)).toEqual(Array.from({ length: 20 }, () => "offsets-reset g"))
+})
+
 it("has a transaction that an operator aborts", async () => {
   const { audited, client, world } = await start()
   const producer = new Transacting(world.connect(), "a", 2)

@@ -2,7 +2,8 @@
  * Tells resets of a group's offsets from a consumer's progress, and audits the resets. The protocol has one request for both.
  *
  * A reset is a commit that moves an offset back, or one from outside the group that moves it forward. A consumer that assigns its partitions
- * itself also commits from outside, all the time, so of a series on one connection only the first are recorded.
+ * itself also commits from outside, all the time, so of a series on one connection only the first are recorded. Any consumer can
+ * also go back as often as it likes, which must not push other changes out of their chain: the rest of such a series is summarised in `access`.
  */
 import { AuditTrail } from "@effectmq/security/AuditTrail"
 import * as Effect from "effect/Effect"
@@ -14,7 +15,7 @@ import { type AuditChange, auditChanges } from "./auditChanges.js"
 const recordedPerSeries = 10
 /** A pause that ends a series. */
 const pauseMs = 10 * 60_000
-const groupsPerSessionMax = 1000
+const seriesPerSessionMax = 1000
 /** More do not fit into a record. */
 const namedMax = 100
 
@@ -29,12 +30,13 @@ export type AuditCommit = (
 export const makeAuditCommit = (audit: AuditChange, nowMs: () => number): AuditCommit => {
   const seriesBySession = new WeakMap<Session, Map<string, { readonly count: number; readonly lastMs: number }>>()
 
-  const isEarlyInSeries = (session: Session, groupId: string): boolean => {
-    const byGroup = seriesBySession.get(session) ?? new Map()
-    const series = byGroup.get(groupId)
+  const isEarlyInSeries = (session: Session, groupId: string, movesBack: boolean): boolean => {
+    const byKey = seriesBySession.get(session) ?? new Map()
+    const key = `${movesBack} ${groupId}`
+    const series = byKey.get(key)
     const count = series !== undefined && nowMs() - series.lastMs < pauseMs ? series.count + 1 : 1
-    if (series === undefined && byGroup.size >= groupsPerSessionMax) byGroup.clear()
-    seriesBySession.set(session, byGroup.set(groupId, { count, lastMs: nowMs() }))
+    if (series === undefined && byKey.size >= seriesPerSessionMax) byKey.clear()
+    seriesBySession.set(session, byKey.set(key, { count, lastMs: nowMs() }))
     return count <= recordedPerSeries
   }
 
@@ -44,7 +46,10 @@ export const makeAuditCommit = (audit: AuditChange, nowMs: () => number): AuditC
     const movesBack = commits.some((one) => one.committed.offset < (before(one) ?? Number.NEGATIVE_INFINITY))
     if (isMember && !movesBack) return undefined
     const moved = commits.filter((one) => one.committed.offset !== before(one))
-    if (moved.length === 0 || !(movesBack || isEarlyInSeries(call.session, groupId))) return undefined
+    if (moved.length === 0) return undefined
+    if (!isEarlyInSeries(call.session, groupId, movesBack)) {
+      return movesBack ? () => audit(call, "offsets-reset", groupId, undefined, "access") : undefined
+    }
     const detail = moved
       .slice(0, namedMax)
       .map((one) => `${one.topic}/${one.partition} from ${before(one) ?? "none"} to ${one.committed.offset}`)
