@@ -83,6 +83,20 @@ it("an exchange behind amq.topic checks its schema once, and stores its dead let
   await expect(mqtt.publishAsync("typed/a", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x83 })
 })
 
+it("the dead letter of a delayed message waits for its topic", async () => {
+  await exchangeFor("slow", "slow.#")
+  await clients.api("PUT", "topics/slow-rejects", {})
+  await bindSchema("exchange/slow", { onInvalid: "dead-letter", deadLetterTopic: "slow-rejects" })
+  await clients.api("DELETE", "topics/slow-rejects")
+  const diverted = async () => /result="dead-lettered"\S* (\d+)/.exec(await text("metrics"))?.[1]
+  const before = await diverted()
+  await (await clients.mqtt()).publishAsync("$delayed/1/slow/a", bad, { qos: 1 })
+  await until(async () => (await diverted()) !== before, "it is due, and has no topic")
+  await clients.api("PUT", "topics/slow-rejects", {})
+  await until(async () => (await valuesOf("slow-rejects")).length > 0, "it is stored")
+  expect(await valuesOf("slow-rejects")).toEqual([bad])
+})
+
 it("a queue's plain dead letter does not enter a sealed exchange, and waits where it is at-least-once", async () => {
   const count = await exchangeFor("graves", "unused")
   await clients.api("PUT", "sealed/exchange/graves")

@@ -5,6 +5,7 @@
  * Invariant: a refusal is logged and counted, and a publisher that still waits is told.
  */
 import type { PendingTake } from "@effectmq/messaging/core/RouteTable"
+import { delayedPrefix } from "@effectmq/messaging/Delayed"
 import type { MessageReach, MessageSource } from "@effectmq/messaging/Interceptor"
 import type { Message } from "@effectmq/messaging/Message"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
@@ -86,7 +87,9 @@ export class Forwarding implements Admission {
       if (--openCount === 0) pending?.done(firstError)
     }
     const isAccepted = pending?.isAccepted === true
-    for (const store of stores) this.store(store, isAccepted ? triesMax : 1, done)
+    // The publisher of a delayed message was acknowledged long ago too.
+    const isDue = pending !== undefined && this.origin?.origin?.startsWith(delayedPrefix) === true
+    for (const store of stores) this.store(store, isAccepted || isDue ? triesMax : 1, done)
     return pending && { isAccepted, isOnlyCopy: pending.isOnlyCopy === true, done }
   }
 
