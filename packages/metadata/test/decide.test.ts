@@ -5,11 +5,13 @@ import * as Either from "effect/Either"
 import { describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { decide } from "../src/core/decide.js"
+import { implicitGroup } from "../src/core/Groups.js"
 import { aclRulesOf, emptyImage, type Image, topicOf, userOf } from "../src/core/Image.js"
 import { isAddressOrBlock } from "../src/core/address.js"
 import { limits } from "../src/core/limits.js"
 import { amqpHomesTopic, hostGroupOf } from "../src/core/Placement.js"
 import { generationMax, reachesBackTo } from "../src/core/RecentCommands.js"
+import { queueGroupOf } from "../src/core/withStreams.js"
 import { command, tenant } from "./commands.js"
 
 /** Carries commands out, with clocks that agree with theirs; a refused one is a failure of the test. */
@@ -123,6 +125,44 @@ describe("cluster, nodes, configuration", () => {
     const placed = after(claimed, ...names.map(place), place(amqpHomesTopic), ...names.map(place))
     expect(hostGroupOf(placed, tenant)).toBe(nodeId)
     expect(names.map((name) => topicOf(placed, tenant, name)?.owners)).toEqual(names.map(() => [nodeId]))
+  })
+
+  const withGroup = (image: Image, groupId: number, fields: { replicas?: ReadonlyArray<number>; isDedicated?: boolean }): Image =>
+    apply(image, { _tag: "GroupPut", ...implicitGroup(groupId), revision: 1, ...fields }, image.version + 1)
+  const threeNodes = () => after(begun, ...[1, 2, 3].map((nodeId) => register({ nodeId, version: "0.6.0" })))
+
+  it.each([1, 2])("places the topics of a retired group's streams where its queues begin again: group %i", (home) => {
+    const names = ["a", "b", "c", "d"]
+    const placement = { group: 3, id: "one" }
+    const declared = after(
+      threeNodes(),
+      command("CreateTopic", { tenant, name: amqpHomesTopic, partitions: 1, owners: [home] }),
+      ...names.flatMap((name) => [
+        command("ChangeAmqp", {
+          tenant,
+          put: [{ kind: "queue", name, autoDelete: false, arguments: "", placement }],
+          deleted: []
+        }),
+        command("CreateTopic", { tenant, name, owners: [3], settings: [{ key: streamSetting, value: name }] })
+      ])
+    )
+    const placed = after(
+      withGroup(declared, 3, { replicas: [] }),
+      ...names.map((name) => command("PlaceTopic", { tenant, name }))
+    )
+    expect([declared, placed].map((image) => queueGroupOf(image, tenant, placement))).toEqual([3, home])
+    expect(names.map((name) => topicOf(placed, tenant, name)?.owners)).toEqual(names.map(() => [home]))
+  })
+
+  it("does not send a virtual host after a topic in a dedicated group that has the name of a queue", () => {
+    const declared = after(
+      threeNodes(),
+      command("CreateTopic", { tenant, name: amqpHomesTopic, partitions: 1, owners: [0] }),
+      command("CreateTopic", { tenant, name: "orders", owners: [3] }),
+      command("ChangeAmqp", { tenant, put: [{ kind: "queue", name: "orders", autoDelete: false, arguments: "" }], deleted: [] })
+    )
+    const placed = after(withGroup(declared, 3, { isDedicated: true }), command("PlaceTopic", { tenant, name: amqpHomesTopic }))
+    expect([1, 2]).toContain(hostGroupOf(placed, tenant))
   })
 
   it("keeps the settings of a topic, each once and in order", () => {

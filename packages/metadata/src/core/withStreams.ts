@@ -13,6 +13,16 @@ const queueOf = (image: Image, topic: Topic) => {
   return stored?.kind === "queue" && topic.partitions === 1 ? stored : undefined
 }
 
+/** The group that has a queue now. The queues of a retired group begin again in that of the default tenant. */
+export const queueGroupOf = (
+  image: Image,
+  tenant: string,
+  placement: { readonly group: number } | undefined
+): number | undefined =>
+  placement === undefined
+    ? hostGroupOf(image, tenant)
+    : (groupOf(image, placement.group)?.groupId ?? hostGroupOf(image, defaultTenant))
+
 /** Corrects the groups that `spread` has chosen for the topic's partitions. 0: it waits for its virtual host. */
 export const withStreams = (image: Image, topic: Topic, chosen: ReadonlyArray<number>): ReadonlyArray<number> => {
   const slots = topicOf(image, defaultTenant, amqpHomesTopic)
@@ -20,15 +30,13 @@ export const withStreams = (image: Image, topic: Topic, chosen: ReadonlyArray<nu
   if (topic === slots) {
     const groups = [...chosen]
     for (const one of image.topicsByName.values()) {
-      const [queue, owner] = [queueOf(image, one), ownerOf(image, one, 0)]
-      if (queue !== undefined && queue.placement === undefined && owner !== undefined)
-        groups[hostSlot(one.tenant, slots.partitions)] = owner
+      const [queue, owner] = [queueOf(image, one), groupOf(image, ownerOf(image, one, 0))]
+      // A dedicated group takes no virtual host, so there the topic only shares its name with a queue.
+      if (queue !== undefined && queue.placement === undefined && owner?.isDedicated === false)
+        groups[hostSlot(one.tenant, slots.partitions)] = owner.groupId
     }
     return groups
   }
   const queue = topic.replicas === undefined ? queueOf(image, topic) : undefined
-  if (queue === undefined) return chosen
-  if (queue.placement === undefined) return [hostGroupOf(image, topic.tenant) ?? 0]
-  // The queues of a retired group begin again in that of the default tenant.
-  return [groupOf(image, queue.placement.group)?.groupId ?? hostGroupOf(image, defaultTenant) ?? 0]
+  return queue === undefined ? chosen : [queueGroupOf(image, topic.tenant, queue.placement) ?? 0]
 }

@@ -5,7 +5,7 @@
  */
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
-import { hostGroupOf } from "@effectmq/metadata/core/Placement"
+import { queueGroupOf } from "@effectmq/metadata/core/withStreams"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { amqpLeftovers } from "@effectmq/schemas/metadata/AmqpLeftovers"
@@ -39,9 +39,10 @@ export const deleteStreamTopic = (metadata: MetadataService, controller: Control
     yield* deleteTopicOfStream(controller, topic)
   }).pipe(Effect.catchAll(warnOf(tenant, queue)))
 
-const hasQueue = (image: Image, group: number, tenant: string, queue: string): boolean => {
+/** Also true of a queue that has no group at the moment: shards go by the name, and must not go in doubt. */
+const mayHaveQueue = (image: Image, group: number, tenant: string, queue: string): boolean => {
   const stored = image.amqpByKey.get(nameKey(tenant, `queue/${queue}`))
-  return stored?.kind === "queue" && (stored.placement?.group ?? hostGroupOf(image, tenant)) === group
+  return stored?.kind === "queue" && (queueGroupOf(image, tenant, stored.placement) ?? group) === group
 }
 
 /** While the scope lasts. What a newer queue of the name has set aside goes with that queue. */
@@ -51,7 +52,7 @@ export const removeLeftovers = (group: number, metadata: MetadataService, contro
     const oneAtATime = (yield* Effect.makeSemaphore(1)).withPermits(1)
     const remove = (tenant: string, id: string, queue: string) =>
       Effect.gen(function* () {
-        if (!hasQueue(yield* metadata.sync, group, tenant, queue)) yield* queues.discard?.(tenant, queue) ?? Effect.void
+        if (!mayHaveQueue(yield* metadata.sync, group, tenant, queue)) yield* queues.discard?.(tenant, queue) ?? Effect.void
         yield* change(controller, tenant, Definitions.remove(amqpLeftovers, id))
         yield* Effect.annotateLogs(Effect.logInfo("cleaned up after a queue that was deleted during an outage"), {
           tenant,
