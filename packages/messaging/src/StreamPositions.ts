@@ -117,11 +117,11 @@ export class StreamPositions {
     })
   }
 
-  /** Forgets the positions of all topics that are not among these. */
-  keepOnly(topicIds: ReadonlySet<number>): void {
+  /** Forgets the positions of all topics that are not among these. Ids above `knownIdMax` stay: the caller may not have heard of them yet. */
+  keepOnly(topicIds: ReadonlySet<number>, knownIdMax = Number.POSITIVE_INFINITY): void {
     for (const key of [...this.positionsByKey.keys()]) {
-      const [topicId, partition] = key.split("/").map(Number) as [number, number]
-      if (!topicIds.has(topicId)) this.set(topicId, partition, undefined)
+      const topicId = Number.parseInt(key, 10)
+      if (topicId <= knownIdMax && !topicIds.has(topicId)) this.write(key, undefined)
     }
   }
 

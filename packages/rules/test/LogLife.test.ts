@@ -35,5 +35,19 @@ it("a copy of a log in memory has its life, also once it has grown", async () =>
 it("a log that was emptied has another, however far it has been filled again", async () =>
   expect(await livesOf("memory", ["ab"], ["xy"], ["abcd"], [""], ["a"], ["xyz", 2])).toEqual([0, 1, 2, 3, 4, 5]))
 
+it("positions and lives go with their topic, but not those of a topic that this node has yet to hear of", () =>
+  Effect.gen(function* () {
+    const shard = yield* (yield* MemoryEngine.make()).open({ tenant: "default", topic: "positions", partition: 0 }, options)
+    const positions = yield* StreamPositions.open(shard, systemTime)
+    const [kept, deleted, unheard] = [1, 2, 11]
+    for (const topicId of [kept, deleted, unheard]) {
+      for (const reader of ["run", "run/life", "life/offset"]) positions.set(topicId, 0, 7, reader)
+    }
+    positions.keepOnly(new Set([kept]), 10)
+    yield* positions.store(kept, 0, 8, "run")
+    const reopened = yield* StreamPositions.open(shard, systemTime)
+    expect([kept, deleted, unheard].map((topicId) => reopened.byReader(topicId, 0).size)).toEqual([3, 0, 3])
+  }).pipe(Effect.scoped, Effect.runPromise))
+
 it("a log on disk keeps the life under which its files are named", async () =>
   expect(await livesOf("file", ["ab"], ["abc", 3])).toEqual(["first", "first"]))

@@ -114,11 +114,17 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
     const metadata = yield* Metadata
     const opening = yield* Effect.makeSemaphore(1)
     let positions: StreamPositions | undefined
-    const stored = opening.withPermits(1)(
-      Effect.suspend(() =>
-        positions === undefined ? Effect.map(openPositions, (opened) => (positions = opened)) : Effect.succeed(positions)
-      )
-    )
+    // A topic's id is the sequence of the event that created it, and this node's image may be behind the one that wrote the positions.
+    const forgetDeleted = () => {
+      const { topicsByName, version } = metadata.image()
+      positions?.keepOnly(new Set(Array.from(topicsByName.values(), ({ topicId }) => topicId)), version)
+    }
+    const open = Effect.map(openPositions, (opened) => {
+      positions = opened
+      forgetDeleted()
+      return opened
+    })
+    const stored = opening.withPermits(1)(Effect.suspend(() => (positions === undefined ? open : Effect.succeed(positions))))
     yield* Effect.addFinalizer(() => Effect.sync(() => positions?.flush()))
 
     const savers = new Set<() => void>()
@@ -165,7 +171,10 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
 
     const running = new Map<string, { readonly work: Work; readonly signature: string; readonly fiber: Fiber.Fiber<void> }>()
     const endedRuns: Array<string> = []
+    let isTopicDeleted = false
     const reconcile = Effect.gen(function* () {
+      const wasTopicDeleted = isTopicDeleted
+      isTopicDeleted = false
       for (const key of new Set([...running.keys(), ...works.byKey.keys()])) {
         const [work, before] = [works.byKey.get(key), running.get(key)]
         const share = work && shareOf(metadata.image(), group.groupId, work)
@@ -176,6 +185,8 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         if (work === undefined || share === undefined || (!share.isHome && share.partitions.length === 0)) continue
         running.set(key, { work, signature, fiber: yield* Effect.fork(run(work, share)) })
       }
+      // Only now: a reader that ends saves its position.
+      if (wasTopicDeleted) forgetDeleted()
       const used = new Set([...running.values()].map(({ work }) => work.job.settings.run))
       for (const ended of endedRuns.splice(0)) {
         if (used.has(ended)) endedRuns.push(ended)
@@ -190,7 +201,8 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         if (ended !== undefined && ended !== works.byKey.get(key)?.job.settings.run) endedRuns.push(ended)
         Queue.unsafeOffer(wakeups, undefined)
       }),
-      metadata.onChange(({ after, before }) => {
+      metadata.onChange(({ after, before, topics }) => {
+        isTopicDeleted ||= topics.removed.size > 0
         if (after.topicsByName !== before.topicsByName || haveGroupsChanged(before, after)) Queue.unsafeOffer(wakeups, undefined)
       })
     ]
