@@ -23,7 +23,10 @@ export const limits = {
   payloadBytesMax: 4 * 1024 * 1024,
   payloadDepthMax: 100,
   /** Steps of one comparison of two schemas: a pair of types, and each of their members. */
-  comparisonStepsMax: 500_000
+  comparisonStepsMax: 500_000,
+  /** Of one check against many versions: the steps of all comparisons, and the characters of the versions with their references. */
+  checkStepsMax: 4_000_000,
+  checkLengthMax: 8 * 1024 * 1024
 } as const
 
 /** Values that a payload may stand for: a few bytes must not stand for millions, nor any payload for gigabytes of memory. */

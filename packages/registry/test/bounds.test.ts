@@ -1,6 +1,8 @@
 /** Schemas and payloads that are small for the work they ask for. Without its bound, each case takes minutes or gigabytes. */
 import type { SchemaType } from "@effectmq/schemas/metadata/Registry"
 import { describe, expect, it } from "vitest"
+import { type Candidate, problemsOf } from "../src/internal/registration.js"
+import type { SubjectCatalog } from "../src/internal/SubjectCatalog.js"
 import { limits } from "../src/limits.js"
 import { parseSchema } from "../src/parseSchema.js"
 
@@ -155,5 +157,22 @@ describe("a comparison gives up", () => {
   ])("at %s", (_, type, schema) => {
     const [reader, writer] = times(2, () => parseSchema(sourceOf(type, schema), true))
     expect(() => reader.problemsReading(writer, false)).toThrow("too complex to compare")
+  })
+
+  it.each<readonly [string, unknown]>([
+    ["long", record("R", [], { doc: "x".repeat(200_000) })],
+    ["intricate", times(300, (at) => ({ type: "fixed", name: `F${at}`, size: 1 }))]
+  ])("at many %s versions, each of which is within the limits", (_, schema) => {
+    const parsed = register("AVRO", schema)
+    const check = (versions: number) => {
+      const catalog = {
+        config: () => ({ compatibility: "FULL_TRANSITIVE" }),
+        allVersions: () => times(versions, (at) => ({ id: at + 1, version: at + 1 })),
+        schema: () => ({ ...sourceOf("AVRO", schema), references: [] })
+      }
+      return problemsOf(catalog as unknown as SubjectCatalog, "subject", { parsed } as Candidate, () => parsed)
+    }
+    expect(() => check(300)).toThrow("too many versions to compare")
+    expect(check(10)).toEqual([])
   })
 })

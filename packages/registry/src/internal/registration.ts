@@ -20,6 +20,7 @@ import { parseSchema } from "../parseSchema.js"
 import { refusal } from "../RegistryError.js"
 import type { SubjectCatalog, Registered } from "./SubjectCatalog.js"
 import { guidOfHex, idOfGuid, isLive, schemaOf, sourceOf } from "./storedSchemas.js"
+import { Comparison } from "./values.js"
 
 export interface SchemaInput {
   readonly type: SchemaType
@@ -113,7 +114,16 @@ export const problemsOf = (
   const live = catalog.allVersions(subject).filter(isLive)
   const earlier = only === undefined ? live.slice(compatibility.endsWith("TRANSITIVE") ? 0 : -1).reverse() : [only]
   const isStrict = compatibilityPolicy === "STRICT"
+  const stepsBefore = Comparison.stepsTaken
+  let length = 0
   for (const { id, version } of earlier) {
+    const source = sourceOf(catalog.image, catalog.tenant, catalog.schema(id))
+    length += source.dependencies.reduce((sum, { schema }) => sum + schema.length, source.schema.length)
+    if (length > limits.checkLengthMax || Comparison.stepsTaken - stepsBefore > limits.checkStepsMax) {
+      throw new InvalidSchema(
+        `too many versions to compare (stopped at version ${version}): delete old ones, or set a compatibility that is not transitive`
+      )
+    }
     const old = parsedOf(id)
     if (old.type !== parsed.type) return [`version ${version} is of type ${old.type}, not ${parsed.type}`]
     const backward = compatibility.startsWith("FORWARD") ? [] : parsed.problemsReading(old, isStrict)

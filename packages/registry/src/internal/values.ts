@@ -112,12 +112,15 @@ export class ShapeBuilder {
 
 /** The state of one comparison of a reader's schema with a writer's: each pair of nodes is compared once, in bounded steps. */
 export class Comparison<Node extends object> {
+  /** Of all comparisons so far. They are synchronous, so a difference is the work of those in between. */
+  static stepsTaken = 0
   private steps = 0
   private depth = 0
   private readonly known = new Map<Node, Map<Node, ReadonlyArray<string>>>()
 
   /** For work that grows with a node's members. */
   take(steps: number): void {
+    Comparison.stepsTaken += steps
     if ((this.steps += steps) > limits.comparisonStepsMax || this.depth > 5 * limits.schemaDepthMax) {
       throw new InvalidSchema("the schemas are too complex to compare: set the compatibility NONE")
     }
