@@ -8,9 +8,11 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import rhea from "rhea"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
 import { firstOrder } from "../../services/server/test/composing.typedTopic.js"
 import { until } from "../support/Until.js"
+import { openRhea } from "./amqp10/Rhea.js"
 import { startInProcess } from "./broker.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 
@@ -80,6 +82,31 @@ describe("a binding", () => {
     }
     expect(await confirmed(channel, "front", "other", bad, { CC: ["behind"] })).toBe(false)
     expect(await confirmed(channel, "front", "other", bad)).toBe(true)
+  })
+
+  it("holds for AMQP 1.0 publishers, at an exchange, a stream and an MQTT filter", async () => {
+    const channel = await clients.amqp()
+    await channel.assertExchange("modern", "fanout")
+    await channel.bindQueue((await channel.assertQueue("behind-modern")).queue, "modern", "")
+    await channel.assertQueue("modern-stream", { arguments: { "x-queue-type": "stream" } })
+    await clients.api("PUT", "topics/modern", { mqttFilter: "modern/#" })
+    await bind("exchange", "modern")
+    await bind("topic", "modern-stream")
+    await bind("filter", "modern/#")
+    const sender = await openRhea({ port: broker.amqpPort })
+    for (const address of ["/exchanges/modern/a", "/queues/modern-stream", "/exchanges/amq.topic/modern.a"]) {
+      const send = (body: unknown) => sender.send(address, { body, durable: true })
+      const [asBad, asGood] = [bad, good].map((text) => rhea.message.data_section(Buffer.from(text)))
+      expect([address, await send(asBad), await send(bad), await send(asGood)]).toEqual([
+        address,
+        "rejected",
+        "rejected",
+        "accepted"
+      ])
+    }
+    await sender.close()
+    expect((await channel.checkQueue("behind-modern")).messageCount).toBe(1)
+    for (const topic of ["modern-stream", "modern"]) expect(await exported(topic)).toMatchObject([{ celsius: 21.5 }])
   })
 
   it("stores a dead letter before it acknowledges, and fails the publish where it cannot", async () => {
