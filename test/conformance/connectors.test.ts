@@ -154,6 +154,9 @@ describe("rights", () => {
     const [mqtt, kafka] = [await clients.mqtt(), await clients.producer()]
     for (const text of ["poison", "by the rule"]) await mqtt.publishAsync("fed", text, { qos: 1 })
     await reaches(taken, 1)
+    const { steps } = await admin.call("POST", "routing/try", { protocol: "mqtt", destination: "fed", payload: "x" })
+    expect(steps).toContainEqual(expect.objectContaining({ kind: "connector", name: "fed", verdict: "receives" }))
+    expect(steps).not.toContainEqual(expect.objectContaining({ verdict: "stops" }))
 
     const produce = (topic: string) => kafka.send({ topic, messages: [{ value: "by a client" }] })
     const refused = /Topic authorization failed/

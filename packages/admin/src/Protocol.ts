@@ -116,7 +116,12 @@ export interface ReaderTrial extends Pick<RouteStep, "kind" | "name" | "verdict"
   readonly user: string | undefined
   /** The filter by which it reads MQTT topics. */
   readonly filter?: string | undefined
-  readonly outputs: ReadonlyArray<{ readonly destination: Destination; readonly content: Content }>
+  readonly outputs: ReadonlyArray<{
+    readonly destination: Destination
+    readonly content: Content
+    /** It goes to a connector's own topic, which needs no right. */
+    readonly isForConnector?: boolean
+  }>
 }
 
 export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | ServerSettings

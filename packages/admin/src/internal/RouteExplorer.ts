@@ -326,8 +326,9 @@ export class RouteExplorer {
           continue
         }
         this.add(place, step)
-        for (const { content, destination } of outputs) {
-          yield* this.publish({ ...below(place), isOriginal: false }, destination, { ...content, publisher })
+        for (const { content, destination, isForConnector } of outputs) {
+          const sender = isForConnector === true ? { ...publisher, user: undefined } : publisher
+          yield* this.publish({ ...below(place), isOriginal: false }, destination, { ...content, publisher: sender })
         }
       }
     })

@@ -3,7 +3,7 @@
  */
 import type { Arrival, ReaderTrial } from "@effectmq/admin/Protocol"
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
-import type { ConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import { type ConnectorOptions, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { chainHeader } from "../core/Chain.js"
 import { messageOf } from "../core/CompiledRule.js"
 import { StoredInput } from "../core/Inputs.js"
@@ -48,9 +48,12 @@ export const tryReaders = (
     if (rule === undefined) {
       const reads =
         arrival.at === "topic" ? topics.includes(arrival.name) : arrival.at === "queue" && shovels(optionsOf(name), arrival.name)
-      return reads
-        ? [{ kind, name, user, ...(isPaused === true ? paused : without("receives", optionsOf(name)?.type ?? "")) }]
-        : []
+      if (!reads) return []
+      const options = optionsOf(name)
+      // A connector needs no right to what rules have given it.
+      const isOwn = arrival.at === "topic" && arrival.name === ownTopicOf(name) && options?.filter === undefined
+      const outcome = isPaused === true ? paused : without("receives", options?.type ?? "")
+      return [{ kind, name, user: isOwn ? undefined : user, ...outcome }]
     }
     const source = rule.compiled.query.sources.find((one) =>
       one.is === "filter"
