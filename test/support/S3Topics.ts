@@ -53,10 +53,7 @@ export const survivesItsBroker = async (access: S3Access, prefix: string, away?:
   }
   try {
     const refused = await broker.command("topic", "create", "late", "--engine", "s3", "--durability", "interval")
-    expect([refused.code, refused.stderr]).toEqual([
-      2,
-      expect.stringContaining("engine s3 acknowledges nothing before it is stored")
-    ])
+    expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining("engine s3 acknowledges only stored writes")])
     await done("topic", "create", "logs", "--engine", "s3", "--mqtt-filter", "logs/#")
     const mqtt = await mqttClient.connectAsync(`mqtt://127.0.0.1:${broker.port}`)
     away?.(true)

@@ -262,7 +262,7 @@ describe("a replica stops for good, and says so once,", () => {
   it("on a snapshot that cannot be used, at the first chunk that shows it", async () => {
     const one = await setup()
     await one.sends({ _tag: "SnapshotChunk", data: Buffer.from("no snapshot\n"), last: false })
-    await stopped(one, /the snapshot of node 1 cannot be used: it is no snapshot/)
+    await stopped(one, /the snapshot of node 1 cannot be used: it is not a metadata snapshot/)
     const other = await setup()
     await other.sends(...chunks().slice(0, 1), ...chunks().slice(-1))
     await stopped(other, /the snapshot of node 1 cannot be used/)

@@ -76,7 +76,7 @@ it.each<readonly [ConnectorOptions, string]>([
   [{ type: "webhook", url: "http://h${payload.rest}" }, "only in the path and query"],
   [{ type: "webhook", url: "file:///a" }, "http:// or https://"],
   [{ type: "webhook", url: "http://h", headers: { Host: "x" } }, "cannot be set"],
-  [{ type: "mqtt", url: "mqtt://h", subscribe: ["a/#/b"] }, "no topic filter"],
+  [{ type: "mqtt", url: "mqtt://h", subscribe: ["a/#/b"] }, "not a valid topic filter"],
   [{ type: "shovel", from: { queue: "q" }, to: { queue: "q" } }, "source and destination are the same"],
   [{ type: "parquet", folder: "relative" }, "absolute"]
 ])("refuses %j", (options, problem) => {

@@ -141,7 +141,7 @@ describe("statements", () => {
     ["SELECT jq('.', payload) FROM 't'", "there is no function jq"],
     ["SELECT constructor(1) FROM 't'", "there is no function constructor"],
     ["SELECT abs() FROM 't'", "abs takes 1 arguments, not 0"],
-    ["SELECT * FROM 't/#/u'", "is no topic filter"],
+    ["SELECT * FROM 't/#/u'", "is not a valid topic filter"],
     ["SELECT * FROM '$events/message_acked'", "there is no event message_acked"],
     [`SELECT ${"(".repeat(5000)}1 FROM 't'`, "nested too deeply"],
     [`SELECT 1${"+1".repeat(5000)} FROM 't'`, "too long"]

@@ -154,7 +154,9 @@ describe("from another machine", () => {
       expect(yield* asked("POST", "/api/v1/sign-in", true)).toBe("nobody yet")
       expect(yield* asked("GET", "/api/v1/status", false)).toContain("403 without admin.token")
       expect(yield* asked("GET", "/api/v1/status", true)).toContain("401 sign in first")
-      expect(yield* asked("POST", "/api/v1/sign-in", true, { origin: "http://evil.example" })).toContain("403 people sign in")
+      expect(yield* asked("POST", "/api/v1/sign-in", true, { origin: "http://evil.example" })).toContain(
+        "403 sign-in is allowed only"
+      )
     })
   )
 })
