@@ -331,6 +331,13 @@ it("shows payloads only to those who have the right to them, whichever route is 
   await admin.call("POST", "acl/rules", { effect: "deny", action: "all", filter: "#", names: "^secret$", who })
   await expect.poll(async () => new Set(await statuses(2)), { timeout: 10_000 }).toEqual(new Set([403]))
   expect([(await asked("records/public")).status, (await asked("records/public?tenant=other")).status]).toEqual([200, 403])
+  const patched = async (topic: string, change: object) =>
+    (await fetch(`${broker.adminUrl}/api/v1/topics/${topic}`, { method: "PATCH", headers, body: JSON.stringify(change) })).status
+  await admin.put("topics/bound", { mqttFilter: "secret" })
+  expect(await patched("secret", { mqttFilter: "open/#" })).toBe(403)
+  expect(await patched("bound", { mqttFilter: null })).toBe(403)
+  expect(await patched("bound", { mqttFilter: "secret", retentionMs: 3_600_000 })).toBe(200)
+  expect(await patched("public", { mqttFilter: "open/#" })).toBe(200)
   // Another spelling of the path is looked at without a user.
   expect(await watched("RECORDS/secret")).not.toBe(200)
 })

@@ -28,7 +28,7 @@ export const principalIn = (tenant: string): Effect.Effect<Principal | undefined
       caller.external === undefined && own?.passwordHash !== undefined && own.passwordHash === there?.passwordHash
     const isThere = tenant === defaultTenant || hasSamePassword || (there !== undefined && mayAs(caller, "administrator"))
     const external = tenant === defaultTenant ? caller.external : undefined
-    return isThere ? { tenant, user, external, superuser: external === undefined && there?.superuser === true } : undefined
+    return isThere ? { tenant, user, external, superuser: caller.external === undefined && there?.superuser === true } : undefined
   })
 
 /** undefined for an administrator, who could grant itself any right. */

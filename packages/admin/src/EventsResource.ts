@@ -4,6 +4,7 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { sameData } from "@effectmq/schemas/config/Live"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
@@ -33,8 +34,12 @@ export const stillIn = Effect.gen(function* () {
   const caller = yield* AdminCaller
   const byToken = gate?.tokens?.loginOf(caller)
   if (byToken !== undefined) return () => byToken.caller()?.role === caller.role
-  const isSignedIn = () => bearer !== undefined && gate?.signIns.find(bearer, Date.now())?.role === caller.role
-  if (gate === undefined || bearer === undefined || !isSignedIn()) return () => true
+  const isSignedIn = () => {
+    const now = bearer === undefined ? undefined : gate?.signIns.find(bearer, Date.now())
+    // The right to payloads depends on the groups, and a watch keeps those that it began with.
+    return now?.role === caller.role && sameData(now?.external, caller.external)
+  }
+  if (gate === undefined || bearer === undefined || gate.signIns.find(bearer, Date.now()) === undefined) return () => true
   // A stream may be all that a page still asks for.
   yield* gate.signIns.refresh(bearer).pipe(Effect.delay(refreshMs), Effect.forever, Effect.interruptible, Effect.forkScoped)
   return isSignedIn

@@ -99,6 +99,8 @@ const configureTopic = Effect.gen(function* () {
   const name = yield* pathPart("name")
   const { replicas: asked, ...wished } = yield* body(ConfigureTopicBody)
   const before = yield* show(tenantId, name)
+  // The filter decides who may read the records that are already stored.
+  if (wished.mqttFilter !== undefined && (wished.mqttFilter ?? undefined) !== before.mqttFilter) yield* checkMayReadTopic(before)
   const { engine, ...replicas } = yield* storageOf({ engine: wished.engine ?? before.engine, replicas: asked }, before)
   const { cleanup = before.cleanup, durability = before.durability, settings = before.settings } = wished
   const isSame = engine === before.engine && cleanup === before.cleanup && durability === before.durability

@@ -81,6 +81,20 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
     await stream.text()
   })
 
+  it("ends a stream when the groups of its user change, although the admin role stays", async () => {
+    await set("PUT", "roles/manage/grants/user/alice")
+    onTestFinished(async () => void (await set("DELETE", "roles/manage/grants/user/alice")))
+    const { token } = (await api("POST", "sign-in", { user: "alice", password: "alice-secret" }, "")).body
+    const stream = await fetch(`${broker.adminUrl}/api/v1/events?watch=/status`, {
+      headers: { authorization: `Bearer ${token}` }
+    })
+    expect(stream.status).toBe(200)
+    await setMembers(ldap, "admins", ["carol", "alice"])
+    onTestFinished(() => setMembers(ldap, "admins", ["carol"]))
+    await stream.text()
+    expect((await api("GET", "users", undefined, token)).status).toBe(200)
+  })
+
   it("signs its administrators in to the admin API, and lets them use Kafka's admin calls", async () => {
     const signIn = (user: string) => api("POST", "sign-in", { user, password: `${user}-secret` }, "")
     const { body } = await signIn("carol")

@@ -206,6 +206,25 @@ describe("a token", () => {
     }
   })
 
+  it("does not get the rights of a superuser of its name through the admin API", async () => {
+    await set("PUT", "roles/run", { adminRole: "administrator" })
+    await set("PUT", "roles/run/grants/group/runners")
+    await set("PUT", "tenants/depot")
+    await set("PUT", "users/other?tenant=depot", { password: "other's own", superuser: true })
+    for (const tenant of ["default", "depot"]) await set("PUT", `amqp/queues/vault?tenant=${tenant}`)
+    const token = await provider.token("other", { claims: { groups: ["runners"] } })
+    const message = { exchange: "", routingKey: "vault", payload: "" }
+    const statuses = async (tenant: string, bearer = token) => [
+      (await api("POST", `amqp/publish?tenant=${tenant}`, message, bearer)).status,
+      (await api("POST", `amqp/queues/vault/get?tenant=${tenant}`, {}, bearer)).status
+    ]
+    expect(await statuses("depot", adminToken)).toEqual([200, 200])
+    expect(await statuses("depot")).toEqual([403, 403])
+    await set("PUT", "users/other", { password: "other's own", superuser: true })
+    onTestFinished(async () => void (await set("DELETE", "users/other")))
+    expect(await statuses("default")).toEqual([401, 401])
+  })
+
   it("is refused by RabbitMQ's HTTP API once it is revoked", async () => {
     const token = await provider.token("other", { claims: { groups: ["watchers"] }, isOpaque: true })
     const rabbit = managementClient(await managementPort(broker, adminToken), `oauth2:${token}`)
