@@ -15,6 +15,7 @@ import * as Network from "@effectmq/network/Network"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import type { ConfigError } from "@effectmq/schemas/config/ConfigError"
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { version } from "@effectmq/schemas/Version"
@@ -173,14 +174,21 @@ export const onDisk = (directory: string, settings: ProtocolSettings = {}) =>
 /** No access control: an authenticated client may do everything, and nobody is banned. */
 export const allowAll = Layer.mergeAll(AclAuthorizer.layerAllowAll, Bans.layerNone, FlappingDetector.layerOff)
 
+export interface PasswordOptions {
+  /** Clients name their tenant themselves, so with this `check` must look at `credentials.tenant`. Default: only the default tenant. */
+  readonly checksTenant?: boolean
+}
+
 /** Authenticates by user name and password. While `check` throws or rejects, clients are refused as "unavailable". */
 export const passwords = (
-  check: (user: string, password: string, credentials: Credentials) => boolean | Promise<boolean>
+  check: (user: string, password: string, credentials: Credentials) => boolean | Promise<boolean>,
+  { checksTenant = false }: PasswordOptions = {}
 ): Layer.Layer<Authenticator> =>
   Layer.succeed(Authenticator, {
     authenticate: (credentials) => {
       const { password, tenant, username: user } = credentials
       if (user === undefined || password === undefined) return Effect.fail(badCredentials())
+      if (tenant !== defaultTenant && !checksTenant) return Effect.fail(badCredentials())
       return Effect.tryPromise({
         try: async () => check(user, Buffer.from(password).toString(), credentials),
         catch: (cause) =>

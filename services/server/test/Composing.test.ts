@@ -10,7 +10,7 @@ import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as Network from "@effectmq/network/Network"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import { resolve } from "@effectmq/schemas/config/Settings"
-import type { Authenticator } from "@effectmq/security/Authenticator"
+import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -24,6 +24,7 @@ import { join } from "node:path"
 import { connect, type Socket } from "node:net"
 import { describe, expect, expectTypeOf, it } from "vitest"
 import { NodeState } from "@effectmq/admin/NodeState"
+import * as Presets from "../src/Presets.js"
 import * as Server from "../src/Server.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { broker, wordOfTheDay } from "./composing.example.js"
@@ -144,4 +145,15 @@ describe("a broker wired by hand", () => {
     expectTypeOf<Layer.Layer.Context<typeof withoutAuthenticator>>().toEqualTypeOf<Authenticator>()
     expectTypeOf<Layer.Layer.Context<ReturnType<typeof broker>>>().toEqualTypeOf<never>()
   })
+})
+
+it("Presets.passwords opens another tenant only where the check says that it looks at tenants", async () => {
+  const login = { clientId: "c", username: "alice", password: Buffer.from("x"), certificateCommonName: undefined, address: "" }
+  const accepted = (layer: Layer.Layer<Authenticator>) =>
+    Effect.flatMap(Authenticator, (authenticator) =>
+      Effect.forEach(["default", "shop"], (tenant) => Effect.isSuccess(authenticator.authenticate({ ...login, tenant })))
+    ).pipe(Effect.provide(layer), Effect.runPromise)
+  expect(await accepted(Presets.passwords(() => true))).toEqual([true, false])
+  const ofShop = Presets.passwords((_user, _password, { tenant }) => tenant === "shop", { checksTenant: true })
+  expect(await accepted(ofShop)).toEqual([false, true])
 })
