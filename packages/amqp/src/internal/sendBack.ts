@@ -4,6 +4,7 @@
  * Invariants
  * - A letter leaves its queue only after the other has confirmed it. A crash in between leaves it in both.
  * - A letter that cannot be sent goes back to its place. A full queue gets none, since it would drop another for it.
+ * - Gets and confirms that are answered after the request was interrupted are still settled.
  */
 import type { AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
@@ -40,6 +41,11 @@ export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rig
     const keptByReason = new Map<string, number>()
     // They are held until the end: given back at once, they would be the next to come.
     const held = new Set<Delivery>()
+    let isOver = false
+    const giveBack = (delivery: Delivery): void => {
+      if (source.recall?.(delivery) !== true) source.release(delivery, false)
+    }
+    const hold = (delivery: Delivery): void => (isOver ? giveBack(delivery) : void held.add(delivery))
     let keptBytes = 0
     const keep = ({ message }: Letter, reason: string): void => {
       counted(keptByReason, reason)
@@ -52,7 +58,7 @@ export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rig
         let answered = 0
         const heard: GetCallback = (message, _, delivery) => {
           if (message !== undefined && delivery !== undefined) {
-            held.add(delivery)
+            hold(delivery)
             letters.push({ message: message.compact(), delivery })
           }
           if (++answered === count) done(letters)
@@ -99,17 +105,22 @@ export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rig
             room.count--
             room.bytes -= message.bodySize
             const original = message.withProperties(message.properties, death.exchange, death.routingKey)
-            const confirmed = called<boolean>((done) => target.publish(original, { settled: (_, accepted) => done(accepted) }, 0))
-            const settle = (isAccepted: boolean) => {
+            const settle = (isAccepted: boolean): void => {
               // A queue that is being deleted confirms what it drops.
-              if (!isAccepted || host.topology.queue(target.name) !== target)
-                return keep(letter, `the queue ${target.name} refused it`)
-              held.delete(delivery)
-              source.ack(delivery)
-              counted(sentByQueue, target.name)
+              if (isAccepted && host.topology.queue(target.name) === target) {
+                source.ack(delivery)
+                counted(sentByQueue, target.name)
+              } else {
+                hold(delivery)
+                keep(letter, `the queue ${target.name} refused it`)
+              }
             }
+            const publish = called<void>((done) => {
+              held.delete(delivery)
+              target.publish(original, { settled: (_, accepted) => done(settle(accepted)) }, 0)
+            })
             if (room.count < 0 || room.bytes < 0) keep(letter, `the queue ${target.name} is full`)
-            else publishes.push(Effect.map(confirmed, settle))
+            else publishes.push(publish)
           }
         }
         yield* Effect.all(publishes, { concurrency: "unbounded", discard: true })
@@ -128,10 +139,11 @@ export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rig
         yield* send(letters)
       }
     })
-    const giveBack = Effect.sync(() => {
-      for (const delivery of held) if (source.recall?.(delivery) !== true) source.release(delivery, false)
+    const end = Effect.sync(() => {
+      isOver = true
+      for (const delivery of held) giveBack(delivery)
     })
-    yield* Effect.ensuring(work, giveBack)
+    yield* Effect.ensuring(work, end)
     yield* called<boolean>((done) => source.whenSettled(done))
     yield* current(source)
     const result: AmqpSentBack = {
