@@ -63,6 +63,9 @@ const retryMs = 1000
 const retriedMax = 10_000
 const retriedShare = 0.1
 
+/** Cancelled ids that the heap may keep, beyond as many as there are messages. */
+const cancelledMax = 1024
+
 export class Delayed {
   private readonly entriesById = new Map<string, DelayedEntry>()
   private sizeBytes = 0
@@ -75,6 +78,8 @@ export class Delayed {
   /** What was given an id in an earlier life and is known today has moved the shard's end. */
   private readonly life: number
   private sequence = 0
+  /** Since the heap was last cleared of them. */
+  private cancelledCount = 0
   private publish: ((message: Message, acknowledger: Acknowledger) => void) | undefined
   private publishToExchange: typeof this.publish
   /** Fell due before their protocol had started. */
@@ -212,6 +217,11 @@ export class Delayed {
   cancel(id: string, done?: (error: StorageError | undefined) => void): boolean {
     if (!this.forget(id)) return false
     this.writer.write({ key: id, value: undefined, atMs: 0, done })
+    // Else the id would stay until it is due, which may be a year away.
+    if (++this.cancelledCount > this.entriesById.size + cancelledMax) {
+      this.cancelledCount = 0
+      this.queue.retain((one) => this.entriesById.has(one))
+    }
     return true
   }
 

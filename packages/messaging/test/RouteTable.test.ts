@@ -80,6 +80,9 @@ describe("DueQueue", () => {
           for (let value = queue.pop(nowMs); value !== undefined; value = queue.pop(nowMs)) given.push(value)
           expect(given).toEqual(times.filter((time) => time <= nowMs).sort((a, b) => a - b))
           expect(queue.size).toBe(times.length - given.length)
+          queue.retain((time) => time % 2 === 0)
+          const kept = Array.from({ length: queue.size }, () => queue.pop(Number.POSITIVE_INFINITY))
+          expect(kept).toEqual(times.filter((time) => time > nowMs && time % 2 === 0).sort((a, b) => a - b))
         }
       )
     )

@@ -28,6 +28,14 @@ export class DueQueue<V> {
     values[index] = value
   }
 
+  /** Takes out all that the owner would ignore. */
+  retain(isWanted: (value: V) => boolean): void {
+    const times = this.times.splice(0)
+    this.values.splice(0).forEach((value, index) => {
+      if (isWanted(value)) this.push(times[index] as number, value)
+    })
+  }
+
   /** Takes out the first that is due at `nowMs`. */
   pop(nowMs: number): V | undefined {
     const { times, values } = this
