@@ -58,6 +58,6 @@ export const configureApache = (folder, ports, more = {}) => {
   const proxy = { namesrvAddr, proxyMode: "cluster", rocketMQClusterName: "DefaultCluster", enableTopicMessageTypeCheck: false }
   writeFileSync(
     join(folder, "proxy.json"),
-    JSON.stringify({ ...proxy, grpcServerPort: ports.grpc, remotingListenPort: ports.proxy })
+    JSON.stringify({ ...proxy, transactionHeartbeatPeriodSecond: 2, grpcServerPort: ports.grpc, remotingListenPort: ports.proxy })
   )
 }

@@ -49,9 +49,14 @@ const effectmq = async (): Promise<Target> => {
 const apache = async (): Promise<Target> => {
   const [nameServer, broker, replication] = [await freePort(), await freePort(), await freePort()]
   const [grpc, proxy] = [await freePort(), await freePort()]
-  const topics = ["spring", "g-simple", "g-push", "g-ordered", "g-delayed", "g-halves"]
+  // A topic that its first message creates reaches the name server later, and creations wait for each other.
+  const classic = "first plain batch filters ordered delayed halves retries broadcast pull".split(" ")
+  const topics = [...classic, "spring", "g-simple", "g-push", "g-ordered", "g-delayed", "g-halves"]
   const { stop } = await startPeer("rocketmq", (folder) => {
-    const more = { enablePropertyFilter: true, transactionTimeOut: 2000, transactionCheckInterval: 2000 }
+    // By default it drops a transaction after 15 checks, also if no producer was reached, and refuses a send that has waited 200 ms.
+    const transactions = { transactionTimeOut: 2000, transactionCheckInterval: 2000, transactionCheckMax: 1000 }
+    const patience = { brokerFastFailureEnable: false, osPageCacheBusyTimeOutMills: 60_000 }
+    const more = { enablePropertyFilter: true, ...transactions, ...patience }
     configureApache(folder, { nameServer, broker, replication, grpc, proxy }, more)
     return {
       command: "java",
@@ -66,9 +71,13 @@ const apache = async (): Promise<Target> => {
 /** The lines that it prints for its cases. */
 const run = async (peer: string, program: string, words: ReadonlyArray<string>) => {
   const home = mkdtempSync(join(tmpdir(), "effectmq-java-"))
-  const running = promisify(execFile)("java", [...quick, ...javaArguments(peer, program, home), ...words], { maxBuffer: 2 ** 26 })
+  const options = { maxBuffer: 2 ** 26, timeout: 240_000, killSignal: "SIGKILL" } as const
+  const running = promisify(execFile)("java", [...quick, ...javaArguments(peer, program, home), ...words], options)
   const { stdout } = await running.finally(() => rmSync(home, { recursive: true, force: true }))
-  return stdout.split("\n").flatMap((line) => (line.startsWith("> ") ? [line.slice(2)] : []))
+  const lines = stdout.split("\n").flatMap((line) => (line.startsWith("> ") ? [line.slice(2)] : []))
+  // At once, since a run that is cut short shows no differences.
+  process.stderr.write(`${program}:\n${lines.join("\n")}\n`)
+  return lines
 }
 
 describe.each([

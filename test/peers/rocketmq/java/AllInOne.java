@@ -11,7 +11,12 @@ public class AllInOne {
     NamesrvStartup.main(new String[] {"-c", "namesrv.properties"});
     var broker = BrokerStartup.start(BrokerStartup.createBrokerController(new String[] {"-c", "broker.properties"}));
     for (var topic : topics) {
-      broker.getTopicConfigManager().updateTopicConfig(new TopicConfig(topic, 4, 4, 6));
+      var config = new TopicConfig(topic, 4, 4, 6);
+      // The proxy passes check-backs on only for topics of this type.
+      if (topic.equals("g-halves")) config.setAttributes(new HashMap<>(Map.of("+message.type", "TRANSACTION")));
+      broker.getTopicConfigManager().updateTopicConfig(config);
+      // Else a new group begins at the end of a queue whose start is not in the page cache.
+      for (int queue = 0; queue < 4; queue++) broker.getConsumerOffsetManager().commitOffset("AllInOne", topic, topic, queue, 0L);
       var group = new SubscriptionGroupConfig();
       group.setGroupName(topic);
       group.setConsumeMessageOrderly(topic.endsWith("ordered"));

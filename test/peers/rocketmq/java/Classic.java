@@ -32,6 +32,13 @@ public class Classic {
     return taken;
   }
 
+  /** Delivery is at least once: a rebalance or a late answer repeats a message. */
+  static List<String> distinct(BlockingQueue<String> queue, int count) throws Exception {
+    var taken = new LinkedHashSet<String>();
+    while (taken.size() < count) taken.add(Objects.requireNonNull(queue.poll(90, TimeUnit.SECONDS), "only " + taken));
+    return new ArrayList<>(taken);
+  }
+
   static List<String> sorted(List<String> texts) {
     return texts.stream().sorted().toList();
   }
@@ -75,7 +82,7 @@ public class Classic {
   static Object batch() throws Exception {
     producer.send(List.of(message("batch", "a"), message("batch", "b")));
     producer.sendOneway(message("batch", "c"));
-    return sorted(take(listen("batch", "batch"), 3));
+    return sorted(distinct(listen("batch", "batch"), 3));
   }
 
   static Object filters() throws Exception {
@@ -87,7 +94,7 @@ public class Classic {
     }
     var byTag = listen(consumer("tags"), "filters", MessageSelector.byTag("t0 || t3"), Classic::text);
     var bySql = listen(consumer("sql"), "filters", MessageSelector.bySql("n BETWEEN 1 AND 3 AND TAGS <> 't2' AND other IS NULL"), Classic::text);
-    return List.of(sorted(take(byTag, 2)), sorted(take(bySql, 2)));
+    return List.of(sorted(distinct(byTag, 2)), sorted(distinct(bySql, 2)));
   }
 
   static Object ordered() throws Exception {
@@ -112,7 +119,7 @@ public class Classic {
     byTime.setDelayTimeMs(2500);
     producer.send(byLevel);
     producer.send(byTime);
-    return sorted(take(listen(consumer("delayed"), "delayed", MessageSelector.byTag("*"),
+    return sorted(distinct(listen(consumer("delayed"), "delayed", MessageSelector.byTag("*"),
         got -> text(got) + " " + (got.getStoreTimestamp() - got.getBornTimestamp() >= 900)), 2));
   }
 
@@ -133,10 +140,7 @@ public class Classic {
     transactional.start();
     for (var state : LocalTransactionState.values()) transactional.sendMessageInTransaction(message("halves", state.name()), state);
     // Apache RocketMQ stores a message twice when two answers to its check-backs overlap.
-    var seen = listen("halves", "halves");
-    var bodies = new TreeSet<String>();
-    while (bodies.size() < 2) bodies.addAll(take(seen, 1));
-    return bodies;
+    return sorted(distinct(listen("halves", "halves"), 2));
   }
 
   static Object retries() throws Exception {
@@ -151,7 +155,7 @@ public class Classic {
       return ConsumeConcurrentlyStatus.RECONSUME_LATER;
     });
     consumer.start();
-    return List.of(take(seen, 2), take(listen("undertaker", "%DLQ%retries"), 1));
+    return List.of(distinct(seen, 2), take(listen("undertaker", "%DLQ%retries"), 1));
   }
 
   static Object broadcast() throws Exception {
@@ -173,11 +177,13 @@ public class Classic {
     consumer.setNamesrvAddr(address);
     consumer.setAutoCommit(false);
     consumer.start();
-    while (true) {
+    for (int attempt = 1; ; attempt++) {
       try {
         consumer.assign(consumer.fetchMessageQueues("pull"));
         consumer.seek(queue, 1);
-        return List.of(consumer.poll(60_000).stream().map(Classic::text).toList(), consumer.offsetForTimestamp(queue, 0L));
+        var bodies = consumer.poll(20_000).stream().map(Classic::text).toList();
+        // In the client, a seek races with the pull that `assign` has begun.
+        if (bodies.equals(List.of("second")) || attempt >= 4) return List.of(bodies, consumer.offsetForTimestamp(queue, 0L));
       } catch (org.apache.rocketmq.client.exception.MQClientException notRegisteredYet) {
         Thread.sleep(500);
       }
@@ -185,6 +191,11 @@ public class Classic {
   }
 
   public static void main(String[] words) throws Exception {
+    // The client's threads would keep the process alive.
+    Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+      error.printStackTrace();
+      Runtime.getRuntime().halt(1);
+    });
     address = words[0];
     if (words.length > 1) hook = new AclClientRPCHook(new SessionCredentials(words[1], words[2]));
     producer = new DefaultMQProducer("producers", hook);

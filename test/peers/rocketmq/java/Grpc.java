@@ -28,7 +28,15 @@ public class Grpc {
 
   static List<MessageView> receive(SimpleConsumer consumer, int count) throws Exception {
     var messages = new ArrayList<MessageView>();
-    while (messages.size() < count) messages.addAll(consumer.receive(16, Duration.ofSeconds(60)));
+    for (int failures = 0; messages.size() < count; ) {
+      try {
+        messages.addAll(consumer.receive(16, Duration.ofSeconds(60)));
+      } catch (ClientException error) {
+        // Apache's proxy reports a late answer of its broker as an error.
+        if (++failures > 5) throw error;
+        Thread.sleep(1000);
+      }
+    }
     return messages;
   }
 
@@ -41,7 +49,10 @@ public class Grpc {
           return text(message).equals(failing) && message.getDeliveryAttempt() == 1 ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
         }).build();
     var taken = new ArrayList<String>();
-    while (taken.size() < count) taken.add(seen.take());
+    while (taken.size() < count) {
+      var next = Objects.requireNonNull(seen.poll(100, TimeUnit.SECONDS), "only " + taken);
+      if (!taken.contains(next)) taken.add(next);
+    }
     return taken;
   }
 
@@ -87,6 +98,11 @@ public class Grpc {
   }
 
   public static void main(String[] words) throws Exception {
+    // The client's threads would keep the process alive.
+    Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+      error.printStackTrace();
+      Runtime.getRuntime().halt(1);
+    });
     var builder = ClientConfiguration.newBuilder().setEndpoints(words[0]).enableSsl(words[1].equals("true")).setRequestTimeout(Duration.ofSeconds(30));
     if (words.length > 2) builder.setCredentialProvider(new StaticSessionCredentialsProvider(words[2], words[3]));
     configuration = builder.build();

@@ -26,6 +26,11 @@ public class Spring {
   }
 
   public static void main(String[] words) throws Exception {
+    // The client's threads would keep the process alive.
+    Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+      error.printStackTrace();
+      Runtime.getRuntime().halt(1);
+    });
     var template = SpringApplication.run(Spring.class, words).getBean(RocketMQTemplate.class);
     var order = new Order();
     for (var tag : new String[] {"open", "paid"}) {
