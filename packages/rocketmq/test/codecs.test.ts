@@ -1,10 +1,11 @@
 /**
  * Filters by example, and the codecs with round trips and arbitrary bytes.
  */
+import { gzipSync } from "node:zlib"
 import fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { decodeCommand, MalformedCommand, signedText } from "../src/internal/codec/Command.js"
-import { fromGrpc } from "../src/internal/codec/GrpcMessage.js"
+import { allFromGrpc, fromGrpc } from "../src/internal/codec/GrpcMessage.js"
 import { formatProperties, parseProperties } from "../src/internal/codec/Properties.js"
 import { codecOf } from "../src/internal/codec/Protobuf.js"
 import { decodeBatch, locatorId, locatorOf, parseLocator } from "../src/internal/codec/WireMessage.js"
@@ -30,6 +31,13 @@ describe("SQL92", () => {
     ["(n = 5 OR n = 1) AND n = 2", false],
     ["s > 1", false]
   ])("%s is %s", (text, matches) => expect(compileSql(text)(properties)).toBe(matches))
+
+  it.each(["BETWEEN 1 AND 2", "IN (1, 2)"])("evaluates the operand of a nested %s once", (predicate) => {
+    let reads = 0
+    const counted = Object.assign(new Map<string, string>(), { get: () => void reads++ })
+    expect(compileSql(`${"(".repeat(12)}gone${` ${predicate})`.repeat(12)}`)(counted)).toBe(false)
+    expect(reads).toBe(1)
+  })
 
   it.each(["", "n =", "n = 'open", "n IN ()", "n NOT = ", "n 5", "and = 1", `${"(".repeat(5000)}n`])("refuses %.20s", (text) =>
     expect(() => compileSql(text)).toThrow(Refusal)
@@ -67,6 +75,16 @@ describe("codecs", () => {
     ))
 
   const send = codecOf("SendMessage")
+  it("refuse a batch before it has grown in memory", () => {
+    const packed = { userProperties: [], systemProperties: { keys: [], messageId: "a", bodyEncoding: 2 } }
+    const large = { ...packed, body: gzipSync(Buffer.alloc(3 * 1024 * 1024)) }
+    expect(() => allFromGrpc([large, large, { ...packed, body: Buffer.from("never unpacked") }])).toThrow("at most 4194304 bytes")
+    expect(send.decode(Buffer.alloc(2000, Buffer.from([10, 0]))).messages).toHaveLength(1000)
+    expect(() => send.decode(Buffer.alloc(600_000, Buffer.from([10, 0])))).toThrow("too many fields")
+    expect(() => decodeBatch(Buffer.alloc(22 * 10_000 + 1), 0)).toThrow("at most 10000 messages")
+    expect(() => decodeBatch(Buffer.alloc(22 + 0x8000).fill(0x80, 20, 21), 0)).toThrow("properties")
+  })
+
   it.each<[string, (bytes: Buffer) => unknown]>([
     ["a command", (bytes) => decodeCommand(Buffer.concat([Buffer.from([bytes.length & 1, 0, 0, bytes.length]), bytes]))],
     ["a batch", (bytes) => decodeBatch(bytes, 0)],

@@ -138,6 +138,19 @@ describe("RocketMQ's remoting protocol", () => {
     expect((await client.pull("g", "halves", 0)).messages).toMatchObject([{ body: "open" }])
   })
 
+  it("does not ask about a transaction of a deleted topic", async () => {
+    await route("reborn")
+    const [first, heir] = [await open(), await open()]
+    await first.send("reborn", "old", { TRAN_MSG: true }, { a: "reborn" })
+    first.socket.destroy()
+    expect((await api("DELETE", "topics/reborn")).status).toBeLessThan(300)
+    await route("reborn")
+    await heir.send("reborn", "new", { TRAN_MSG: true }, { a: "reborn" })
+    const asked = () => heir.requests.flatMap(({ body }) => messagesIn(body).map((message) => message.body))
+    await until(() => asked().includes("new"), "it is asked")
+    expect(asked()).not.toContain("old")
+  })
+
   it("refuses with the protocol's codes, and logs why", async () => {
     await route("strict")
     const answers = await Promise.all([
@@ -155,6 +168,35 @@ describe("RocketMQ's remoting protocol", () => {
     const broken = await open()
     broken.socket.write(Buffer.from([0, 0, 0, 5, 0, 0, 0, 1, 123]))
     await until(() => broken.isClosed, "the connection ends")
+  })
+
+  // These two come last: their users close the broker to clients without a key.
+  it("opens a retry topic only for messages of topics that the client may read", async () => {
+    await api("PUT", "tenants/bank", {})
+    const keyOf = async (user: string): Promise<AccessKey> => {
+      await api("PUT", `users/${user}?tenant=bank`, { password: "secret" })
+      return api("POST", "access-keys?tenant=bank", { user })
+    }
+    const [clerk, guest] = [await keyOf("clerk"), await keyOf("guest")]
+    const allow = (user: string, filter: string) =>
+      api("POST", "acl/rules?tenant=bank", { effect: "allow", action: "all", who: { user }, filter })
+    await allow("clerk", "pay")
+    for (const user of ["clerk", "guest"]) await allow(user, "$groups/#")
+    expect(await api("PUT", "acl/default?tenant=bank", { effect: "deny" })).toMatchObject({ status: 200 })
+    const [asClerk, asGuest] = [await open(clerk), await open(guest)]
+    for (const topic of ["pay", "%RETRY%pay"]) await asClerk.call(105, { topic })
+    expect(await asClerk.send("%RETRY%pay", "salary", { RETRY_TOPIC: "pay" })).toMatchObject({ code: 0 })
+    expect((await asClerk.pull("pay", "%RETRY%pay", 0)).messages).toMatchObject([{ body: "salary" }])
+    const answers = await Promise.all([
+      asGuest.pull("pay", "%RETRY%pay", 0),
+      asGuest.call(36, { group: "own", originTopic: "%RETRY%pay", offset: 0 }),
+      asGuest.send("%RETRY%pay", "forged", { RETRY_TOPIC: "pay" }),
+      asGuest.send("%RETRY%pay", "forged")
+    ])
+    expect(answers.map(({ code }) => code)).toEqual([16, 16, 16, 16])
+    const grpc = grpcClients(() => port, guest)
+    await expect((await grpc.simple("own", "%RETRY%pay")).receive()).rejects.toThrow("no right to read")
+    await grpc.stop()
   })
 
   it("logs both protocols in by access key, in the key's tenant", async () => {

@@ -91,7 +91,9 @@ export class HeldRecords {
       const message = this.delayed.get(id)?.message
       if (message === undefined) continue
       check.atMs = nowMs + this.ports.rules.checkTimes().intervalMs
-      const { partition, topic } = targetOf(message)
+      const { partition, topic, topicId } = targetOf(message)
+      // A later topic or tenant of the same name is somebody else's.
+      if (topicOf(this.ports.metadata.image(), this.tenant, topic)?.topicId !== topicId) continue
       found.push({ id: id.slice(delayedPrefix.length), producer: check.producer, topic, partition, record: message.payload })
       sizeBytes += message.sizeBytes
       if (sizeBytes > answerBytesMax) break

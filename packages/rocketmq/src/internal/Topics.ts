@@ -12,6 +12,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import type { Client } from "./Clients.js"
+import type { Message } from "./core/Message.js"
 import { groupOfRetryTopic, storedName } from "./core/names.js"
 import { Refusal, refusalOf, refuse } from "./core/Refusal.js"
 
@@ -52,6 +53,22 @@ export class Topics {
   writable(client: Client, name: string): Topic {
     const topic = this.existing(client, name)
     return mayWrite(client, topic) ? topic : refuse("denied", `no right to write the topic ${topic.name}`)
+  }
+
+  /** The right to a group opens its retry topic only for messages of topics that the client may read. */
+  checkRetry(client: Client, action: "publish" | "subscribe", topic: Topic, { properties }: Message): void {
+    if (groupOfRetryTopic(topic.name) === undefined) return
+    const { permissions, tenant } = client
+    if ((action === "publish" ? mayWriteTopic : mayReadTopic)(permissions.quietly ?? permissions, topic)) return
+    const name = properties.get("RETRY_TOPIC")
+    if (name === undefined) {
+      if (action === "publish") refuse("denied", `no right to write the topic ${topic.name}`)
+      return
+    }
+    const origin = this.find(tenant, name)
+    if (!(origin === undefined ? permissions.subscribe(storedName(name)) : mayReadTopic(permissions, origin))) {
+      refuse("denied", `no right to read the topic ${name}, which a message of ${topic.name} comes from`)
+    }
   }
 
   /** For a route: one that the client may read or write, created if need be. */

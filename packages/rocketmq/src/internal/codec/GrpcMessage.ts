@@ -2,7 +2,7 @@
  * Messages of the gRPC protocol. Their system properties become the properties that remoting clients know them by.
  */
 import { createHash } from "node:crypto"
-import { type Message, propertiesBytesMax } from "../core/Message.js"
+import { bodyBytesMax, type Message, propertiesBytesMax } from "../core/Message.js"
 import { refuse } from "../core/Refusal.js"
 import type { Properties } from "./Properties.js"
 import { type GrpcMessage, msOf, timeOf } from "./Protobuf.js"
@@ -46,6 +46,16 @@ export const fromGrpc = ({
   set("TRAN_MSG", system.messageType === messageType.transaction ? "true" : undefined)
   const plain = system.bodyEncoding === gzipEncoding ? unpackBody("zlib", body) : body
   return { body: plain, properties, flag: 0, bornMs: msOf(system.bornTimestamp), retries: 0 }
+}
+
+/** Stops at the limit of a batch: each small body may unpack to that much. */
+export const allFromGrpc = (given: ReadonlyArray<GrpcMessage>): ReadonlyArray<Message> => {
+  let sizeBytes = 0
+  return given.map((one) => {
+    const message = fromGrpc(one)
+    sizeBytes += message.body.length
+    return sizeBytes <= bodyBytesMax ? message : refuse("tooLarge", `a message or batch has at most ${bodyBytesMax} bytes`)
+  })
 }
 
 /** `more`: the system properties of this delivery. */

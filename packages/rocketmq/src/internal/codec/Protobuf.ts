@@ -121,12 +121,26 @@ export interface MethodCodec {
 
 const { root } = protobuf.parse(definitions, { keepCase: true })
 
+/** Of one request, nested ones included. Two bytes can stand for an object, so its size alone does not bound its memory. */
+const fieldsMax = 250_000
+
+const boundedReader = (bytes: Buffer): protobuf.Reader => {
+  const reader = protobuf.Reader.create(bytes)
+  const read = reader.tag
+  let left = fieldsMax
+  reader.tag = () => {
+    if (--left < 0) throw new RangeError("it has too many fields")
+    return read.call(reader)
+  }
+  return reader
+}
+
 export const codecOf = (method: string): MethodCodec => {
   const [request, response] = [root.lookupType(`${method}Request`), root.lookupType(`${method}Response`)]
   return {
     decode: (bytes) => {
       try {
-        return request.toObject(request.decode(bytes), { longs: Number, arrays: true })
+        return request.toObject(request.decode(boundedReader(bytes)), { longs: Number, arrays: true })
       } catch (error) {
         return refuse("invalid", `malformed ${method} request: ${(error as Error).message}`)
       }

@@ -37,6 +37,7 @@ export interface Delivered {
 const word = 2 ** 32
 const [shortTopicMagic, longTopicMagic] = [0xdaa320a7, 0xdaa320ab]
 const fixedBytes = 88
+const batchMessagesMax = 10_000
 
 export const locatorOf = (isRetry: boolean, partition: number, offset: number): Locator => ({
   high: (isRetry ? 1 << 30 : 0) | (partition << 14) | Math.floor(offset / word),
@@ -77,9 +78,11 @@ export const decodeBatch = (bytes: Buffer, bornMs: number): Array<Message> => {
   const messages: Array<Message> = []
   const within = (end: number) => (end <= bytes.length ? end : refuse("message", "a message ends outside of its batch"))
   for (let at = 0; at < bytes.length; ) {
+    if (messages.length >= batchMessagesMax) refuse("message", `a batch has at most ${batchMessagesMax} messages`)
     const bodyStart = within(at + 20)
     const bodyEnd = bodyStart + bytes.readUInt32BE(at + 16)
     const end = within(within(bodyEnd + 2) + bytes.readUInt16BE(bodyEnd))
+    if (end - bodyEnd - 2 > propertiesBytesMax) refuse("message", `the properties have more than ${propertiesBytesMax} bytes`)
     const properties = parseProperties(bytes.toString("utf8", bodyEnd + 2, end))
     messages.push({ body: bytes.subarray(bodyStart, bodyEnd), properties, flag: bytes.readInt32BE(at + 12), bornMs, retries: 0 })
     at = end

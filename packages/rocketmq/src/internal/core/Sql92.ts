@@ -68,6 +68,16 @@ const joined =
     return result
   }
 
+/** For an operand that is compared several times: nested, evaluating it anew each time would take exponential time. */
+const shared = (operand: Expression, build: (operand: Expression) => Expression): Expression => {
+  let value: Value
+  const whole = build(() => value)
+  return (properties) => {
+    value = operand(properties)
+    return whole(properties)
+  }
+}
+
 const tokensOf = (text: string): Array<string> => {
   const tokens: Array<string> = []
   for (token.lastIndex = 0; token.lastIndex < text.length; ) {
@@ -137,15 +147,19 @@ class Parser {
 
   private predicate(left: Expression): Expression | undefined {
     if (this.takes("BETWEEN")) {
-      const low = compared(">=", left, this.term())
-      this.expect("AND")
-      return joined(false, [low, compared("<=", left, this.term())])
+      return shared(left, (value) => {
+        const low = compared(">=", value, this.term())
+        this.expect("AND")
+        return joined(false, [low, compared("<=", value, this.term())])
+      })
     }
     if (this.takes("IN")) {
-      this.expect("(")
-      const parts = this.list(",", () => compared("=", left, this.term()))
-      this.expect(")")
-      return joined(true, parts)
+      return shared(left, (value) => {
+        this.expect("(")
+        const parts = this.list(",", () => compared("=", value, this.term()))
+        this.expect(")")
+        return joined(true, parts)
+      })
     }
     const operator = this.tokens[this.at]?.toUpperCase() ?? ""
     return operators.has(operator) && this.takes(operator) ? compared(operator, left, this.term()) : undefined

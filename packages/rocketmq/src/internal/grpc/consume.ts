@@ -4,6 +4,7 @@
 import { placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
 import { pollMsMax } from "@effectmq/messaging/consumers/Consumers"
 import { unpackRecord } from "@effectmq/messaging/consumers/LogRecord"
+import { mayReadTopic } from "@effectmq/messaging/TopicRights"
 import type { CallOf, Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
 import { toGrpc } from "../codec/GrpcMessage.js"
@@ -38,10 +39,12 @@ const invisibleMsOf = ({ invisibleDuration }: GrpcRequest, msMin: number): numbe
     : refuse("invisibleTime", `the invisible time must be from ${msMin} ms to 12 hours`)
 }
 
-const subscriptionOf = ({ broker, client }: Exchange, group = "", topic = "") => ({
-  ...placeOf(broker.topics.readable(client, topic), 0),
-  group: client.group(group)
-})
+const subscriptionOf = ({ broker, client }: Exchange, group = "", name = "") => {
+  const topic = broker.topics.readable(client, name)
+  // These consumers have no retry topic, so the right to a group does not open one.
+  if (!mayReadTopic(client.permissions, topic)) refuse("denied", `no right to read the topic ${topic.name}`)
+  return { ...placeOf(topic, 0), group: client.group(group) }
+}
 
 export const ReceiveMessage: Method = (request, exchange) =>
   Effect.gen(function* () {

@@ -3,7 +3,7 @@
  */
 import { keyPartition } from "@effectmq/messaging/core/keyPartition"
 import * as Effect from "effect/Effect"
-import { fromGrpc } from "../codec/GrpcMessage.js"
+import { allFromGrpc } from "../codec/GrpcMessage.js"
 import { Refusal, refuse } from "../core/Refusal.js"
 import { recallHandleOf, type Sent } from "../Sender.js"
 import { type Method, ok } from "./Method.js"
@@ -15,7 +15,8 @@ let turn = 0
 export const SendMessage: Method = ({ messages: given = [] }, { broker, client }) => {
   const name = given[0]?.topic?.name ?? ""
   const topic = broker.topics.writable(client, name)
-  const messages = given.map(fromGrpc)
+  const messages = allFromGrpc(given)
+  for (const message of messages) broker.topics.checkRetry(client, "publish", topic, message)
   const [messageGroup, ...others] = new Set(messages.map(({ properties }) => properties.get("__SHARDINGKEY")))
   if (others.length > 0 || given.some((message) => message.topic?.name !== name)) {
     refuse("message", "the messages of a batch must have the same topic and message group")

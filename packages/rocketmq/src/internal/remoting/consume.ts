@@ -83,6 +83,7 @@ export const pull: Handler = (request) => {
     const isAll = visitRecords(read.batches, from, (record, offset) => {
       const message = identified(fromRecord(record), topicId, partition, offset)
       if (filter?.(message.properties) === false) return true
+      broker.topics.checkRetry(client, "subscribe", topic, message)
       found.push({ message, partition, offset, storedMs: record.timestampMs, locator: locatorOf(isRetry, partition, offset) })
       sizeBytes += message.body.length
       return found.length < countMax && sizeBytes < answerBytesMax

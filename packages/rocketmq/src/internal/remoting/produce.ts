@@ -22,7 +22,6 @@ export const sendCode = { long: 10, short: 310, batch: 320 } as const
 
 const checkTransactionCode = 39
 const systemFlag = { compressed: 1, commit: 8, rollback: 12 } as const
-const batchMessagesMax = 10_000
 
 const longNames = {
   group: "producerGroup",
@@ -57,10 +56,7 @@ const messagesOf = (request: Request, names: typeof longNames): ReadonlyArray<Me
       ? given
       : unpackBody((["zlib", "lz4", "zstd"] as const)[(flags >> 8) & 7] ?? "zlib", given)
   const bornMs = request.integer(names.born, 0)
-  if (code === sendCode.batch || request.optional(names.batch) === "true") {
-    const messages = decodeBatch(body, bornMs)
-    return messages.length <= batchMessagesMax ? messages : refuse("message", `a batch has at most ${batchMessagesMax} messages`)
-  }
+  if (code === sendCode.batch || request.optional(names.batch) === "true") return decodeBatch(body, bornMs)
   const text = request.optional(names.properties) ?? ""
   if (text.length * 3 > propertiesBytesMax && Buffer.byteLength(text) > propertiesBytesMax) {
     refuse("message", `the properties have more than ${propertiesBytesMax} bytes`)
@@ -97,6 +93,7 @@ export const send = (request: Request, done: (result: Outgoing | Refusal) => voi
   const asked = request.integer(names.queue, -1)
   const partition = asked < 0 ? Math.floor(Math.random() * topic.partitions) : checkPartition(topic, asked)
   const messages = messagesOf(request, names)
+  for (const message of messages) broker.topics.checkRetry(client, "publish", topic, message)
   const producer = () => client.produces("group", request.text(names.group))
   const sendTo = (target: Topic, at: number) =>
     broker.sender.send({ client, topic: target, partition: at, messages, producer }, (sent) =>
@@ -126,6 +123,7 @@ export const sendBack: Handler = (request) =>
     const { batches } = yield* broker.consumers.Read({ ...place, from: offset, bytesMax: 1, waitMs: 0 })
     const record = recordAt(batches, offset) ?? refuse("invalid", `queue ${partition} of ${topic.name} has no offset ${offset}`)
     const message = identified(fromRecord(record), topic.topicId, partition, offset)
+    broker.topics.checkRetry(client, "subscribe", topic, message)
     const { properties } = message
     if (!isRetry) properties.set("RETRY_TOPIC", clientName(topic.name))
     if (!properties.has("ORIGIN_MESSAGE_ID")) properties.set("ORIGIN_MESSAGE_ID", properties.get("UNIQ_KEY") ?? "")
