@@ -114,7 +114,7 @@ it("a missing or wrong part does not compile", () => {
 
 it.each(["three-protocols.ts", "in-memory.ts", "ListEngine.test.ts"])("docs/composing.md shows %s, in under 20 lines", (name) => {
   const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
-  const example = read(`examples/${name}`)
+  const example = read(`docs/examples/${name}`)
   expect(read("docs/composing.md")).toContain(`\`\`\`typescript\n${example}\`\`\``)
   expect(example.split("\n").length).toBeLessThan(20)
 })

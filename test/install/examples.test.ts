@@ -40,7 +40,7 @@ describe.runIf(hasRegistry())("the examples, from installed packages", () => {
     const tarballs = mkdtempSync(join(tmpdir(), "effectmq-tarballs-"))
     try {
       await npm(root, "run", "pack", "--", tarballs)
-      cpSync(join(root, "examples"), project.folder, { recursive: true })
+      cpSync(join(root, "docs", "examples"), project.folder, { recursive: true })
       const packages = /npm install \S+\.tgz (.*)/.exec(readFileSync(join(project.folder, "README.md"), "utf8"))?.[1] ?? ""
       await project.install(...readdirSync(tarballs).map((file) => join(tarballs, file)), ...packages.split(" "))
     } finally {

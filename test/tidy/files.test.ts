@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest"
 import { isProduct, packageOf, paths, read, type Source, sources, workspaceOf, workspaces } from "./Tree.js"
 
 const linesMax = 500
-const topFolders = new Set([".ci", "docs", "examples", "packages", "schemas", "services", "test"])
+const topFolders = new Set([".ci", "docs", "packages", "schemas", "services", "test"])
 const testFolders = new Set(["bench", "chaos", "clients", "conformance", "install", "peers", "scale", "sim", "support", "tidy"])
 
 const sourceByPath = new Map(sources.map((source) => [source.path, source]))
