@@ -222,7 +222,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         }
         if (silent.length === 0 || isUnknownToAll(own)) return responseOf(own)
         return yield* Effect.fail(
-          unavailable(`no node that answers has it, but node ${silent.join(" or ")} may: try again later`)
+          unavailable(`not found on the reachable nodes, but node ${silent.join(" or ")} may have it: try again later`)
         )
       })
 

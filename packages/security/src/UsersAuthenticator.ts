@@ -233,7 +233,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       if (credentials.signature !== undefined) return bySignature(tenant, credentials.signature)
       if (username === undefined) {
         if (allowAnonymous) return Effect.succeed(anonymous(tenant))
-        return Effect.fail(new AuthenticationFailed({ reason: "not-authorized", message: "a user name is needed" }))
+        return Effect.fail(new AuthenticationFailed({ reason: "not-authorized", message: "a user name is required" }))
       }
       return byPassword(tenant, username, password ?? new Uint8Array(0), credentials.explain)
     }
@@ -245,7 +245,10 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       const { tenant, username: user = first.user } = credentials
       // Who has asked for a tenant by its name may say it here too.
       if (actsAs !== first.user || (first.user !== user && first.user !== `${tenant}:${user}`)) {
-        return new AuthenticationFailed({ reason: "not-authorized", message: "SCRAM: one may log in as oneself only" })
+        return new AuthenticationFailed({
+          reason: "not-authorized",
+          message: "SCRAM: the authorization id must match the user name"
+        })
       }
       const keys = keysOfUser(userOf(metadata.image(), tenant, user), hash)
       const secret = createHmac("sha256", salting).update(`${tenant}/${user}`).digest()

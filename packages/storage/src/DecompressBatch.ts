@@ -25,7 +25,7 @@ const recordsOf = (batch: Uint8Array): Buffer =>
 const unreadable = (batch: Uint8Array, error: unknown): BytesError =>
   error instanceof BytesError
     ? error
-    : new BytesError(`the records of a batch with compression ${batchCompression(batch)} cannot be unpacked: ${String(error)}`)
+    : new BytesError(`cannot decompress a batch with compression ${batchCompression(batch)}: ${String(error)}`)
 
 /** The records of a batch, without its header; undefined where they are compressed and could come to more than `bytesMax`. */
 export const unpackRecords = (batch: Uint8Array, bytesMax: number): Buffer | undefined => {
@@ -51,7 +51,7 @@ export const unpackRecordsAsync = async (batch: Uint8Array): Promise<Buffer | un
 }
 
 const withRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => {
-  if (records === undefined) throw new BytesError(`the records of a batch unpack to more than ${unpackedBytesMax} bytes`)
+  if (records === undefined) throw new BytesError(`the records of a batch decompress to more than ${unpackedBytesMax} bytes`)
   const plain = Buffer.concat([batch.subarray(0, batchHeaderSizeBytes), records])
   plain[batchLayout.attributes + 1] &= ~7
   sealBatch(plain, 0, plain.length, batchRecordCount(batch))

@@ -55,7 +55,7 @@ export const make = ({ directory }: DiskKeyringOptions) =>
         return secret
       }).pipe(
         Effect.mapError((cause) => {
-          const message = `the data are encrypted, and key ${key.id} of ${where} cannot be unwrapped: ${cause.message}`
+          const message = `the data is encrypted, and key ${key.id} of ${where} cannot be unwrapped: ${cause.message}`
           return new StorageError({ reason: "io", message, cause })
         })
       )

@@ -16,9 +16,9 @@ const ofProtocols = (rest: RegExp): ReadonlyArray<KeyName> =>
   keyNames.filter((key) => listenerProtocols.some((name) => key.startsWith(`${name}.`) && rest.test(key.slice(name.length + 1))))
 
 export const atStartGroups: ReadonlyArray<Group> = [
-  { reason: "it says who the node is", keys: ["node.id", "node.name", "node.roles", "node.host", "node.rack"] },
+  { reason: "it identifies the node", keys: ["node.id", "node.name", "node.roles", "node.host", "node.rack"] },
   {
-    reason: "nodes find and trust each other by it before they share anything",
+    reason: "nodes need it to find and authenticate each other",
     keys: [
       "cluster.nodes",
       "cluster.join",
@@ -40,12 +40,12 @@ export const atStartGroups: ReadonlyArray<Group> = [
     ]
   },
   {
-    reason: "the node's storage is opened with it, each node's on its own disk",
+    reason: "the node's local storage is opened with it",
     keys: ["data.dir"]
   },
-  { reason: "the node's data are decrypted with it", keys: keyNames.filter((key) => /^encryption\.(keyFile|vault\.)/.test(key)) },
+  { reason: "the node's data is decrypted with it", keys: keyNames.filter((key) => /^encryption\.(keyFile|vault\.)/.test(key)) },
   {
-    reason: "who is audited must not be able to change it",
+    reason: "audited users must not be able to change it",
     keys: ["audit.enabled", "audit.retentionDays", "audit.retentionBytes"]
   },
   {
@@ -106,28 +106,26 @@ export const atStartGroups: ReadonlyArray<Group> = [
     keys: keyNames.filter((key) => /^auth\.(token\.|ldap\.|chain$|listeners$|timeoutMs$|cacheSeconds$)/.test(key))
   },
   { reason: "it is about the network that this node is in", keys: ["admin.signIn.plainHttp"] },
-  { reason: "a secret does not stand in the cluster's metadata", keys: ["admin.token"] },
+  { reason: "secrets are not stored in the cluster's metadata", keys: ["admin.token"] },
   {
     reason: "an administrator must not be able to choose what connectors can read",
     keys: ["connectors.secrets.folder", "connectors.secrets.variables"]
   },
-  { reason: "it belongs to what this process writes to", keys: ["log.format"] },
+  { reason: "it configures this process's output", keys: ["log.format"] },
   {
     reason: "sessions and messages are kept under it",
     keys: [...ofProtocols(/^tenant$/), "kafka.topic.engine"]
   },
   {
-    reason: "messages and sessions that are there stand in the log that was made with it",
+    reason: "existing messages and sessions are in the log that was created with it",
     keys: ["mqtt.log.engine"]
   },
-  { reason: "a log is made with so many shards and keeps them", keys: ["mqtt.log.shards"] }
+  { reason: "a log's number of shards is fixed when it is created", keys: ["mqtt.log.shards"] }
 ]
 
 /** What a restart with another value does, where it does not simply hold from then on; as a sentence. */
 export const restartNote = (name: string): string | undefined =>
-  name === "mqtt.log.shards"
-    ? "Logs that are there stay as they are: it counts for those that are made then, of a new tenant or in an empty data directory"
-    : undefined
+  name === "mqtt.log.shards" ? "Existing logs are unchanged: it applies to new tenants and empty data directories" : undefined
 
 const reasonByKey: ReadonlyMap<string, string> = new Map(
   atStartGroups.flatMap(({ keys, reason }) => keys.map((key) => [key, reason] as const))

@@ -25,7 +25,7 @@ const ListenerChain = Schema.Struct({
 export const authKeys = {
   "auth.chain": someOf(authenticatorNames, {
     fallback: authenticatorNames,
-    doc: "The authenticators that are asked, in order. Those that are not configured are left out."
+    doc: "The authenticators to try, in order. Those that are not configured are skipped."
   }),
   "auth.listeners": list(ListenerChain, {
     fallback: [],
@@ -45,11 +45,11 @@ export const authKeys = {
     min: 0,
     max: 3600,
     unit: "seconds",
-    doc: "How long a login that LDAP or introspection has accepted is repeated without asking again."
+    doc: "How long a login accepted by LDAP or introspection is cached."
   }),
 
   "auth.token.issuer": optionalText({
-    doc: "Turns tokens on: the `iss` that they must have. Keys and endpoints are found there by OpenID Connect discovery."
+    doc: "Enables tokens: the required `iss`. Keys and endpoints are found there by OpenID Connect discovery."
   }),
   "auth.token.audience": textList({ fallback: [], doc: "A token's `aud` must name one of these. Required." }),
   "auth.token.algorithms": someOf(tokenAlgorithms, {
@@ -71,30 +71,30 @@ export const authKeys = {
   "auth.token.tenantClaim": optionalText({ doc: "A claim that names the tenant. Tokens without it are refused." }),
   "auth.token.tenant": text({ fallback: defaultTenant, doc: "The tenant of all tokens, without `auth.token.tenantClaim`." }),
   "auth.token.introspection.clientId": optionalText({
-    doc: "Turns opaque tokens on: the client as which the broker asks about them."
+    doc: "Enables opaque tokens: the broker's client id for introspection."
   }),
   "auth.token.introspection.clientSecret": secretText({ doc: "The secret of that client." }),
   "auth.token.introspection.url": optionalText({ doc: "Address of the introspection endpoint, in place of discovery." }),
-  "auth.token.dashboard.clientId": optionalText({ doc: "Turns single sign-on to the dashboard on: its client at the issuer." }),
+  "auth.token.dashboard.clientId": optionalText({ doc: "Enables single sign-on to the dashboard: its client id at the issuer." }),
   "auth.token.dashboard.clientSecret": secretText({ doc: "The secret of that client, unless it is a public one." }),
   "auth.token.dashboard.scope": text({ fallback: "openid profile", doc: "The scopes that the dashboard asks for." }),
 
   "auth.ldap.urls": textList({
     fallback: [],
-    doc: "Turns LDAP on: its servers, tried in order. `ldaps://` is TLS, and `ldap://` must accept StartTLS."
+    doc: "Enables LDAP: the servers, tried in order. `ldaps://` is TLS, and `ldap://` must accept StartTLS."
   }),
   "auth.ldap.caFile": optionalText({
-    doc: "PEM file of the authorities of those servers; by default the ones that Node trusts."
+    doc: "PEM file of the CAs of those servers; by default the ones that Node trusts."
   }),
-  "auth.ldap.bindDn": optionalText({ doc: "The account that searches; without it users are searched anonymously." }),
+  "auth.ldap.bindDn": optionalText({ doc: "Bind DN for searches; without it searches are anonymous." }),
   "auth.ldap.bindPassword": secretText({ doc: "The password of that account." }),
-  "auth.ldap.userBase": optionalText({ doc: "The entry below which users are. Required." }),
+  "auth.ldap.userBase": optionalText({ doc: "Base DN of users. Required." }),
   "auth.ldap.userAttribute": text({
     fallback: "uid",
     doc: "The attribute that is the user's name; in Active Directory `sAMAccountName`."
   }),
   "auth.ldap.userFilter": text({ fallback: "(objectClass=*)", doc: "A filter that a user's entry must match as well." }),
-  "auth.ldap.groupBase": optionalText({ doc: "The entry below which groups are; without it users have none." }),
+  "auth.ldap.groupBase": optionalText({ doc: "Base DN of groups; without it users have no groups." }),
   "auth.ldap.groupAttribute": text({ fallback: "cn", doc: "The attribute that is a group's name, or `dn`." }),
   "auth.ldap.memberAttribute": text({ fallback: "member", doc: "The attribute of a group that holds the DNs of its members." }),
   "auth.ldap.tenant": text({ fallback: defaultTenant, doc: "The tenant of the directory's users." }),

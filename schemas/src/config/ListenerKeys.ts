@@ -18,7 +18,7 @@ export const tlsKeys = <P extends ListenerProtocol>(protocol: P) =>
     "tls.certFile": optionalText({ doc: "PEM file of the certificate chain. With it, the listeners that use TLS are on." }),
     "tls.keyFile": optionalText({ doc: "PEM file of the certificate's private key." }),
     "tls.keyPassphrase": secretText({ doc: "Passphrase of the private key, if it is encrypted." }),
-    "tls.caFile": optionalText({ doc: "PEM file of the authorities that client certificates must come from." }),
+    "tls.caFile": optionalText({ doc: "PEM file of the CAs that sign client certificates." }),
     "tls.crlFile": optionalText({
       doc: `PEM file of the revocation lists of all authorities in \`${protocol}.tls.caFile\`: client certificates on them are refused. Read again when it changes.`
     }),

@@ -74,6 +74,6 @@ export const commands = [
 ] as const
 
 export const effectmq = Command.make("effectmq").pipe(
-  Command.withDescription("a message broker: run it, look after it, try it out"),
+  Command.withDescription("a message broker: run, administer and try it"),
   Command.withSubcommands(commands)
 )

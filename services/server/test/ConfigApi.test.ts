@@ -64,7 +64,7 @@ describe("config", () => {
       expect(atStart.body.message).toMatch(/needs a restart: set it in the file, as EFFECTMQ_DATA_DIR or with --set/)
       const shards = yield* refused("mqtt.log.shards", { value: 4 })
       expect(shards.body.message).toMatch(
-        /a log is made with so many shards and keeps them.*Logs that are there stay as they are/
+        /a log's number of shards is fixed when it is created.*Logs that are there stay as they are/
       )
     }).pipe(Effect.provide(layer()))
   )

@@ -99,6 +99,6 @@ export const claimStored = (nodeId: number, hasData = true) =>
       for (const partition of partitions) if (owners?.[partition] !== nodeId) strays.push(`${name}/${partition}`)
     }
     if (strays.length === 0) return
-    const line = Effect.logWarning("this node keeps records of partitions that another node has: clients do not get them")
+    const line = Effect.logWarning("this node has records of partitions that another node owns: they are not served")
     yield* Effect.annotateLogs(line, { count: strays.length, partitions: strays.slice(0, 20).join(", ") })
   })

@@ -170,7 +170,7 @@ export class JournalShard implements Shard {
       return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
     }
     const problem = validateBatch(batch, 0, batch.length, kind)
-    return problem && new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
+    return problem && new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
   }
 
   private readonly notify = (): void => {

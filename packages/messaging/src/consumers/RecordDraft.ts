@@ -42,7 +42,7 @@ export class RecordDraft extends Draft {
     if ((this.payload?.length ?? 0) > payloadBytesMax) return { code: "too-large", reason: "the record is too large" }
     if (compacts(cleanup) && this.key === undefined) return { code: "invalid", reason: `the compacted topic ${name} needs a key` }
     if (mqttFilter === undefined || this.mayPublish(this.topic)) return undefined
-    return { code: "denied", reason: `no right to publish to ${this.topic}` }
+    return { code: "denied", reason: `not authorized to publish to ${this.topic}` }
   }
 
   result(): LogRecord {

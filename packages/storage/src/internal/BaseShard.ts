@@ -77,7 +77,7 @@ export abstract class BaseShard {
     }
     if (batch === appending.sealed) return undefined
     const problem = validateBatch(batch, 0, batch.length, kind)
-    return problem && new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
+    return problem && new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
   }
 
   protected readRefusal(offset: number): StorageError | OffsetOutOfRange | undefined {

@@ -27,7 +27,7 @@ const listGroups = Command.make("list", { ...nameOptions, ...adminOptions }, (op
       lagOf(group)
     ])
   })
-).pipe(Command.withDescription("list groups, with the number of records that each has not read"))
+).pipe(Command.withDescription("list groups with their lag"))
 
 const show = (asJson: boolean, group: GroupView) =>
   Effect.gen(function* () {
@@ -59,7 +59,7 @@ const show = (asJson: boolean, group: GroupView) =>
 
 const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
   Effect.flatMap(call(options, { path: ["groups", options.name] }, GroupView), (group) => show(options.json, group))
-).pipe(Command.withDescription("show who is in a group, and how far it is in each partition"))
+).pipe(Command.withDescription("show a group's members and its offsets per partition"))
 
 /** `earliest`, `latest`, an offset, or a time that JavaScript's `Date` reads. */
 export const targetOf = (to: string) => {
@@ -77,7 +77,7 @@ const reset = Command.make(
     name,
     to: Options.text("to").pipe(Options.withDescription("earliest, latest, an offset, or a time like 2026-01-31T12:00:00Z")),
     topic: Options.text("topic").pipe(
-      Options.withDescription("only there, also where the group has read nothing yet; else all that it has read"),
+      Options.withDescription("only this topic, even if the group has not read it; default: all its topics"),
       Options.optional
     ),
     ...adminOptions
@@ -90,16 +90,16 @@ const reset = Command.make(
         yield* call(options, { method: "POST", path: ["groups", options.name, "reset"], body }, GroupView)
       )
     })
-).pipe(Command.withDescription("let a group go on elsewhere; its consumers must have stopped"))
+).pipe(Command.withDescription("reset a group's offsets; its consumers must be stopped"))
 
 const deleteGroup = Command.make("delete", { name, ...adminOptions }, (options) =>
   Effect.zipRight(
     call(options, { method: "DELETE", path: ["groups", options.name] }, Schema.Undefined),
-    done(options.json, `Group ${options.name} is deleted.`)
+    done(options.json, `Deleted group ${options.name}.`)
   )
-).pipe(Command.withDescription("delete a group and how far it was; its consumers must have stopped"))
+).pipe(Command.withDescription("delete a group and its offsets; its consumers must be stopped"))
 
 export const group = Command.make("group").pipe(
-  Command.withDescription("consumer groups of Kafka clients"),
+  Command.withDescription("manage Kafka consumer groups"),
   Command.withSubcommands([listGroups, showGroup, reset, deleteGroup])
 )

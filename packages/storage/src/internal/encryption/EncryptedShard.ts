@@ -59,7 +59,7 @@ export class EncryptedShard extends ForwardingShard {
   private store(plain: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
     const problem = validateBatch(plain, 0, plain.length, kind)
     if (problem !== undefined) {
-      const error = new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
+      const error = new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
       queueMicrotask(() => done(error, -1))
       return -1
     }

@@ -121,7 +121,7 @@ export class MovableShard extends ForwardingShard {
     const problem = validateBatch(batch)
     const error =
       problem !== undefined
-        ? new StorageError({ reason: "malformed", message: `no valid record batch: ${problem}` })
+        ? new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
         : held.bytes > heldBytesMax
           ? new StorageError({ reason: "full", message: "the shard is being moved, and its write buffer is full" })
           : undefined
