@@ -14,19 +14,21 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
-import type { AmqpMessage } from "./AmqpMessage.js"
+import { type AmqpMessage, framedMessage } from "./AmqpMessage.js"
+import { shortened } from "./codec/FieldTable.js"
 import { decodeDelayed, encodeDelayed } from "./DelayedMessage.js"
 import type { Binding } from "./exchanges/Binding.js"
 import type { Exchange } from "./exchanges/Exchange.js"
-import { type Admission, findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
+import { type Admission, admitsQueue, findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
 import { RoutedMessage } from "./exchanges/RoutedMessage.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
 import { type KeepFor, QueueHandover } from "./internal/QueueHandover.js"
 import { noProgress } from "./queue/Progress.js"
 import type { Progress, Publisher, Queue } from "./queue/Queue.js"
-import { filterOfKey, fromTopicMessage, toTopicMessage, topicOfKey } from "./TopicMessage.js"
+import { filterOfKey, fromTopicMessage, keyOfTopic, toTopicMessage, topicOfKey } from "./TopicMessage.js"
 import type { SharedTopics } from "./VirtualHosts.js"
-import { DueMessages } from "./internal/DueMessages.js"
+import { DueMessages, type Obstacle } from "./internal/DueMessages.js"
+import type { Destination, KeepDiverted, Origin } from "./internal/Forwarding.js"
 import { limits } from "./internal/limits.js"
 import { work, workUnits } from "./internal/Work.js"
 import { indirectWork } from "@effectmq/network/ConnectionBudget"
@@ -38,6 +40,15 @@ const deniedKey = "denied-key"
 /** The user property of a waiting message that names a queue which was full. Where there is one, it goes to those alone. */
 const fullQueue = "full-queue"
 const firstRetryMs = 1000
+
+/** The user property of a waiting message whose dead letter could not be stored: a `Diverted` as JSON. */
+const divertedAt = "diverted-at"
+
+interface Diverted extends Origin {
+  readonly destination: Destination
+}
+
+const nameOf = ({ kind, name }: Destination): string => `${kind}/${name}`
 
 const warningEveryMs = 600_000
 
@@ -73,6 +84,8 @@ class Joined implements SharedTopics {
   private isTaking = false
   /** Of delayed messages that somebody has refused. */
   private readonly progressByMessage = new WeakMap<Message, Progress>()
+  /** Delayed messages whose room has gone to the copy for a dead letter: each has room for one. */
+  private readonly succeeded = new WeakSet<Message>()
   private readonly handover: QueueHandover
   private readonly dueMessages: DueMessages
   private droppedCount = 0
@@ -177,9 +190,15 @@ class Joined implements SharedTopics {
       const taken = fromTopicMessage(message, this.space.time.nowMs())
       const forwarding = host.router.forwarding(taken, message)
       const route = routeOfTopic(host, message.topic, taken, forwarding)
-      const pending = forwarding === undefined ? given : forwarding.finish(given)
-      if (message.origin?.startsWith(delayedPrefix) === true) this.deliverDelayed(message, taken, route, pending)
-      else if (pending?.isAccepted === true) this.handOver(taken, route, pending)
+      const isDue = message.origin?.startsWith(delayedPrefix) === true
+      // The publisher of a delayed message was acknowledged long ago too.
+      const isAcknowledged = given !== undefined && (isDue || given.isAccepted === true)
+      const pending =
+        forwarding === undefined
+          ? given
+          : forwarding.finish(given, isAcknowledged ? this.keeperOf(host, message, taken, message) : undefined)
+      if (isDue) this.deliverDelayed(message, taken, route, pending)
+      else if (pending?.isAccepted === true) this.handOver(taken, route.queues, pending)
       else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
       const high = route.queues.length === 0 ? undefined : this.pressure?.takeHigh()
       if (high !== undefined) this.space.streams.noteCongested(message.publisher, { isCongested: () => high.isHigh })
@@ -190,7 +209,7 @@ class Joined implements SharedTopics {
   }
 
   /** Its publisher is on another node and cannot be refused. So a copy waits for each full queue; without room for that, the source waits. */
-  private handOver(message: AmqpMessage, { queues }: Route, pending: PendingTake): void {
+  private handOver(message: AmqpMessage, queues: ReadonlyArray<Queue>, pending: PendingTake): void {
     const keepFor: KeepFor = ({ name }, done) => {
       const nowMs = this.space.time.nowMs()
       const settled = (_: number, isKept: boolean): void => {
@@ -202,8 +221,52 @@ class Joined implements SharedTopics {
     this.handover.deliver(message, queues, new Taken(pending), pending.isOnlyCopy === true ? keepFor : undefined)
   }
 
+  /** A copy waits for each destination whose dead letter is not stored. Without room for that, `source` waits and is tried again itself. */
+  private keeperOf(host: VirtualHost, source: Message, message: AmqpMessage, { publisher, retain, topic }: Origin): KeepDiverted {
+    const { delayed, streams, time } = this.space
+    const keep: KeepDiverted = (destination, done) => {
+      const diverted: Diverted = { destination, publisher, retain, topic }
+      const holdUp = (): void => {
+        this.warn("messages are held up by a dead letter that cannot be stored", { destination: destination.name })
+        time.after(firstRetryMs, () => {
+          if (streams.isStopped) return
+          this.retryDiverted(host, source, message, diverted, (isDone) => (isDone ? done() : keep(destination, done)))
+        })
+      }
+      const acknowledged = (_: number, error: StorageError | undefined): void => (error === undefined ? done() : holdUp())
+      const nowMs = time.nowMs()
+      const copy = toWaiting(sharedExchange, message, divertedAt, [JSON.stringify(diverted)], nowMs)
+      const succeeds = this.succeeded.has(source) ? undefined : source.origin
+      this.succeeded.add(source)
+      if (delayed.schedule(copy, nowMs + firstRetryMs, { acknowledged }, 0, undefined, succeeds) === undefined) holdUp()
+    }
+    return keep
+  }
+
+  /** Checks the message again at that destination alone. `isDone` false: it is diverted still, and was not stored. */
+  private retryDiverted(
+    host: VirtualHost,
+    source: Message,
+    message: AmqpMessage,
+    diverted: Diverted,
+    done: (isDone: boolean) => void
+  ): void {
+    const forwarding = host.router.forwarding(message, diverted)
+    const queues = queuesOfDiverted(host, diverted, message, forwarding)
+    let isDone = true
+    const pending: PendingTake = { isAccepted: true, isOnlyCopy: true, done: () => done(isDone) }
+    const keep: KeepDiverted = (destination, kept) => {
+      // The destination has let it pass, and one behind it has not.
+      if (nameOf(destination) !== nameOf(diverted.destination))
+        return this.keeperOf(host, source, message, diverted)(destination, kept)
+      isDone = false
+      kept()
+    }
+    this.handOver(message, queues, forwarding?.finish(pending, keep) ?? pending)
+  }
+
   /** A message of a delayed exchange has waited for long enough. */
-  private due(waiting: Message, pending: PendingTake, answered: (full: Queue | undefined) => void): void {
+  private due(waiting: Message, pending: PendingTake, answered: (obstacle: Obstacle | undefined) => void): void {
     const { host } = this
     work.units += workUnits.rewrite + (waiting.sizeBytes >> 8)
     // Only what `delay` has made is for an exchange.
@@ -212,6 +275,15 @@ class Joined implements SharedTopics {
     if (host === undefined || given === undefined || exchange === undefined || !this.space.delayed.has(waiting.origin ?? "")) {
       answered(undefined)
       pending.done(undefined)
+      return
+    }
+    const [text] = valuesOf(waiting, divertedAt)
+    if (text !== undefined) {
+      const diverted = JSON.parse(text) as Diverted
+      this.retryDiverted(host, waiting, withKey(given, keyOfTopic(diverted.topic)), diverted, (isDone) => {
+        answered(isDone ? undefined : nameOf(diverted.destination))
+        if (isDone) pending.done(undefined)
+      })
       return
     }
     const { message, route } = routeOfDue(host, exchange, given, waiting)
@@ -276,6 +348,9 @@ class Joined implements SharedTopics {
   }
 }
 
+const withKey = (message: AmqpMessage, key: string): AmqpMessage =>
+  key === message.routingKey ? message : framedMessage(message.exchange, key, message.properties, message.body, message)
+
 /** As the delayed delivery keeps it, with a user property `name` for each of the values. */
 const toWaiting = (
   exchange: string,
@@ -284,7 +359,9 @@ const toWaiting = (
   values: ReadonlyArray<string>,
   nowMs: number
 ): Message => {
-  const payload = encodeDelayed(exchange, message)
+  // An MQTT topic may be longer than a routing key; a delivery cuts it in the same way.
+  const kept = exchange === sharedExchange ? withKey(message, shortened(message.routingKey)) : message
+  const payload = encodeDelayed(exchange, kept)
   const properties = values.length === 0 ? undefined : { userProperties: values.map((value) => [name, value] as const) }
   return new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, properties, nowMs, 0, self, undefined)
 }
@@ -312,12 +389,40 @@ const routeOfDue = (
   return { message, route }
 }
 
+/** Where a message goes from the destination that had diverted it. One that is deleted is asked too, so that its dead letter is stored. */
+const queuesOfDiverted = (
+  host: VirtualHost,
+  { destination: { kind, name, queue }, topic }: Diverted,
+  message: AmqpMessage,
+  admission: Admission | undefined
+): ReadonlyArray<Queue> => {
+  if (admission?.admits(kind, name, queue) === false) return []
+  if (kind === "topic") {
+    const stream = queue === undefined ? undefined : host.topology.queue(queue)
+    return stream !== undefined && admitsQueue(admission, stream) ? [stream] : []
+  }
+  const exchange = host.topology.exchange(name)
+  const behind: Admission = {
+    // The first has just been asked, and a binding back to `amq.topic` would lead to all that have the message.
+    admits: (itsKind, itsName, itsQueue) =>
+      itsKind === "exchange" && (itsName === name || itsName === sharedExchange)
+        ? itsName === name
+        : admission?.admits(itsKind, itsName, itsQueue) !== false
+  }
+  return exchange === undefined ? [] : routeOfTopic(host, topic, message, behind, exchange).queues
+}
+
 /**
  * The right to a binding was checked on its filter. Its key matches more than that: `a.b.#` the topic `a/b.c`, and `#` those below `$`.
  * For such topics only the bindings count whose filter matches too.
  */
-const routeOfTopic = (host: VirtualHost, topic: string, message: AmqpMessage, admission: Admission | undefined): Route => {
-  const exchange = host.exchangeNamed(sharedExchange)
+const routeOfTopic = (
+  host: VirtualHost,
+  topic: string,
+  message: AmqpMessage,
+  admission: Admission | undefined,
+  exchange: Exchange = host.exchangeNamed(sharedExchange)
+): Route => {
   const isPlain = !topic.includes(".") && !topic.startsWith("$")
   if (isPlain && admission === undefined) return host.route(exchange, message, message.routingKey)
   return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), {

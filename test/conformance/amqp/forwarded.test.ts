@@ -22,6 +22,19 @@ const refusedCount = async () => Number(/^effectmq_amqp_forwards_refused_total\S
 const bindSchema = (path: string, more = {}) =>
   clients.api("PUT", `schema-bindings/${path}`, { subject: "reading", onInvalid: "refuse", ...more })
 
+const bindToMissing = async (deadLetterTopic: string, ...paths: Array<string>) => {
+  await clients.api("PUT", `topics/${deadLetterTopic}`, {})
+  for (const path of paths) await bindSchema(path, { onInvalid: "dead-letter", deadLetterTopic })
+  await clients.api("DELETE", `topics/${deadLetterTopic}`)
+}
+
+/** Until the delayed messages are that many copies and nothing else. */
+const untilWaiting = (count: number) =>
+  until(async () => {
+    const messages: Array<{ topic: string }> = (await clients.api("GET", "delayed")).messages
+    return messages.length === count && messages.every(({ topic }) => topic === "$amqp/delayed")
+  }, `${count} copies wait`)
+
 /** An exchange behind `amq.topic`, and a queue of the same name behind that. */
 const exchangeFor = async (name: string, key: string) => {
   const channel = await clients.amqp()
@@ -83,18 +96,40 @@ it("an exchange behind amq.topic checks its schema once, and stores its dead let
   await expect(mqtt.publishAsync("typed/a", bad, { qos: 1 })).rejects.toMatchObject({ code: 0x83 })
 })
 
-it("the dead letter of a delayed message waits for its topic", async () => {
-  await exchangeFor("slow", "slow.#")
+it("a delayed message is kept for each destination whose dead-letter topic is missing, and checked again there alone", async () => {
+  const counts = [await exchangeFor("slow", "slow.#"), await exchangeFor("eased", "slow.#"), await exchangeFor("free", "slow.#")]
+  const channel = await clients.amqp()
+  await channel.bindExchange("amq.topic", "eased", "")
+  await channel.assertQueue("eased-log", stream)
+  await channel.bindQueue("eased-log", "amq.topic", "slow.#")
+  const eased = ["exchange/eased", "topic/eased-log"]
+  await bindToMissing("slow-rejects", "exchange/slow", ...eased)
+  const before = await refusedCount()
+  // Longer than a routing key can be.
+  await (await clients.mqtt({ clientId: "late" })).publishAsync(`$delayed/1/slow/${"a".repeat(300)}`, bad, { qos: 1 })
+  await untilWaiting(3)
+  for (const path of eased) await clients.api("DELETE", `schema-bindings/${path}`)
+  await untilWaiting(1)
   await clients.api("PUT", "topics/slow-rejects", {})
-  await bindSchema("exchange/slow", { onInvalid: "dead-letter", deadLetterTopic: "slow-rejects" })
-  await clients.api("DELETE", "topics/slow-rejects")
-  const diverted = async () => /result="dead-lettered"\S* (\d+)/.exec(await text("metrics"))?.[1]
+  await untilWaiting(0)
+  expect(await Promise.all(counts.map((count) => count()))).toEqual([0, 1, 1])
+  expect([await valuesOf("slow-rejects"), await valuesOf("eased-log"), await refusedCount()]).toEqual([[bad], [bad], before])
+})
+
+it("without room for a copy, the source of a dead letter waits for its topic", async () => {
+  const count = await exchangeFor("held", "held.#")
+  await clients.api("PUT", "topics/held-source", { mqttFilter: "held/#" })
+  await bindToMissing("held-rejects", "exchange/held")
+  await clients.api("PUT", "config/mqtt.delayed.bytesMax", { value: 0 })
+  const diverted = async () => Number(/result="dead-lettered"\S* (\d+)/.exec(await text("metrics"))?.[1] ?? 0)
   const before = await diverted()
-  await (await clients.mqtt()).publishAsync("$delayed/1/slow/a", bad, { qos: 1 })
-  await until(async () => (await diverted()) !== before, "it is due, and has no topic")
-  await clients.api("PUT", "topics/slow-rejects", {})
-  await until(async () => (await valuesOf("slow-rejects")).length > 0, "it is stored")
-  expect(await valuesOf("slow-rejects")).toEqual([bad])
+  await (await clients.producer()).send({ topic: "held-source", messages: [{ key: "k", value: bad }] })
+  await until(async () => (await diverted()) >= before + 2, "it is checked again")
+  expect((await clients.api("GET", "delayed")).messages).toEqual([])
+  await clients.api("PUT", "topics/held-rejects", {})
+  await until(async () => (await valuesOf("held-rejects")).length > 0, "it is stored")
+  await clients.api("DELETE", "config/mqtt.delayed.bytesMax")
+  expect([await valuesOf("held-rejects"), await count()]).toEqual([[bad], 0])
 })
 
 it("a queue's plain dead letter does not enter a sealed exchange, and waits where it is at-least-once", async () => {

@@ -38,12 +38,13 @@ export const mayWriteTopicOf = ({ foreignTopic, ownTopic }: Queue, rights: Topic
 
 /** Decides, for one message that the broker passes on, whether an exchange or the topic of a stream accepts it. */
 export interface Admission {
-  admits(kind: "exchange" | "topic", name: string): boolean
+  /** `queue`: the stream whose topic it is. */
+  admits(kind: "exchange" | "topic", name: string, queue?: string): boolean
 }
 
-export const admitsQueue = (admission: Admission | undefined, { foreignTopic, ownTopic }: Queue): boolean => {
-  const topic = foreignTopic ?? ownTopic
-  return topic === undefined || admission?.admits("topic", topic) !== false
+export const admitsQueue = (admission: Admission | undefined, queue: Queue): boolean => {
+  const topic = queue.foreignTopic ?? queue.ownTopic
+  return topic === undefined || admission?.admits("topic", topic, queue.name) !== false
 }
 
 export interface RouteOptions {

@@ -12,8 +12,7 @@ import { admitsQueue, findRoute, mayWriteTopicOf, type Route, sharedExchange, ty
 import { RoutedMessage } from "./RoutedMessage.js"
 import { work, workUnits } from "../internal/Work.js"
 import { systemTime } from "@effectmq/messaging/Time"
-import type { Message } from "@effectmq/messaging/Message"
-import { Forwarding, type ForwardingPorts } from "../internal/Forwarding.js"
+import { Forwarding, type ForwardingPorts, type Origin } from "../internal/Forwarding.js"
 import { PacedTasks } from "../internal/PacedTasks.js"
 
 export interface PublisherRights extends TopicRights {
@@ -159,7 +158,7 @@ export class Router {
   }
 
   /** As `Forwarding.of`. */
-  forwarding(message: AmqpMessage, origin?: Message): Forwarding | undefined {
+  forwarding(message: AmqpMessage, origin?: Origin): Forwarding | undefined {
     const { forwarding } = this.ports
     return forwarding && Forwarding.of(forwarding, message, origin)
   }

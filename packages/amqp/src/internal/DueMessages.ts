@@ -1,8 +1,8 @@
 /**
- * Routes the messages of delayed exchanges that are due, and keeps those that a full queue has refused.
+ * Routes the messages of delayed exchanges that are due, and keeps those that meet an obstacle.
  *
- * They stay in the delayed delivery's store meanwhile, and count towards its limits. Each second one is offered to each full queue, and two more
- * for each that it takes: a queue that stays full costs one try a second, however many wait for it.
+ * They stay in the delayed delivery's store meanwhile, and count towards its limits. Each second one is offered to each obstacle, and two more
+ * for each that passes: a queue that stays full costs one try a second, however many wait for it.
  */
 import { Fifo } from "@effectmq/messaging/core/Fifo"
 import type { Time } from "@effectmq/messaging/Time"
@@ -10,14 +10,17 @@ import type { Queue } from "../queue/Queue.js"
 import type { WritePressure } from "../queue/WritePressure.js"
 import { PacedTasks } from "./PacedTasks.js"
 
-/** Routes one message, and answers with a queue that was too full for it, if any. */
-type Attempt = (answered: (full: Queue | undefined) => void) => void
+/** A full queue, or a name for a destination whose dead letters cannot be stored. */
+export type Obstacle = Queue | string
+
+/** Routes one message, and answers with its obstacle, if any. */
+type Attempt = (answered: (obstacle: Obstacle | undefined) => void) => void
 
 const retryMs = 1000
 
 export class DueMessages {
   private readonly tasks: PacedTasks
-  private readonly waitingByQueue = new Map<Queue, Fifo<Attempt>>()
+  private readonly waitingByObstacle = new Map<Obstacle, Fifo<Attempt>>()
   private isRetryDue = false
 
   constructor(
@@ -28,37 +31,37 @@ export class DueMessages {
     this.tasks = new PacedTasks(time, isStopped, pressure)
   }
 
-  add(attempt: Attempt, waitedFor?: Queue): void {
+  add(attempt: Attempt, waitedFor?: Obstacle): void {
     this.tasks.run(() =>
-      attempt((full) => {
-        if (full !== undefined) this.keep(attempt, full)
-        if (waitedFor !== undefined && full !== waitedFor) this.offer(waitedFor, 2)
+      attempt((obstacle) => {
+        if (obstacle !== undefined) this.keep(attempt, obstacle)
+        if (waitedFor !== undefined && obstacle !== waitedFor) this.offer(waitedFor, 2)
       })
     )
   }
 
-  private keep(attempt: Attempt, full: Queue): void {
-    const waiting = this.waitingByQueue.get(full) ?? new Fifo<Attempt>()
-    this.waitingByQueue.set(full, waiting)
+  private keep(attempt: Attempt, obstacle: Obstacle): void {
+    const waiting = this.waitingByObstacle.get(obstacle) ?? new Fifo<Attempt>()
+    this.waitingByObstacle.set(obstacle, waiting)
     waiting.push(attempt)
     this.retryLater()
   }
 
   private retryLater(): void {
-    if (this.isRetryDue || this.waitingByQueue.size === 0 || this.isStopped()) return
+    if (this.isRetryDue || this.waitingByObstacle.size === 0 || this.isStopped()) return
     this.isRetryDue = true
     this.time.after(retryMs, () => {
       this.isRetryDue = false
-      for (const queue of [...this.waitingByQueue.keys()]) this.offer(queue, 1)
+      for (const obstacle of [...this.waitingByObstacle.keys()]) this.offer(obstacle, 1)
       this.retryLater()
     })
   }
 
-  private offer(queue: Queue, count: number): void {
-    const waiting = this.waitingByQueue.get(queue)
+  private offer(obstacle: Obstacle, count: number): void {
+    const waiting = this.waitingByObstacle.get(obstacle)
     if (waiting === undefined) return
     const attempts = Array.from({ length: Math.min(count, waiting.length) }, () => waiting.shift() as Attempt)
-    if (waiting.length === 0) this.waitingByQueue.delete(queue)
-    for (const attempt of attempts) this.add(attempt, queue)
+    if (waiting.length === 0) this.waitingByObstacle.delete(obstacle)
+    for (const attempt of attempts) this.add(attempt, obstacle)
   }
 }

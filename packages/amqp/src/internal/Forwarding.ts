@@ -5,11 +5,9 @@
  * Invariant: a refusal is logged and counted, and a publisher that still waits is told.
  */
 import type { PendingTake } from "@effectmq/messaging/core/RouteTable"
-import { delayedPrefix } from "@effectmq/messaging/Delayed"
 import type { MessageReach, MessageSource } from "@effectmq/messaging/Interceptor"
 import type { Message } from "@effectmq/messaging/Message"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
-import { systemTime } from "@effectmq/messaging/Time"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { Admission } from "../exchanges/Route.js"
@@ -25,9 +23,18 @@ export interface ForwardingPorts {
   readonly countRefusal: (() => void) | undefined
 }
 
-/** Of a dead letter whose publisher cannot be refused any more. Its source waits meanwhile, so there is an end. */
-const triesMax = 30
-const retryMs = 1000
+/** What a check needs of the message as the shared topics have it. */
+export type Origin = Pick<Message, "topic" | "publisher" | "retain">
+
+/** An exchange, or the topic of the stream `queue`. */
+export interface Destination {
+  readonly kind: "exchange" | "topic"
+  readonly name: string
+  readonly queue?: string | undefined
+}
+
+/** Takes over a message that the destination has diverted and that could not be stored. `done`: its source need not hold it any more. */
+export type KeepDiverted = (destination: Destination, done: () => void) => void
 
 const notStored = new StorageError({ reason: "closed", message: "a dead letter was not stored" })
 
@@ -35,7 +42,7 @@ class ForwardedDraft extends AmqpDraft {
   constructor(
     message: AmqpMessage,
     reach: MessageReach,
-    private readonly origin: Message | undefined
+    private readonly origin: Origin | undefined
   ) {
     super(message, { rewritten: (topic) => origin?.topic ?? topic, reach: () => reach, mayUseKey: () => false, bodyBytesMax: 0 })
   }
@@ -48,18 +55,18 @@ class ForwardedDraft extends AmqpDraft {
 export class Forwarding implements Admission {
   /** Several bindings may lead to one stream. */
   private readonly verdictsByTopic = new Map<string, boolean>()
-  private readonly stores: Array<Store> = []
+  private readonly stores: Array<readonly [Destination, Store]> = []
   private reason: string | undefined
 
   private constructor(
     private readonly ports: ForwardingPorts,
     private readonly source: MessageSource,
     private readonly message: AmqpMessage,
-    private readonly origin: Message | undefined
+    private readonly origin: Origin | undefined
   ) {}
 
   /** undefined while no destination of the tenant is guarded. `origin`: the message as the shared topics have it. */
-  static of(ports: ForwardingPorts, message: AmqpMessage, origin?: Message): Forwarding | undefined {
+  static of(ports: ForwardingPorts, message: AmqpMessage, origin?: Origin): Forwarding | undefined {
     const { pipeline, tenant } = ports
     if (!pipeline.isActive) return undefined
     const from = { tenant, protocol: "amqp", cause: "publish", clientId: origin?.publisher ?? "", user: undefined } as const
@@ -67,54 +74,50 @@ export class Forwarding implements Admission {
     return pipeline.applies(source) ? new Forwarding(ports, source, message, origin) : undefined
   }
 
-  admits(kind: "exchange" | "topic", name: string): boolean {
+  admits(kind: "exchange" | "topic", name: string, queue?: string): boolean {
     if (kind === "exchange")
-      return this.check(name, { exchanges: [name], topics: [], skipsSubscribers: this.origin !== undefined })
-    const verdict = this.verdictsByTopic.get(name) ?? this.check(name, { exchanges: [], topics: [name] })
+      return this.check({ kind, name }, { exchanges: [name], topics: [], skipsSubscribers: this.origin !== undefined })
+    const verdict = this.verdictsByTopic.get(name) ?? this.check({ kind, name, queue }, { exchanges: [], topics: [name] })
     this.verdictsByTopic.set(name, verdict)
     return verdict
   }
 
-  /** Once the route is found: stores what was diverted. Answers what to tell in place of `pending` when the queues have the message. */
-  finish(pending?: PendingTake): PendingTake | undefined {
+  /**
+   * Once the route is found: stores what was diverted. Answers what to tell in place of `pending` when the queues have the message.
+   * Without `keep`, a failure to store is an error for `pending`.
+   */
+  finish(pending?: PendingTake, keep?: KeepDiverted): PendingTake | undefined {
     const { reason, stores } = this
     if (reason !== undefined) pending?.refused?.(reason)
     if (stores.length === 0) return pending
     let openCount = stores.length + 1
     let firstError: StorageError | undefined
-    const done = (error: StorageError | undefined): void => {
+    const done = (error?: StorageError): void => {
       firstError ??= error
       if (--openCount === 0) pending?.done(firstError)
     }
-    const isAccepted = pending?.isAccepted === true
-    // The publisher of a delayed message was acknowledged long ago too.
-    const isDue = pending !== undefined && this.origin?.origin?.startsWith(delayedPrefix) === true
-    for (const store of stores) this.store(store, isAccepted || isDue ? triesMax : 1, done)
-    return pending && { isAccepted, isOnlyCopy: pending.isOnlyCopy === true, done }
+    for (const [destination, store] of stores) {
+      // The pipeline logs each failure.
+      const failed = (): void => {
+        if (keep !== undefined) return keep(destination, done)
+        this.ports.countRefusal?.()
+        done(notStored)
+      }
+      store().then(() => done(), failed)
+    }
+    return pending && { isAccepted: pending.isAccepted === true, isOnlyCopy: pending.isOnlyCopy === true, done }
   }
 
-  private check(destination: string, reach: MessageReach): boolean {
+  private check(destination: Destination, reach: MessageReach): boolean {
     work.units += workUnits.method
     const draft = new ForwardedDraft(this.message, reach, this.origin)
-    const refusal = this.ports.pipeline.intercept({ ...this.source, destination }, [draft])
+    const refusal = this.ports.pipeline.intercept({ ...this.source, destination: destination.name }, [draft])
     if (refusal === undefined) return true
-    if (refusal.divert !== undefined) this.stores.push(refusal.divert)
+    if (refusal.divert !== undefined) this.stores.push([destination, refusal.divert])
     else {
       this.reason ??= refusal.reason
       this.ports.countRefusal?.()
     }
     return false
-  }
-
-  /** The pipeline logs each failure. */
-  private store(store: Store, triesLeft: number, done: (error: StorageError | undefined) => void): void {
-    store().then(
-      () => done(undefined),
-      () => {
-        if (triesLeft > 1) return void systemTime.after(retryMs, () => this.store(store, triesLeft - 1, done))
-        this.ports.countRefusal?.()
-        done(notStored)
-      }
-    )
   }
 }
