@@ -38,7 +38,7 @@ export interface QueuesService {
   foreignTopic?(tenant: string, queue: string): ForeignTopic | undefined
   /** Run before a new durable queue is declared, so that it gets nothing of a deleted one of its name. */
   prepare?(tenant: string, queue: string): Effect.Effect<void, StorageError>
-  /** Removes all that was found under that name at the start, even if it is open now: the caller must know that there is no such queue. */
+  /** Removes all that was found under that name at the start, unless a queue has begun to open with it. The caller must know that the queue was deleted. */
   discard?(tenant: string, queue: string): Effect.Effect<void, StorageError>
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError>
 }

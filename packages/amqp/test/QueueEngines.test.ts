@@ -83,6 +83,26 @@ it("frees what a queue left behind when it is declared and deleted again, also a
   expect(shards.filter(({ topic }) => topic.startsWith("__amqp."))).toEqual([])
 })
 
+it("the cleanup after a deleted queue leaves the shards with which a new one of its name is opening", async () => {
+  for (const name of ["left", "gone"]) await keptIn(name)
+  const usual = engines[0] as ShardEngineService
+  let meanwhile: Effect.Effect<void> = Effect.void
+  const racing: ShardEngineService = {
+    ...usual,
+    open: (id, options) => Effect.tap(usual.open(id, options), () => (id.topic.startsWith("__amqp.") ? meanwhile : Effect.void))
+  }
+  const restarted = Queues.layer().pipe(Layer.provide(Layer.succeed(ShardEngines.ShardEngines, ShardEngines.make([racing]))))
+  const found = await Effect.gen(function* () {
+    const { declaration, discard, open } = yield* Queues.Queues
+    const cleanUp = (name: string) => Effect.orDie(discard?.("default", name) ?? Effect.void)
+    meanwhile = Effect.zipRight(cleanUp("left"), cleanUp("gone"))
+    const queue = yield* open("default", declaration(definitionOf("left"), undefined), new QueueWorld())
+    const shards = (yield* usual.list).filter(({ topic }) => topic.startsWith("__amqp."))
+    return [queue.counts().ready, shards.length]
+  }).pipe(Effect.provide(restarted), Effect.runPromise)
+  expect(found).toEqual([1, 1])
+})
+
 it.each([
   ["a new queue of its name gets none of it", emptyTable, 0],
   ["x-effectmq-recover brings it back", new Map([["x-effectmq-recover", { type: "t", value: true }]]) as FieldTable, 1]

@@ -130,6 +130,12 @@ export class StoredQueues {
     return Effect.suspend(() => this.found.remove(this.found.take(tenant, name)))
   }
 
+  /** As `discard`, unless a queue of the name has begun to open: it may use these shards, and they go with it. */
+  discardUnclaimed(tenant: string, name: string): Effect.Effect<void, StorageError> {
+    const { found } = this
+    return Effect.suspend(() => found.remove(found.isClaimed(tenant, name) ? [] : found.take(tenant, name)))
+  }
+
   /** The storage of a queue, with what it held when the process ended. After a failure it can be tried again. */
   storageOf(tenant: string, declaration: QueueDeclaration): Effect.Effect<QueueStorage, StorageError> {
     const { durable, name, settings } = declaration
@@ -137,7 +143,7 @@ export class StoredQueues {
     return Effect.gen(this, function* () {
       if (!durable) return this.storage(yield* this.layoutOf(tenant, declaration, undefined), Effect.void)
       yield* journal.begin
-      const all = yield* found.of(tenant, name, settings.engine)
+      const all = yield* found.of(tenant, name, settings.engine, true)
       if (settings.recoversLeftovers === true) yield* found.setLeftover(all, false)
       const own = all.filter(({ id }) => !journal.leftoverQueues.has(queueOf(id)))
       const layout = yield* this.layoutOf(tenant, declaration, own[0])

@@ -87,9 +87,9 @@ export class NodeQueues {
     )
   }
 
-  /** As `StoredQueues.discard`. */
+  /** As `StoredQueues.discardUnclaimed`. */
   discard(tenant: string, name: string): Effect.Effect<void, StorageError> {
-    return this.stored.discard(tenant, name)
+    return this.stored.discardUnclaimed(tenant, name)
   }
 
   private openPatiently(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue> {

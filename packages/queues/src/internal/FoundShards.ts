@@ -24,6 +24,7 @@ const queuesOf = (shards: ReadonlyArray<FoundShard>): ReadonlySet<string> => new
 
 export class FoundShards {
   private readonly shardsByKey = new Map<string, ReadonlyArray<FoundShard>>()
+  private readonly claimedKeys = new Set<string>()
   private readonly unlisted = new Set<ShardEngineService>()
 
   constructor(
@@ -58,8 +59,13 @@ export class FoundShards {
     this.shardsByKey.set(key, [...(this.shardsByKey.get(key) ?? []), shard])
   }
 
-  /** All under that name, the oldest first. Fails while an engine that may have some cannot be listed. */
-  of(tenant: string, name: string, engineName: string | undefined): Effect.Effect<ReadonlyArray<FoundShard>, StorageError> {
+  /** All under that name, the oldest first. Fails while an engine that may have some cannot be listed. `claims`: a queue opens with them. */
+  of(
+    tenant: string,
+    name: string,
+    engineName: string | undefined,
+    claims = false
+  ): Effect.Effect<ReadonlyArray<FoundShard>, StorageError> {
     const key = keyOf(tenant, name)
     return Effect.gen(this, function* () {
       for (const engine of this.unlisted) {
@@ -67,8 +73,13 @@ export class FoundShards {
         const ids = yield* engine.list
         if (this.unlisted.delete(engine)) for (const id of ids) this.add({ engine, id })
       }
+      if (claims && this.shardsByKey.has(key)) this.claimedKeys.add(key)
       return [...(this.shardsByKey.get(key) ?? [])].sort((left, right) => (left.id.topic < right.id.topic ? -1 : 1))
     })
+  }
+
+  isClaimed(tenant: string, name: string): boolean {
+    return this.claimedKeys.has(keyOf(tenant, name))
   }
 
   /** Takes those under that name off the list, and answers them. */
@@ -76,8 +87,10 @@ export class FoundShards {
     const key = keyOf(tenant, name)
     const all = this.shardsByKey.get(key) ?? []
     const rest = all.filter((shard) => !which(shard))
-    if (rest.length === 0) this.shardsByKey.delete(key)
-    else this.shardsByKey.set(key, rest)
+    if (rest.length === 0) {
+      this.shardsByKey.delete(key)
+      this.claimedKeys.delete(key)
+    } else this.shardsByKey.set(key, rest)
     return all.filter(which)
   }
 
