@@ -59,9 +59,10 @@ export const removeLeftovers = (group: number, metadata: MetadataService, contro
           queue
         })
       }).pipe(Effect.catchAll(warnOf(tenant, queue)))
-    const stop = Definitions.follow(metadata, amqpLeftovers, (changes) => {
+    // The records of a retired group fall to the one in which its queues begin again.
+    const stop = Definitions.follow(metadata, amqpLeftovers, (changes, image) => {
       for (const { after, name, tenant } of changes)
-        if (after?.value.group === group)
+        if (after !== undefined && queueGroupOf(image, tenant, after.value) === group)
           run(oneAtATime(Effect.zipRight(Effect.yieldNow(), remove(tenant, name, after.value.queue))))
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
