@@ -338,6 +338,15 @@ it("shows payloads only to those who have the right to them, whichever route is 
   expect(await patched("bound", { mqttFilter: null })).toBe(403)
   expect(await patched("bound", { mqttFilter: "secret", retentionMs: 3_600_000 })).toBe(200)
   expect(await patched("public", { mqttFilter: "open/#" })).toBe(200)
+  for (const topic of ["ruled", "sent"]) await admin.put(`topics/${topic}`)
+  await admin.put("rules/forwarding", { sql: 'SELECT * FROM "$topics/ruled"', actions: [] })
+  await admin.put("connectors/forwarding", { type: "webhook", topic: "sent", url: broker.adminUrl, isPaused: true })
+  for (const topic of ["ruled", "sent"]) expect(await patched(topic, { mqttFilter: "secret" })).toBe(403)
+  expect(await patched("ruled", { mqttFilter: "open/#" })).toBe(200)
+  await admin.call("DELETE", "topics/ruled")
+  const bound = { method: "PUT", headers, body: JSON.stringify({ mqttFilter: "secret" }) }
+  expect((await fetch(`${broker.adminUrl}/api/v1/topics/ruled`, bound)).status).toBe(403)
+  expect((await fetch(`${broker.adminUrl}/api/v1/topics/rule`, bound)).status).toBe(201)
   // Another spelling of the path is looked at without a user.
   expect(await watched("RECORDS/secret")).not.toBe(200)
 })

@@ -4,7 +4,7 @@
 import { ConfigureTopicBody, CreateTopicBody } from "@effectmq/schemas/admin/Topics"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -27,7 +27,8 @@ import {
   query,
   tenant
 } from "./AdminRequest.js"
-import { checkMayReadTopic } from "./CallerRights.js"
+import { checkMayRead, checkMayReadTopic } from "./CallerRights.js"
+import { isForwarded } from "./internal/isForwarded.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { namesOf } from "./NamePages.js"
 import { NamesQuery, RecordsQuery } from "./Queries.js"
@@ -79,11 +80,20 @@ const storageOf = (wish: TopicStorage, before?: Topic) =>
     return yield* Effect.fail(badRequest(`engine ${storage.engine} has no replicas on the nodes: its store keeps the copies`))
   })
 
+/** A rule or a connector that reads the topic would pass on all that the filter matches. */
+const checkMayBind = (tenantId: string, name: string, filter: string, stream?: string) =>
+  Effect.gen(function* () {
+    if (!isForwarded((yield* Metadata).image(), tenantId, name, stream)) return
+    const what = `${filter}, which a rule or connector on the topic ${name} would forward`
+    yield* checkMayRead(tenantId, what, (permissions) => permissions.subscribe(filter))
+  })
+
 const createTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
   if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is reserved`))
   const { replicas, ...wished } = yield* body(CreateTopicBody)
+  if (typeof wished.mqttFilter === "string") yield* checkMayBind(tenantId, name, wished.mqttFilter)
   const usual = (yield* ServerSettings).live.current["storage.engine"]
   const storage = yield* storageOf({ engine: wished.engine ?? usual, replicas })
   yield* checkEngine(storage.engine, wished.engine !== undefined, wished)
@@ -99,8 +109,11 @@ const configureTopic = Effect.gen(function* () {
   const name = yield* pathPart("name")
   const { replicas: asked, ...wished } = yield* body(ConfigureTopicBody)
   const before = yield* show(tenantId, name)
-  // The filter decides who may read the records that are already stored.
-  if (wished.mqttFilter !== undefined && (wished.mqttFilter ?? undefined) !== before.mqttFilter) yield* checkMayReadTopic(before)
+  if (wished.mqttFilter !== undefined && (wished.mqttFilter ?? undefined) !== before.mqttFilter) {
+    // The filter decides who may read the records that are already stored.
+    yield* checkMayReadTopic(before)
+    if (wished.mqttFilter !== null) yield* checkMayBind(tenantId, name, wished.mqttFilter, streamOfTopic(before))
+  }
   const { engine, ...replicas } = yield* storageOf({ engine: wished.engine ?? before.engine, replicas: asked }, before)
   const { cleanup = before.cleanup, durability = before.durability, settings = before.settings } = wished
   const isSame = engine === before.engine && cleanup === before.cleanup && durability === before.durability
