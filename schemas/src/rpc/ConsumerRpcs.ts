@@ -94,7 +94,7 @@ export const Hold = call(
   Schema.Void
 )
 
-/** Appends or drops a held record. False: there is none. */
+/** Appends or drops a held record. False: there is none, and this does not repeat a recent commit. */
 export const Resolve = call("Resolve", { id: Text, user: Text, isCommitted: Schema.Boolean }, Schema.Boolean)
 
 /** The records of these producers about which it is time to ask them, in one shard group. */

@@ -3,6 +3,7 @@
  */
 import { once } from "node:events"
 import { connect } from "node:http2"
+import { deflateSync, gzipSync } from "node:zlib"
 import { ConsumeResult, FilterExpression, type MessageView } from "rocketmq-client-nodejs"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
@@ -10,6 +11,16 @@ import { makeCertificates } from "../../support/Certificates.js"
 import { until } from "../../support/Until.js"
 import { bodiesOf, grpcClients, receive } from "./GrpcClients.js"
 import { RemotingClient } from "./RemotingClient.js"
+
+const mebibyte = 1024 * 1024
+
+const varint = (value: number): Array<number> => (value < 128 ? [value] : [(value & 127) | 128, ...varint(value >> 7)])
+
+/** A field of Protobuf that has a length. */
+const field = (number: number, ...parts: ReadonlyArray<Buffer | string>): Buffer => {
+  const content = Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : part)))
+  return Buffer.concat([Buffer.from([number * 8 + 2, ...varint(content.length)]), content])
+}
 
 describe.concurrent("RocketMQ over gRPC", () => {
   let broker: BrokerProcess
@@ -29,7 +40,7 @@ describe.concurrent("RocketMQ over gRPC", () => {
     ;[port, tlsPort] = [await freePort(), await freePort()]
     const tls = { "rocketmq.tls.port": tlsPort, "rocketmq.tls.certFile": files.certFile, "rocketmq.tls.keyFile": files.keyFile }
     const settings = { "rocketmq.enabled": true, "rocketmq.tcp.port": port, "rocketmq.transactions.checkAfterMs": 300, ...tls }
-    broker = await BrokerProcess.start({ settings })
+    broker = await BrokerProcess.start({ settings: { ...settings, "limits.memoryBytesMax": 2 * mebibyte } })
   })
   afterAll(async () => {
     await clients.stop()
@@ -140,5 +151,39 @@ describe.concurrent("RocketMQ over gRPC", () => {
     expect(await call("Heartbeat", [0, 0, 0, 0, 0])).toMatch(/^0 .*OK$/s)
     session.destroy()
     await until(() => broker.output.includes("PullMessage is not supported"), "the refusal is logged")
+  })
+
+  it.sequential("counts unpacked bodies and unanswered requests against the memory budget", async () => {
+    for (const topic of ["packed", "parked"]) await api("PUT", `topics/${topic}`, { partitions: 1 })
+    const classic = await RemotingClient.open(port)
+    const session = connect(`http://127.0.0.1:${port}`).on("error", () => undefined)
+    const request = (method: string, ...fields: ReadonlyArray<Buffer>) => {
+      const bytes = Buffer.concat([Buffer.alloc(5), ...fields])
+      bytes.writeUInt32BE(bytes.length - 5, 1)
+      const headers = { ":method": "POST", ":path": `/apache.rocketmq.v2.MessagingService/${method}`, "x-mq-client-id": "large" }
+      const stream = session.request(headers).on("error", () => undefined)
+      stream.end(bytes)
+      return stream
+    }
+    const send = async (body: Buffer) => {
+      const gzipped = field(3, field(3, "id"), Buffer.from([40, 2]))
+      const message = field(1, field(1, field(2, "packed")), gzipped, field(4, gzipSync(body)))
+      const answer = String(Buffer.concat(await request("SendMessage", message).toArray()))
+      return { answer, code: (await classic.send("packed", deflateSync(body), {}, { f: 1 })).code }
+    }
+    expect(await send(Buffer.alloc(3 * mebibyte))).toEqual({ answer: expect.stringContaining("no memory"), code: 2 })
+    for (let times = 0; times < 5; times++) {
+      expect(await send(Buffer.alloc(mebibyte / 2))).toEqual({ answer: expect.stringContaining("OK"), code: 0 })
+    }
+
+    const unknown = field(15, Buffer.alloc(1.25 * mebibyte))
+    const oneMessage = Buffer.from([32, 1])
+    const times = [field(5, Buffer.from([8, 60])), field(7, Buffer.from([8, 20]))]
+    request("ReceiveMessage", field(1, field(2, "parked")), field(2, field(1, field(2, "parked"))), oneMessage, ...times, unknown)
+    await until(async () => (await api("GET", "rocketmq-groups/parked")).members?.length === 1, "the poll waits")
+    const [trailers] = await once(request("Heartbeat", unknown).resume(), "trailers")
+    expect(trailers["grpc-status"]).toBe("8")
+    session.destroy()
+    classic.socket.destroy()
   })
 })

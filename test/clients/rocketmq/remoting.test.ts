@@ -2,6 +2,7 @@
  * RocketMQ's remoting protocol, its topics as those of other protocols, and access keys.
  */
 import { deflateSync } from "node:zlib"
+import { FilterExpression } from "rocketmq-client-nodejs"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { freePort } from "../../support/BrokerProcess.js"
 import { until } from "../../support/Until.js"
@@ -127,14 +128,18 @@ describe("RocketMQ's remoting protocol", () => {
   it("asks another producer of the group about a transaction", async () => {
     await route("halves")
     const [first, heir] = [await open(), await open()]
-    await first.endTransaction(locatorOf(await first.send("halves", "undone", { TRAN_MSG: true })), false)
+    const undone = locatorOf(await first.send("halves", "undone", { TRAN_MSG: true }))
+    for (let times = 0; times < 2; times++) expect(await first.endTransaction(undone, false)).toMatchObject({ code: 0 })
+    expect(await first.endTransaction(undone, true)).toMatchObject({ code: 604 })
+    await until(() => world.broker.output.includes(`transaction ${undone} is not open`), "it is logged")
     await first.send("halves", "open", { TRAN_MSG: true, PGROUP: "producers" })
     first.socket.destroy()
     await heir.heartbeat("heir")
     const check = () => heir.requests.find(({ body, code }) => code === 39 && messagesIn(body)[0]?.body === "open")
     await until(() => check() !== undefined, "it is asked")
     expect(await client.pull("g", "halves", 0, { sysFlag: 4 })).toMatchObject({ code: 19 })
-    for (let times = 0; times < 2; times++) await heir.endTransaction(check()?.extFields["commitLogOffset"] ?? "", true)
+    const id = check()?.extFields["commitLogOffset"] ?? ""
+    for (let times = 0; times < 2; times++) expect(await heir.endTransaction(id, true)).toMatchObject({ code: 0 })
     expect((await client.pull("g", "halves", 0)).messages).toMatchObject([{ body: "open" }])
   })
 
@@ -170,7 +175,51 @@ describe("RocketMQ's remoting protocol", () => {
     await until(() => broken.isClosed, "the connection ends")
   })
 
-  // These two come last: their users close the broker to clients without a key.
+  it("refuses all requests of a connection whose heartbeat has named a banned id", async () => {
+    await api("PUT", "bans/clientId/outcast", {})
+    const outcast = await open()
+    expect(await outcast.call(105, { topic: "banned" })).toMatchObject({ code: 0 })
+    expect([(await outcast.heartbeat("outcast")).code, (await outcast.send("banned", "x")).code]).toEqual([16, 16])
+    await api("DELETE", "bans/clientId/outcast")
+    expect(await outcast.send("banned", "x")).toMatchObject({ code: 0, extFields: { queueOffset: "0" } })
+  })
+
+  it("tries a long filter on a part of the queue at a time, and misses nothing", async () => {
+    await world.putTopic("sieved", { partitions: 1 })
+    const text = "x".repeat(8192)
+    for (const n of [0, 0, 1, 0, 0, 0, 1]) await client.send("sieved", "x", { n, text })
+    const subscription = `n = 1${" OR n = 2".repeat(1800)}`
+    const pull = (from: number) => client.pull("g", "sieved", from, { expressionType: "SQL92", subscription })
+    expect(await pull(0)).toMatchObject({ code: 20, next: 2 })
+    expect(await pull(2)).toMatchObject({ next: 4, messages: [{ offset: 2 }] })
+    const grpc = grpcClients(() => port)
+    expect(await receive(await grpc.simple("sieve", "sieved", new FilterExpression(subscription, 2)), 2)).toHaveLength(2)
+    await grpc.stop()
+  })
+
+  // These come last: their users close the broker to clients without a key.
+  it("does not open retry and dead-letter topics by default to a user who is denied a topic", async () => {
+    await api("PUT", "tenants/mint", {})
+    const clientOf = async (user: string) => {
+      await api("PUT", `users/${user}?tenant=mint`, { password: "secret" })
+      return open(await api("POST", "access-keys?tenant=mint", { user }))
+    }
+    const [clerk, guest] = [await clientOf("clerk"), await clientOf("guest")]
+    const addRule = (effect: string, user: string, filter: string) =>
+      api("POST", "acl/rules?tenant=mint", { effect, action: "all", who: { user }, filter })
+    await addRule("deny", "clerk", "$SYS/#")
+    await addRule("deny", "guest", "pay")
+    for (const topic of ["%RETRY%pay", "%DLQ%pay", "%RETRY%news"]) {
+      await clerk.call(105, { topic })
+      await clerk.send(topic, "x", { RETRY_TOPIC: topic.endsWith("pay") ? "pay" : "news" })
+      expect((await clerk.pull("g", topic, 0)).messages).toHaveLength(1)
+      expect((await guest.pull("g", topic, 0)).code, topic).toBe(topic.endsWith("pay") ? 16 : 0)
+    }
+    expect(await guest.send("%RETRY%pay", "forged", { RETRY_TOPIC: "pay" })).toMatchObject({ code: 16 })
+    await addRule("allow", "guest", ".DLQ.pay")
+    expect((await guest.pull("g", "%DLQ%pay", 0)).messages).toHaveLength(1)
+  })
+
   it("opens a retry topic only for messages of topics that the client may read", async () => {
     await api("PUT", "tenants/bank", {})
     const keyOf = async (user: string): Promise<AccessKey> => {
@@ -214,7 +263,8 @@ describe("RocketMQ's remoting protocol", () => {
     expect(bodiesOf(await receive(await grpc.simple("g", "plain"), 1))).toEqual(["of the shop"])
     await grpc.stop()
 
-    await asBob.endTransaction(locatorOf(await asAnn.send("plain", "half", { TRAN_MSG: true })), true)
+    const half = locatorOf(await asAnn.send("plain", "half", { TRAN_MSG: true }))
+    expect(await asBob.endTransaction(half, true)).toMatchObject({ code: 604 })
     expect(await asBob.pull("g", "plain", 1, { sysFlag: 4 })).toMatchObject({ code: 19 })
     await api("POST", "acl/rules?tenant=shop", { effect: "deny", action: "all", who: { user: "bob" }, filter: "$groups/g" })
     expect([(await asBob.pull("g", "plain", 0)).code, (await asBob.call(105, { topic: "%RETRY%g" })).code]).toEqual([16, 16])

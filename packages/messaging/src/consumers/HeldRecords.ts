@@ -19,6 +19,7 @@ import { unpackRecord } from "./LogRecord.js"
 type Target = Pick<CallOf<"Hold">, "topic" | "topicId" | "partition" | "producer">
 
 const countMax = 1_000_000
+const committedMin = 10_000
 const answerBytesMax = 2 * 1024 * 1024
 
 const targetOf = ({ topic }: Message): Target => JSON.parse(topic)
@@ -28,6 +29,9 @@ export class HeldRecords {
   private readonly checks = new Map<string, { readonly producer: string; atMs: number }>()
   /** Ids of those that are being appended. */
   private readonly leaving = new Set<string>()
+  /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
+  private committed = new Set<string>()
+  private committedBefore = new Set<string>()
 
   private constructor(
     private readonly tenant: string,
@@ -74,10 +78,13 @@ export class HeldRecords {
   resolve({ id, isCommitted, user }: CallOf<"Resolve">): Effect.Effect<boolean, ConsumerRefused> {
     return Effect.suspend(() => {
       const entry = this.delayed.get(delayedPrefix + id)
-      if (entry === undefined || (entry.scheduling?.user ?? "") !== user) return Effect.succeed(false)
+      const key = `${id} ${user}`
+      if (entry === undefined) return Effect.succeed(isCommitted && (this.committed.has(key) || this.committedBefore.has(key)))
+      if ((entry.scheduling?.user ?? "") !== user) return Effect.succeed(false)
       if (this.leaving.has(entry.id)) return Effect.fail(refused("elsewhere", "the message is being delivered"))
       if (isCommitted && !this.checks.has(entry.id)) return Effect.succeed(false)
-      const resolved = Effect.zipRight(isCommitted ? this.append(entry.message) : Effect.void, this.remove(entry))
+      const commit = Effect.map(this.append(entry.message), () => this.noteCommit(key))
+      const resolved = Effect.zipRight(isCommitted ? commit : Effect.void, this.remove(entry))
       return Effect.as(Effect.uninterruptible(this.leave(entry.id, resolved)), true)
     })
   }
@@ -99,6 +106,12 @@ export class HeldRecords {
       if (sizeBytes > answerBytesMax) break
     }
     return found
+  }
+
+  private noteCommit(key: string): void {
+    if (this.committed.add(key).size < committedMin) return
+    this.committedBefore = this.committed
+    this.committed = new Set()
   }
 
   private expect(id: string, { producer }: Target, receivedAtMs: number): void {

@@ -47,6 +47,21 @@ export const visitRecords = (
   return true
 }
 
+/** Characters of a filter, times the records that it is tried on. A record counts once more for each 128 bytes of its key and headers. */
+const filterWorkMax = 2 ** 21
+
+/** Counts the records that a filter is tried on in one turn of the event loop. Answers whether another may follow. */
+export const filterTurn = (filter: string): ((record: LogRecord) => boolean) => {
+  if (filter === "") return () => true
+  let work = 0
+  return ({ headers, key }) => {
+    let sizeBytes = key?.length ?? 0
+    for (const { value } of headers) sizeBytes += value?.length ?? 0
+    work += filter.length * (1 + (sizeBytes >> 7))
+    return work < filterWorkMax
+  }
+}
+
 export const recordAt = (batches: ReadonlyArray<Uint8Array>, offset: number): LogRecord | undefined => {
   let found: LogRecord | undefined
   visitRecords(batches, offset, (record, at) => {

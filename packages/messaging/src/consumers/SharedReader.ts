@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import { systemTime } from "../Time.js"
 import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"
 import type { Cursor, Cursors } from "./Cursors.js"
-import { type LogRecord, packRecord, recordAt, visitRecords } from "./LogRecord.js"
+import { filterTurn, type LogRecord, packRecord, recordAt, visitRecords } from "./LogRecord.js"
 
 export interface Delivery {
   readonly receipt: Receipt
@@ -26,6 +26,9 @@ interface Harvest {
   sizeBytes: number
   /** Records were passed over: there may be more behind them. */
   hasMoved: boolean
+  readonly mayFilterOn: (record: LogRecord) => boolean
+  /** It has enough records, or the filter has had its turn. */
+  isOver: boolean
   failure: ConsumerRefused | undefined
 }
 
@@ -131,10 +134,11 @@ export class SharedReader {
   /** A partition that cannot be read does not hold up the others. */
   private harvest(call: CallOf<"Receive">, matches: (record: LogRecord) => boolean): Effect.Effect<Harvest> {
     return Effect.gen(this, function* () {
-      const harvest: Harvest = { deliveries: [], sizeBytes: 0, hasMoved: false, failure: undefined }
+      const mayFilterOn = filterTurn(call.filter)
+      const harvest: Harvest = { deliveries: [], sizeBytes: 0, hasMoved: false, mayFilterOn, isOver: false, failure: undefined }
       const { partitions } = this.topic
       const first = this.turn++
-      for (let at = 0; at < partitions && harvest.deliveries.length < call.countMax && harvest.sizeBytes < answerBytesMax; at++) {
+      for (let at = 0; at < partitions && !harvest.isOver; at++) {
         const result = yield* Effect.either(this.take((first + at) % partitions, call, matches, harvest))
         if (result._tag === "Left") harvest.failure = result.left
       }
@@ -187,7 +191,9 @@ export class SharedReader {
             harvest.sizeBytes += packed.length
           }
         }
-        return harvest.deliveries.length < call.countMax && harvest.sizeBytes < answerBytesMax
+        const isFull = harvest.deliveries.length >= call.countMax || harvest.sizeBytes >= answerBytesMax
+        harvest.isOver = isFull || !harvest.mayFilterOn(record)
+        return !harvest.isOver
       })
       if (isAll) leases.skip(passed, read.nextOffset)
       harvest.hasMoved = true

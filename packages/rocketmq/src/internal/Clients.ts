@@ -25,6 +25,9 @@ const clientIdLengthMax = 1024
 /** Clients send a heartbeat at least every 30 s. */
 const idleMs = 120_000
 
+export const checkClientId = (clientId: string): string =>
+  clientId.length <= clientIdLengthMax ? clientId : refuse("invalid", "the client id is too long")
+
 export const signatureOf = (keyId: string, given: Buffer, ...signed: ReadonlyArray<string | Buffer>): Signature => ({
   keyId,
   isMadeWith: (secret) => {
@@ -152,7 +155,6 @@ export class ConnectionClients {
     const logIn = Effect.gen(this, function* () {
       const known = this.find(key, signature)
       if (known?.clientId === clientId) return known
-      if (clientId.length > clientIdLengthMax) return yield* Effect.fail(new Refusal("invalid", "the client id is too long"))
       const accessKey = signature && AccessKeys.find(metadata.image(), signature.keyId)
       const address = connection.remoteAddress
       const credentials = {

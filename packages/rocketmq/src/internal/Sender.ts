@@ -11,6 +11,7 @@ import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import type { Pipeline } from "@effectmq/messaging/Pipeline"
 import type { Refusal as DraftRefusal } from "@effectmq/messaging/pipeline/Draft"
 import { systemTime } from "@effectmq/messaging/Time"
+import { budgetOf } from "@effectmq/network/ConnectionBudget"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import type { Client } from "./Clients.js"
@@ -23,6 +24,8 @@ export interface Sending {
   readonly topic: Topic
   readonly partition: number
   readonly messages: ReadonlyArray<Message>
+  /** Of the bodies that came compressed: the memory budget has only counted the request. */
+  readonly unpackedBytes: number
   /** Who is asked about a transaction. */
   producer(): string
 }
@@ -58,6 +61,26 @@ export class Sender {
 
   /** Throws the `Refusal` that is known at once. Else `done` follows. */
   send(sending: Sending, done: (result: Sent | Refusal) => void): void {
+    let takenBytes = sending.unpackedBytes
+    if (takenBytes === 0) return this.pass(sending, done)
+    const { memory } = budgetOf(sending.client.connection)
+    if (!memory.take(takenBytes)) refuse("busy", "no memory for the unpacked body")
+    const giveMemory = () => {
+      memory.give(takenBytes)
+      takenBytes = 0
+    }
+    try {
+      this.pass(sending, (result) => {
+        giveMemory()
+        done(result)
+      })
+    } catch (error) {
+      giveMemory()
+      throw error
+    }
+  }
+
+  private pass(sending: Sending, done: (result: Sent | Refusal) => void): void {
     const { client, messages, partition, topic } = sending
     const nowMs = Date.now()
     let dueMs = 0
@@ -113,8 +136,18 @@ export class Sender {
     return Effect.mapBoth(this.parts.consumers.Hold(call), { onFailure: refusalOf, onSuccess: () => id })
   }
 
-  /** Ends a transaction or recalls a delayed message. False: it is not held, or another user's. */
-  resolve({ tenant, user = "" }: Client, id: string, isCommitted: boolean): Effect.Effect<boolean, Refusal> {
+  /** A check-back and the producer itself may both end it, so only a commit that stores nothing is refused. */
+  endTransaction(client: Client, id: string, isCommitted: boolean): Effect.Effect<void, Refusal> {
+    const reason = `transaction ${id} is not open: it has expired, was rolled back, or belongs to another user`
+    return Effect.flatMap(
+      this.resolve(client, id, isCommitted),
+      (isDone): Effect.Effect<void, Refusal> =>
+        isDone || !isCommitted ? Effect.void : Effect.fail(new Refusal("transaction", reason))
+    )
+  }
+
+  /** False: it is not held, or another user's. */
+  private resolve({ tenant, user = "" }: Client, id: string, isCommitted: boolean): Effect.Effect<boolean, Refusal> {
     if (!/^\d{1,19}$/.test(id)) refuse("transaction", `invalid transaction id or recall handle "${id}"`)
     return Effect.mapError(this.parts.consumers.Resolve({ tenant, id, user, isCommitted }), refusalOf)
   }

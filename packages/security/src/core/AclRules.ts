@@ -162,6 +162,19 @@ const append = <V>(lists: Map<string, Array<V>>, key: string, value: V): void =>
   else list.push(value)
 }
 
+const copiesTopic = /^\.(RETRY|DLQ)\.[^/]+$/
+
+/**
+ * RocketMQ's retry and dead-letter topics hold messages of any topic, so the default does not open them to a subject that is denied some
+ * topic for that action.
+ */
+const mayHoldDenied = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe", topic: string): boolean =>
+  copiesTopic.test(topic) &&
+  rules.some(({ rule }) => {
+    const isForAction = (rule.action === action || rule.action === "all") && rule.retain === undefined
+    return rule.effect === "deny" && isForAction && rule.names === undefined && !rule.filter.startsWith("$")
+  })
+
 /** May the subject of these rules publish to the topic? */
 export const judgePublish = (
   rules: ReadonlyArray<SubjectRule>,
@@ -175,7 +188,7 @@ export const judgePublish = (
     if (rule.prefix === true ? topic.startsWith(rule.filter) : matchesLevels(levels, topicLevels))
       return { allowed: rule.effect === "allow", rule }
   }
-  return { allowed: allowedByDefault, rule: undefined }
+  return { allowed: allowedByDefault && !mayHoldDenied(rules, "publish", topic), rule: undefined }
 }
 
 /** May the subject of these rules subscribe with the filter? A rule with `retain` is for publishes only. */
@@ -190,7 +203,7 @@ export const judgeSubscribe = (rules: ReadonlyArray<SubjectRule>, filter: string
         : (allowed ? coversLevels : intersectsLevels)(levels, filterLevels)
     if (applies) return { allowed, rule }
   }
-  return { allowed: allowedByDefault, rule: undefined }
+  return { allowed: allowedByDefault && !mayHoldDenied(rules, "subscribe", filter), rule: undefined }
 }
 
 /** What the first rule for that operation of Kafka says of a name, if any. A rule that denies all actions denies all operations too. */
@@ -248,7 +261,8 @@ export const judgeOtherSide = (
 ): Verdict => {
   const particular = rules.filter(({ rule }) => !isCatchAllDenial(rule))
   if (side === "name") return judgeName(particular, action, target, true)
-  return action === "publish" ? judgePublish(particular, target, false, true) : judgeSubscribe(particular, target, true)
+  const verdict = action === "publish" ? judgePublish(particular, target, false, true) : judgeSubscribe(particular, target, true)
+  return verdict.rule === undefined ? { allowed: true, rule: undefined } : verdict
 }
 
 /** `$share/<group>/<filter>` and `$exclusive/<filter>` without the prefix: rules speak of what is delivered. */

@@ -2,12 +2,14 @@
  * `apache.rocketmq.v2.MessagingService` on one connection: logs the sender of each call in, and runs its method.
  *
  * A refusal is a response with a status; gRPC's own status is for what has no response.
+ * A request counts against the memory budget until it is answered.
  */
 import type { Connection } from "@effectmq/network/Connection"
+import { budgetOf } from "@effectmq/network/ConnectionBudget"
 import { type GrpcCall, type GrpcCallHandler, type GrpcService, grpcStatus } from "@effectmq/network/GrpcConnection"
 import * as Effect from "effect/Effect"
 import { type Broker, requestBytesMax } from "../Broker.js"
-import { type Client, ConnectionClients, signatureOf } from "../Clients.js"
+import { type Client, checkClientId, ConnectionClients, signatureOf } from "../Clients.js"
 import { codecOf } from "../codec/Protobuf.js"
 import { Refusal, refuse } from "../core/Refusal.js"
 import { AckMessage, ChangeInvisibleDuration, ForwardMessageToDeadLetterQueue, ReceiveMessage } from "./consume.js"
@@ -56,6 +58,7 @@ export class MessagingService implements GrpcService {
       return ignored
     }
     const { codec, method, name } = served
+    const { memory } = budgetOf(connection)
     const isStream = method === Telemetry
     const send = (response: object) => call.send(codec.encode(response))
     let [begun, finished] = [0, 0]
@@ -73,12 +76,17 @@ export class MessagingService implements GrpcService {
           this.refused(`too many requests in one call of ${name}`)
           return call.end(grpcStatus.resourceExhausted, "too many requests in one call")
         }
+        if (!memory.take(bytes.length)) {
+          this.refused("no memory for the request")
+          return call.end(grpcStatus.resourceExhausted, "no memory for the request")
+        }
         begun++
+        const giveMemory = Effect.sync(() => memory.give(bytes.length))
         const request = () =>
           Effect.flatMap(this.clientOf(call), ([client, key]) =>
             method(codec.decode(bytes), { broker, client, call, send, logOut: () => this.clients.logOut(key) })
           )
-        cancel = broker.run(request, done)
+        cancel = broker.run(() => Effect.ensuring(Effect.suspend(request), giveMemory), done)
       },
       onEnd: () => {
         if (isStream) call.end()
@@ -99,7 +107,7 @@ export class MessagingService implements GrpcService {
   }
 
   private clientOf(call: GrpcCall): Effect.Effect<readonly [Client, string], Refusal> {
-    const clientId = call.header("x-mq-client-id") || refuse("invalid", "the header x-mq-client-id is missing")
+    const clientId = checkClientId(call.header("x-mq-client-id") || refuse("invalid", "the header x-mq-client-id is missing"))
     const signature = signatureIn(call)
     const key = `${signature?.keyId ?? ""}/${clientId}`
     const known = this.clients.find(key, signature)

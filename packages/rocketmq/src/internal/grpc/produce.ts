@@ -24,8 +24,9 @@ export const SendMessage: Method = ({ messages: given = [] }, { broker, client }
   const partition =
     messageGroup === undefined ? turn++ % topic.partitions : keyPartition(Buffer.from(messageGroup), topic.partitions)
   const producer = () => client.produces("topic", topic.name)
+  const unpackedBytes = messages.reduce((sum, { body }, at) => (body === given[at]?.body ? sum : sum + body.length), 0)
   const sending = Effect.async<Sent, Refusal>((resume) =>
-    broker.sender.send({ client, topic, partition, messages, producer }, (sent) =>
+    broker.sender.send({ client, topic, partition, messages, unpackedBytes, producer }, (sent) =>
       resume(sent instanceof Refusal ? Effect.fail(sent) : Effect.succeed(sent))
     )
   )
@@ -40,10 +41,9 @@ export const SendMessage: Method = ({ messages: given = [] }, { broker, client }
   }))
 }
 
-/** One that has ended already is no error: a check-back and the producer itself may both end it. */
 export const EndTransaction: Method = (request, { broker, client }) =>
   request.resolution === resolution.commit || request.resolution === resolution.rollback
-    ? Effect.as(broker.sender.resolve(client, request.transactionId ?? "", request.resolution === resolution.commit), {})
+    ? Effect.as(broker.sender.endTransaction(client, request.transactionId ?? "", request.resolution === resolution.commit), {})
     : Effect.succeed({})
 
 export const RecallMessage: Method = ({ recallHandle = "" }, { broker, client }) =>

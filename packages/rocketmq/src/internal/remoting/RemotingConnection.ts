@@ -10,7 +10,7 @@ import type { Connection, ConnectionHandler } from "@effectmq/network/Connection
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"
 import { type Broker, requestBytesMax } from "../Broker.js"
-import { type Client, ConnectionClients, signatureOf } from "../Clients.js"
+import { type Client, checkClientId, ConnectionClients, signatureOf } from "../Clients.js"
 import {
   type Command,
   commandFlag,
@@ -73,6 +73,8 @@ export class RemotingConnection implements ConnectionHandler {
   private readonly pulls = new Set<() => void>()
   /** The frames that came during a login. */
   private waiting: Array<Buffer> | undefined
+  /** By the latest heartbeat, also one that was refused. */
+  private namedId = ""
   private backlogBytes = 0
   private opaque = 0
   private isClosed = false
@@ -158,8 +160,12 @@ export class RemotingConnection implements ConnectionHandler {
       const key = signature?.keyId ?? ""
       const client = this.clients.find(key, signature)
       // A client says its id only in heartbeats, and logs in again with it then.
-      const clientId = handlers.get(command.code) === heartbeat ? readHeartbeat(command.body).clientID : (client?.clientId ?? "")
+      const isHeartbeat = handlers.get(command.code) === heartbeat
+      if (isHeartbeat) this.namedId = checkClientId(readHeartbeat(command.body).clientID)
+      const clientId = isHeartbeat || client === undefined ? this.namedId : client.clientId
       if (client?.clientId === clientId) return this.dispatch(client, command, done)
+      // If the new id is banned, the former login must not serve on. Closing would only bring the client back without an id.
+      if (client !== undefined) this.clients.logOut(key)
       this.waiting = []
       connection.pause(pause.login)
       broker.run(

@@ -3,7 +3,7 @@
  */
 import { endsOnly, placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
 import { pollMsMax } from "@effectmq/messaging/consumers/Consumers"
-import { visitRecords } from "@effectmq/messaging/consumers/LogRecord"
+import { filterTurn, visitRecords } from "@effectmq/messaging/consumers/LogRecord"
 import * as Effect from "effect/Effect"
 import type { Outgoing } from "../codec/Command.js"
 import { type Delivered, encodeMessages, locatorOf } from "../codec/WireMessage.js"
@@ -43,7 +43,8 @@ export const pull: Handler = (request) => {
   const group = groupOf(request)
   const { place, topic } = queueOf(request)
   const flags = request.integer("sysFlag", 0)
-  const filter = filterOf(subscribedFilter(request, flags, group))
+  const subscribed = subscribedFilter(request, flags, group)
+  const filter = filterOf(subscribed)
   const from = request.integer("queueOffset")
   const countMax = Math.max(1, Math.min(messagesMax, request.integer("maxMsgNums")))
   const waitMs = (flags & pullFlag.waits) === 0 ? 0 : Math.min(pollMsMax, request.integer("suspendTimeoutMillis", 0))
@@ -80,20 +81,23 @@ export const pull: Handler = (request) => {
     const isRetry = groupOfRetryTopic(topic.name) === group
     const found: Array<Delivered> = []
     let sizeBytes = 0
+    let passed = from
+    const mayFilterOn = filterTurn(subscribed)
     const isAll = visitRecords(read.batches, from, (record, offset) => {
+      passed = offset + 1
       const message = identified(fromRecord(record), topicId, partition, offset)
-      if (filter?.(message.properties) === false) return true
+      if (filter?.(message.properties) === false) return mayFilterOn(record)
       broker.topics.checkRetry(client, "subscribe", topic, message)
       found.push({ message, partition, offset, storedMs: record.timestampMs, locator: locatorOf(isRetry, partition, offset) })
       sizeBytes += message.body.length
-      return found.length < countMax && sizeBytes < answerBytesMax
+      return found.length < countMax && sizeBytes < answerBytesMax && mayFilterOn(record)
     })
-    const last = found.at(-1)
-    if (last === undefined) return answer(responseCode.noMatch, read.nextOffset)
+    const nextOffset = isAll ? read.nextOffset : passed
+    if (found.length === 0) return answer(responseCode.noMatch, nextOffset)
     const body = encodeMessages(request.text("topic"), session.storeHost, found)
     session.messageBytes = Math.ceil(body.length / found.length)
     broker.delivered.value += found.length
-    return answer(responseCode.success, isAll ? read.nextOffset : last.offset + 1, body)
+    return answer(responseCode.success, nextOffset, body)
   })
 }
 

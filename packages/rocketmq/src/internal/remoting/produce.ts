@@ -95,8 +95,10 @@ export const send = (request: Request, done: (result: Outgoing | Refusal) => voi
   const messages = messagesOf(request, names)
   for (const message of messages) broker.topics.checkRetry(client, "publish", topic, message)
   const producer = () => client.produces("group", request.text(names.group))
+  const isPacked = (request.integer(names.systemFlag, 0) & systemFlag.compressed) !== 0
+  const unpackedBytes = isPacked ? messages.reduce((sum, { body }) => sum + body.length, 0) : 0
   const sendTo = (target: Topic, at: number) =>
-    broker.sender.send({ client, topic: target, partition: at, messages, producer }, (sent) =>
+    broker.sender.send({ client, topic: target, partition: at, messages, unpackedBytes, producer }, (sent) =>
       done(sent instanceof Refusal ? sent : sentResponse(request, partition, messages, sent))
     )
   const group = groupOfRetryTopic(topic.name)
@@ -143,9 +145,8 @@ export const sendBack: Handler = (request) =>
 export const endTransaction: Handler = (request) => {
   const outcome = request.integer("commitOrRollback")
   if (outcome !== systemFlag.commit && outcome !== systemFlag.rollback) return Effect.succeed(success)
-  // A check-back and the producer itself may both end it.
   return Effect.as(
-    request.broker.sender.resolve(request.client, request.text("commitLogOffset"), outcome === systemFlag.commit),
+    request.broker.sender.endTransaction(request.client, request.text("commitLogOffset"), outcome === systemFlag.commit),
     success
   )
 }
