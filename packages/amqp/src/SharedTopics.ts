@@ -84,8 +84,6 @@ class Joined implements SharedTopics {
   private isTaking = false
   /** Of delayed messages that somebody has refused. */
   private readonly progressByMessage = new WeakMap<Message, Progress>()
-  /** Delayed messages whose room has gone to the copy for a dead letter: each has room for one. */
-  private readonly succeeded = new WeakSet<Message>()
   private readonly handover: QueueHandover
   private readonly dueMessages: DueMessages
   private droppedCount = 0
@@ -236,9 +234,8 @@ class Joined implements SharedTopics {
       const acknowledged = (_: number, error: StorageError | undefined): void => (error === undefined ? done() : holdUp())
       const nowMs = time.nowMs()
       const copy = toWaiting(sharedExchange, message, divertedAt, [JSON.stringify(diverted)], nowMs)
-      const succeeds = this.succeeded.has(source) ? undefined : source.origin
-      this.succeeded.add(source)
-      if (delayed.schedule(copy, nowMs + firstRetryMs, { acknowledged }, 0, undefined, succeeds) === undefined) holdUp()
+      // The copies of a delayed message pass the bound, one for each destination: after a restart it is not published again.
+      if (delayed.schedule(copy, nowMs + firstRetryMs, { acknowledged }, 0, undefined, source.origin) === undefined) holdUp()
     }
     return keep
   }
