@@ -174,7 +174,7 @@ describe("a change of the membership", () => {
     const toTwo = follower.peer.transferLeadership({ toNodeId: 3 })
     expect(await Effect.runPromise(Effect.flip(toTwo))).toMatchObject({
       reason: "no-leader",
-      message: expect.stringMatching(/2 leads/)
+      message: expect.stringMatching(/2 is the leader/)
     })
     const leader = memberWith()
     await Effect.runPromise(leader.peer.transferLeadership({ toNodeId: 1 }))

@@ -154,7 +154,7 @@ describe("a new cluster from an exported snapshot", () => {
       return Effect.runPromise(Effect.either(store))
     }
     expect(await restored(votersMax + 1)).toMatchObject({
-      left: { _tag: "RestoreRefused", reason: "members", message: expect.stringContaining(`at most ${votersMax} nodes`) }
+      left: { _tag: "RestoreRefused", reason: "members", message: expect.stringContaining(`at most ${votersMax} voters`) }
     })
     // Nothing was written: the list that is right is taken.
     expect(await restored(votersMax)).toMatchObject({ right: { clusterId: "golden" } })

@@ -63,9 +63,7 @@ describe("config", () => {
       expect(atStart).toMatchObject({ status: 409, body: { error: "ReadAtStart" } })
       expect(atStart.body.message).toMatch(/needs a restart: set it in the file, as EFFECTMQ_DATA_DIR or with --set/)
       const shards = yield* refused("mqtt.log.shards", { value: 4 })
-      expect(shards.body.message).toMatch(
-        /a log's number of shards is fixed when it is created.*Logs that are there stay as they are/
-      )
+      expect(shards.body.message).toMatch(/a log's number of shards is fixed when it is created.*Existing logs are unchanged/)
     }).pipe(Effect.provide(layer()))
   )
 

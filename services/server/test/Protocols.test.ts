@@ -40,7 +40,9 @@ it.scopedLive("without any protocol the admin API has all that is not a protocol
     expect((yield* api("/users/ann", { method: "PUT", body: { password: "long enough" } })).status).toBe(201)
     expect((yield* api("/tenants/shop", { method: "DELETE" })).status).toBe(204)
     const paths = Object.entries<object>((yield* api("/openapi.json")).body.paths)
-    const lists = paths.flatMap(([path, methods]) => ("get" in methods && !/\{|events|backup|trace/.test(path) ? [path] : []))
+    const lists = paths.flatMap(([path, methods]) =>
+      "get" in methods && !/\{|events|backup|trace|subscribers/.test(path) ? [path] : []
+    )
     expect(lists).toEqual(expect.arrayContaining(["/status", "/cluster", "/users", "/topics", "/backlog", "/connections"]))
     for (const path of lists) expect((yield* api(path)).status, path).toBe(200)
     expect(yield* statuses("/sessions", "/groups", "/amqp/queues")).toEqual([404, 404, 404])

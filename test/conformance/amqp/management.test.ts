@@ -113,6 +113,8 @@ describe("the management API", () => {
   })
 
   it("suspends an operator's binding of amq.topic while it lacks the right, also after an import of the export", async () => {
+    // An earlier test has bound it with `#`.
+    await admin("DELETE", "queues/%2F/open")
     const user = await userWith("binder", "effectmq-operator", all)
     await admin("PUT", "queues/%2F/wages", { durable: true })
     expect((await user("POST", "bindings/%2F/e/amq.topic/q/wages", { routing_key: "wages.#" })).status).toBe(201)
