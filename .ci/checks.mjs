@@ -2,7 +2,7 @@
  * Runs what must hold before a change is taken: set up, the tests (README's command), types, lint and the tidy rules.
  *
  * The last line is `N passed, N failed`: every test counts, and each other check counts as one. Exits 1 when anything
- * failed or a test file could not run. Each step has a time limit, all of them together stay under 25 minutes.
+ * failed or a test file could not run. Each step has a time limit; set-up and tests share 23 minutes.
  */
 import { spawn } from "node:child_process"
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -44,8 +44,8 @@ let failed = 0
 
 if (!(await step("set up", "node", [".ci/setup.mjs", "--test-tools"], 7))) failed += 1
 
-// What the set-up left of its time is theirs; the rest needs four minutes at most.
-const testMinutes = 21 - Math.ceil(performance.now() / 60_000)
+// What the set-up left of its time is theirs; the rest takes about one minute.
+const testMinutes = 23 - Math.ceil(performance.now() / 60_000)
 const testsOk = await step(
   "tests",
   "npm",

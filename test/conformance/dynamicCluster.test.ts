@@ -91,7 +91,9 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     const tight = { [key]: 1000, "mqtt.unfinishedPackets.bytesMax": 1_500_000, "log.level": "warn" }
     const third = await start("alone", tight, (line) => lines.push(line))
     expect(await told(third)).toMatchObject({ maximumPacketSize: 1000, maximumQoS: 1 })
-    expect(lines.filter((line) => line.includes("left aside"))).toEqual([expect.stringContaining(`${key} = 2000000 (dynamic)`)])
+    expect(lines.filter((line) => line.includes("is ignored on this node"))).toEqual([
+      expect.stringContaining(`${key} = 2000000 (dynamic)`)
+    ])
     expect((await config(third, "GET", key)).body).toMatchObject({
       value: 1000,
       source: `flag --set ${key}`,

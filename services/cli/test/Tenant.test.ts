@@ -36,7 +36,7 @@ describe("tenant", () => {
 
   it("is made, listed, altered and deleted", async () => {
     const made = await broker.run(["tenant", "create", "shop", "--connections-max", "5", "--messages-per-second-max", "100"])
-    expect(made).toMatchObject({ code: 0, stdout: expect.stringContaining("Tenant shop is made") })
+    expect(made).toMatchObject({ code: 0, stdout: expect.stringContaining("Created tenant shop") })
     expect(await broker.run(["tenant", "create", "shop"])).toMatchObject({
       code: 1,
       stderr: expect.stringContaining("already exists")
