@@ -10,6 +10,7 @@ import * as libraries from "../schemaLibraries.js"
 import { Steps } from "../values.js"
 
 const refusal = "checking the payload takes too many steps"
+const tooManyKeywords = "a schema has at most % keywords and subschemas, with those of its references"
 
 const among = (keywords: string): ReadonlySet<string> => new Set(keywords.split(" "))
 const walkItems = among("items additionalItems unevaluatedItems contains")
@@ -24,6 +25,12 @@ const isComposite = (value: unknown): value is object => typeof value === "objec
 /** The values in it, itself too. */
 const sizeOf = (value: unknown): number =>
   isComposite(value) ? Object.values(value).reduce((sum: number, one) => sum + sizeOf(one), 1) : 1
+
+/** In keywords: one for each 256 characters of the path to each object and list. */
+const sizeOfPaths = (value: unknown, pathLength: number): number =>
+  isComposite(value)
+    ? Object.entries(value).reduce((sum, [key, one]) => sum + sizeOfPaths(one, pathLength + 1 + key.length), pathLength >> 8)
+    : 0
 
 const entriesOf = ({ keyword, schema }: KeywordCxt): number => {
   if (!isComposite(schema)) return 0
@@ -86,6 +93,11 @@ export class JsonBudget {
     { code: "re2" }
   )
 
+  /** Before ajv compiles any keyword, it builds and indexes the path of every subschema. */
+  checkPaths(schema: unknown): void {
+    this.limit(sizeOfPaths(schema, 0), limits.keywordsMax, tooManyKeywords)
+  }
+
   countKeywords(ajv: Ajv): void {
     // Each instance has its own copy of a definition.
     for (const [keyword, rule] of Object.entries(ajv.RULES.all)) {
@@ -137,7 +149,7 @@ export class JsonBudget {
 
   private count(keywords: number): void {
     this.keywords += keywords
-    this.limit(this.keywords, limits.keywordsMax, "a schema has at most % keywords and subschemas, with those of its references")
+    this.limit(this.keywords, limits.keywordsMax, tooManyKeywords)
   }
 
   private compile(pattern: string) {

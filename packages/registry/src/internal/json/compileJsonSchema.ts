@@ -51,6 +51,7 @@ export const compileJsonSchema = (schema: unknown, dependencies: ReadonlyMap<str
   const Class = classOf(schema)
   const budget = new JsonBudget(isNew)
   try {
+    budget.checkPaths(schema)
     checkAgainstDraft(Class, schema)
     // Slower, and needed only for a property such as `constructor`, which every object inherits.
     const text = JSON.stringify([schema, ...dependencies.values()])
