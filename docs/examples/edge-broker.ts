@@ -19,7 +19,7 @@ const readings = Interceptor.layer({
 })
 
 const edge = Presets.server({
-  protocols: [Mqtt.protocol],
+  protocols: [Mqtt.registration],
   interceptors: [readings],
   settings: {
     "data.dir": "./edge-data",

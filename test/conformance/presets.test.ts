@@ -24,7 +24,7 @@ import { everything } from "../../services/server/test/composing.parts.js"
 import { byAmqp, byEveryProtocol, byKafka, byMqtt, type Ports } from "../support/EveryProtocol.js"
 
 const alice = { username: "alice", password: "sesame" }
-const protocols = Presets.protocols(Mqtt.protocol, Kafka.protocol, Amqp.protocol)
+const protocols = Presets.protocols(Mqtt.registration, Kafka.registration, Amqp.registration)
 const login = Presets.passwords(async (user, password) => {
   if (user === "broken") throw new Error("the directory is down")
   return user === alice.username && password === alice.password
@@ -46,7 +46,10 @@ const serving = <A>(storage: Storage, use: (ports: Ports) => Promise<A>) =>
   Effect.flatMap(Presets.listeners, (listeners) => {
     const portOf = (protocol: string) => listeners.find(({ name }) => name === `${protocol}.tcp`)?.port ?? 0
     return Effect.promise(() => use({ mqtt: portOf("mqtt"), kafka: portOf("kafka"), amqp: portOf("amqp") }))
-  }).pipe(Effect.provide(protocols.pipe(Layer.provide([login, Presets.allowAll]), Layer.provideMerge(storage))), quietly)
+  }).pipe(
+    Effect.provide(protocols.pipe(Layer.provide([login, Presets.allowAll, Presets.minimal]), Layer.provideMerge(storage))),
+    quietly
+  )
 
 const temporaryFolder = () => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-presets-"))
@@ -91,9 +94,9 @@ it("a value out of range is refused with its key", async () => {
 
 it("a missing or wrong part does not compile", () => {
   type Needs<L> = L extends Layer.Layer<never, unknown, infer R> ? R : never
-  const noLogin = protocols.pipe(Layer.provide(Presets.allowAll), Layer.provide(Presets.inMemory()))
-  const noRules = protocols.pipe(Layer.provide(login), Layer.provide(Presets.inMemory()))
-  const noStorage = protocols.pipe(Layer.provide([login, Presets.allowAll]))
+  const noLogin = protocols.pipe(Layer.provide([Presets.allowAll, Presets.minimal]), Layer.provide(Presets.inMemory()))
+  const noRules = protocols.pipe(Layer.provide([login, Presets.minimal]), Layer.provide(Presets.inMemory()))
+  const noStorage = protocols.pipe(Layer.provide([login, Presets.allowAll, Presets.minimal]))
   expectTypeOf<Needs<typeof noLogin>>().toEqualTypeOf<Authenticator>()
   expectTypeOf<Needs<typeof noRules>>().toEqualTypeOf<Authorizer | Bans | FlappingDetector>()
   const launch = (layer: Layer.Layer<never, unknown>) => Layer.launch(layer)
@@ -102,6 +105,8 @@ it("a missing or wrong part does not compile", () => {
   launch(noLogin)
   // @ts-expect-error: no Authorizer
   launch(noRules)
+  // @ts-expect-error: neither tenants, quotas and alarms, nor `minimal`
+  launch(protocols.pipe(Layer.provide([login, Presets.allowAll]), Layer.provide(Presets.inMemory())))
   // @ts-expect-error: no storage
   launch(noStorage)
   // @ts-expect-error: that Layer provides no Authenticator, so the built-in one would stay

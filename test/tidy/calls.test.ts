@@ -65,6 +65,56 @@ describe("calls", () => {
     expect(callsOf(among, /(?<![.\w$])console\s*\./g, "use Effect's logger")).toEqual([])
   })
 
+  it("a service is optional only where its absence has a meaning", () => {
+    /** A single node has none of these. */
+    const ofClusters = ["NodeTransport", "Relay", "ShardGroups", "TopicPartitions"]
+    const servicesByPath: Readonly<Record<string, string>> = {
+      // Required by the type of `layerStrict`; only a deprecated `layer` can be without them.
+      "packages/admin/src/CallerRights.ts": "Authorizer",
+      "packages/admin/src/LoginsResource.ts": "Authenticator Authorizer Bans",
+      "packages/admin/src/RoutingResource.ts": "Authorizer",
+      "packages/admin/src/internal/principalCallers.ts": "Authenticator",
+      "packages/amqp/src/StreamTopics.ts": "Metadata Controller",
+      "packages/amqp/src/internal/NodeHosts.ts": "Metadata Controller",
+      "packages/amqp/src/internal/spread/GroupHosts.ts": "Controller",
+      "packages/kafka/src/Login.ts": "Messaging",
+      "services/server/src/admin/AdminApi.ts": "ConsumerGroups AmqpServer",
+      // The answer says that the feature is off.
+      "packages/admin/src/AuditResource.ts": "AuditReader",
+      "packages/admin/src/EncryptionResource.ts": "KeyRotation",
+      "packages/admin/src/RecordsResource.ts": "BrokerPublisher",
+      "packages/kafka/src/apis/DescribeQuorum.ts": "ClusterControl",
+      // There are no keys without encryption, and nobody to offer exchanges to without a publisher.
+      "packages/admin/src/BackupResource.ts": "Keyring",
+      "packages/amqp/src/internal/BrokerExchanges.ts": "BrokerPublisher",
+      // Shared code that also runs without a broker around it.
+      "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter",
+      "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
+      "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",
+      "packages/kafka/src/internal/ConsumerTraces.ts": "Metadata",
+      "packages/messaging/src/BrokerNodes.ts": "Metadata",
+      "packages/network/src/Relay.ts": "ConnectionLimits",
+      "packages/security/src/internal/renewsSecrets.ts": "Controller",
+      "packages/storage/src/FileEngine.ts": "Meters",
+      "packages/storage/src/ObjectEngine.ts": "Meters",
+      "services/server/src/ClusterAlarms.ts": "NodeState"
+    }
+    const wrong = product.flatMap((source) => {
+      const allowed = [...ofClusters, ...(servicesByPath[source.path]?.split(" ") ?? [])].join("|")
+      const pattern = new RegExp(`\\bserviceOption(al)?\\((?!(${allowed})\\))`, "g")
+      return callsOf([source], pattern, "require the service in the type, and give it a layerNone (see OptionalParts)")
+    })
+    expect(wrong).toEqual([])
+  })
+
+  it("nothing that ships uses a name that falls back", () => {
+    const pattern = /\b(MqttServer|KafkaServer|AmqpServer|AdminApi)\.layer\b|\b(Mqtt|Kafka|Amqp|RocketMq)\.protocol\b/g
+    const among = [...product, ...sources.filter(({ path }) => path.startsWith("docs/"))].filter(
+      ({ path }) => path !== "services/server/src/admin/AdminApi.ts"
+    )
+    expect(callsOf(among, pattern, "use layerStrict or registration")).toEqual([])
+  })
+
   it("nothing evaluates text as code", () => {
     expect(callsOf(product, /(?<![.\w$])eval\s*\(|\bnew Function\s*\(/g, "write the function")).toEqual([])
   })

@@ -8,6 +8,13 @@ import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Spans } from "@effectmq/metrics/Spans"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
+import type { Authenticator } from "@effectmq/security/Authenticator"
+import type { Authorizer } from "@effectmq/security/Authorizer"
+import type { Bans } from "@effectmq/security/Bans"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
+import type { RecentChanges } from "@effectmq/security/RecentChanges"
+import type { RecentErrors } from "@effectmq/security/RecentErrors"
+import type { Tenancy } from "@effectmq/security/Tenancy"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -181,8 +188,7 @@ const look =
     )
   }
 
-/** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
-export const layer = Layer.scopedDiscard(
+const mounted = Layer.scopedDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
     if (server.gate !== undefined) yield* Effect.zipRight(acceptTokens(server.gate), auditWrongTokens(server.gate))
@@ -202,3 +208,23 @@ export const layer = Layer.scopedDiscard(
     for (const { view } of (yield* ServedProtocols).values()) if (view !== undefined) yield* serveView(view)
   })
 ).pipe(Layer.provide(Layer.merge(HistoryResource.layer, ClientTraces.layer)))
+
+type MountError = Layer.Layer.Error<typeof mounted>
+
+/** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
+export const layerStrict: Layer.Layer<
+  never,
+  MountError,
+  Layer.Layer.Context<typeof mounted> | Authenticator | Authorizer | Bans
+> = mounted
+
+type FallsBack = Tenancy | RecentErrors | RecentChanges
+
+/**
+ * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `RecentErrors` or `RecentChanges`. Without an
+ * `Authenticator`, an `Authorizer` or `Bans`, the routes that need them answer with an error.
+ */
+export const layer: Layer.Layer<never, MountError, Exclude<Layer.Layer.Context<typeof mounted>, FallsBack>> = Layer.provide(
+  mounted,
+  OptionalParts.layerFallback()
+)

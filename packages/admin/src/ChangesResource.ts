@@ -4,7 +4,6 @@
 import { RecentChanges } from "@effectmq/security/RecentChanges"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { ok, query } from "./AdminRequest.js"
 import { ChangesQuery } from "./Queries.js"
 
@@ -13,9 +12,7 @@ export const router = HttpRouter.empty.pipe(
     "/changes",
     Effect.gen(function* () {
       const { limit } = yield* query(ChangesQuery)
-      // Where nobody keeps them there are none.
-      const changes = Option.getOrUndefined(yield* Effect.serviceOption(RecentChanges))
-      return ok((changes?.all() ?? []).slice(0, limit))
+      return ok((yield* RecentChanges).all().slice(0, limit))
     })
   )
 )

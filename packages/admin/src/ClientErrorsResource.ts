@@ -4,18 +4,14 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { knownTenant, ok, query } from "./AdminRequest.js"
 import { firstOf } from "./NamePages.js"
 import { ClientErrorsQuery } from "./Queries.js"
 
-/** Where nobody keeps them there are none. */
-export const recentErrors = Effect.map(Effect.serviceOption(RecentErrors), Option.getOrUndefined)
-
 const listClientErrors = Effect.gen(function* () {
   const { contains = "", limit, tenant: tenantId } = yield* query(ClientErrorsQuery)
   yield* knownTenant(tenantId)
-  const all = (yield* recentErrors)?.all(tenantId) ?? []
+  const all = (yield* RecentErrors).all(tenantId)
   const sought = contains.toLowerCase()
   const { items, more } = yield* firstOf(all, ({ clientId }) => clientId.toLowerCase().includes(sought), limit)
   return ok({ clients: items, more })

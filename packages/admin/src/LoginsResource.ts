@@ -17,16 +17,15 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import { audited, body, notFound, ok, tenant } from "./AdminRequest.js"
 
-/** A composition may have an admin API without logins. */
+/** The deprecated `AdminApi.layer` may be without these parts. */
 const loginHere = Effect.gen(function* () {
-  const { tenancy, ...needed } = yield* Effect.all({
+  const needed = yield* Effect.all({
     authenticator: Effect.serviceOption(Authenticator),
     authorizer: Effect.serviceOption(Authorizer),
-    bans: Effect.serviceOption(Bans),
-    tenancy: Effect.serviceOption(Tenancy)
+    bans: Effect.serviceOption(Bans)
   })
   const ports = yield* Effect.mapError(Option.all(needed), () => notFound("no client logs in here"))
-  return new Login({ ...ports, tenancy: Option.getOrUndefined(tenancy), nowMs: () => Date.now() })
+  return new Login({ ...ports, tenancy: yield* Tenancy, nowMs: () => Date.now() })
 })
 
 const tryLogin = Effect.gen(function* () {

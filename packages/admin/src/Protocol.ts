@@ -20,7 +20,9 @@ import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { Audit } from "@effectmq/security/Audit"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import type { PasswordHash } from "@effectmq/security/PasswordHash"
+import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
@@ -124,7 +126,7 @@ export interface ReaderTrial extends Pick<RouteStep, "kind" | "name" | "verdict"
   }>
 }
 
-export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | ServerSettings
+export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | RecentErrors | ServerSettings
 
 export interface Resources {
   /** Role and schemas of each route of `router`. */
@@ -166,3 +168,7 @@ export const provide = <A, E, R, Out, E2, R2>(
       Exclude<R, Out> | R2 | Scope
     >
 })
+
+/** For deprecated names only: the protocol runs without those `OptionalParts` that the composition lacks. */
+export const withFallbacks = <A, E, R>(protocol: Protocol<A, E, R>): Protocol<A, E, Exclude<R, OptionalParts.OptionalParts>> =>
+  provide(protocol, OptionalParts.layerFallback())

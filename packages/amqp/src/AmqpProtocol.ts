@@ -1,7 +1,7 @@
 /**
  * AMQP's registration with a node: listeners, settings, clients and admin resources.
  */
-import { define } from "@effectmq/admin/Protocol"
+import { define, withFallbacks } from "@effectmq/admin/Protocol"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { protocolLimits } from "@effectmq/admin/ProtocolListeners"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -20,7 +20,7 @@ import { amqpListeners } from "./internal/amqpListeners.js"
 
 const limits = (settings: Settings) => protocolLimits(settings, settings["amqp.maxMessageBytes"])
 
-export const protocol = define({
+export const registration = define({
   name: "amqp",
   title: "AMQP",
   url: (kind, address, settings) =>
@@ -39,7 +39,7 @@ export const protocol = define({
         engine: isInMemory ? "memory" : undefined,
         durability: live.map((now) => now["amqp.queues.durability"])
       })
-      const context = yield* AmqpServer.layer({ amqp: live.map(amqpOptions), listeners }).pipe(
+      const context = yield* AmqpServer.layerStrict({ amqp: live.map(amqpOptions), listeners }).pipe(
         Layer.provide(Layer.merge(MetadataDefinitions.layer, queues)),
         Layer.build
       )
@@ -50,3 +50,6 @@ export const protocol = define({
       return { context, listeners: server.listeners, admin: { ...amqpAdmin(server), ...view } }
     })
 })
+
+/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms`, `Audit` or `RecentErrors`. */
+export const protocol = withFallbacks(registration)

@@ -1,13 +1,15 @@
 /**
  * AMQP 0.9.1 and 1.0 over TCP, TLS and WebSocket, as RabbitMQ speaks them.
  *
- * `AmqpServer.layer(options)` opens the virtual hosts that have durable queues, then listens. When its scope ends every client is told
+ * `AmqpServer.layerStrict(options)` opens the virtual hosts that have durable queues, then listens. When its scope ends every client is told
  * (connection.close, 320) and exclusive queues are gone.
  */
 import { NodeHosts } from "./internal/NodeHosts.js"
 import { randomBytes } from "node:crypto"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/messaging/Time"
+import type { Controller } from "@effectmq/metadata/Controller"
+import type { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { Meters } from "@effectmq/metrics/Meters"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
@@ -22,10 +24,10 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { Audit } from "@effectmq/security/Audit"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import { Authorizer, type AuthorizerService } from "@effectmq/security/Authorizer"
-import { Bans } from "@effectmq/security/Bans"
+import type { Bans } from "@effectmq/security/Bans"
+import { type LoginNeeds, loginPorts } from "@effectmq/security/Login"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
-import { Tenancy } from "@effectmq/security/Tenancy"
-import { TenantQuotas } from "@effectmq/security/TenantQuotas"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -88,13 +90,26 @@ const blockingAlarms: Readonly<Record<string, string>> = {
   "storage-takes-no-writes": "low on disk"
 }
 
+/** With `Metadata` and `Controller` its streams are topics, which the other protocols can read. */
+export const layerStrict = (
+  options: AmqpServerOptions
+): Layer.Layer<
+  AmqpServer,
+  ListenError,
+  Messaging | Definitions | Queues | Metadata | Controller | LoginNeeds | Audit | RecentErrors | Alarms | Network | Meters
+> => Layer.scoped(AmqpServer, make(options))
+
+/**
+ * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms`, `Audit` or `RecentErrors`.
+ * Without `Metadata` and `Controller`, only AMQP sees its streams.
+ */
 export const layer = (
   options: AmqpServerOptions
 ): Layer.Layer<
   AmqpServer,
   ListenError,
   Messaging | Definitions | Queues | Authenticator | Authorizer | Bans | Network | Meters
-> => Layer.scoped(AmqpServer, make(options))
+> => Layer.provide(Layer.scoped(AmqpServer, make(options)), OptionalParts.layerFallback())
 
 const make = (given: AmqpServerOptions) =>
   Effect.gen(function* () {
@@ -103,7 +118,7 @@ const make = (given: AmqpServerOptions) =>
 
     const network = yield* Network
     const definitions = yield* Definitions
-    const alarms = Option.getOrUndefined(yield* Effect.serviceOption(Alarms))
+    const alarms = yield* Alarms
     const runtime = yield* Effect.runtime<never>()
     const runFork = Runtime.runFork(runtime)
     const nowMs = () => Date.now()
@@ -111,7 +126,7 @@ const make = (given: AmqpServerOptions) =>
     const connections = new Set<ServedConnection>()
 
     const blockedBy = (): string | undefined => {
-      for (const { name } of alarms?.active() ?? []) {
+      for (const { name } of alarms.active()) {
         const reason = Object.hasOwn(blockingAlarms, name) ? blockingAlarms[name] : undefined
         if (reason !== undefined) return reason
       }
@@ -130,7 +145,7 @@ const make = (given: AmqpServerOptions) =>
       leave,
       followAlarm: (listener) => {
         listener(blockedBy())
-        return alarms?.onChange(() => listener(blockedBy())) ?? (() => {})
+        return alarms.onChange(() => listener(blockedBy()))
       },
       locator: () => options.current.queueLocator ?? "balanced",
       reply: (host, message) => replyTakerOf({ repliesByName }, host, message.routingKey)?.reply(message)
@@ -140,15 +155,10 @@ const make = (given: AmqpServerOptions) =>
 
     const { login, onChange, relayed } = makeLogin(
       {
-        authenticator: yield* Authenticator,
-        authorizer: yield* Authorizer,
-        bans: yield* Bans,
-        tenancy: Option.getOrUndefined(yield* Effect.serviceOption(Tenancy)),
-        errors: Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors)),
+        ...(yield* loginPorts),
+        errors: yield* RecentErrors,
         definitions,
-        quotas: Option.getOrUndefined(yield* Effect.serviceOption(TenantQuotas)),
         defaultTenant: () => defaultTenant,
-        nowMs,
         homes,
         mirror: hosts.mirror,
         host: (tenant) => hosts.openLive(tenant)
@@ -175,7 +185,7 @@ const make = (given: AmqpServerOptions) =>
       relay,
       repliesByName,
       pressure: queues.pressure,
-      audit: Option.getOrUndefined(yield* Effect.serviceOption(Audit)),
+      audit: yield* Audit,
       blockedBy,
       log: (level, message, fields) => {
         // What clients cause every day is told at level info, and bounded.
@@ -197,14 +207,14 @@ const make = (given: AmqpServerOptions) =>
     const stopTracing = context.packets?.onChange((clientId) => {
       for (const connection of connections) if (connection.clientId === clientId) connection.followPacketTrace()
     })
-    const stopAlarms = alarms?.onChange(() => {
+    const stopAlarms = alarms.onChange(() => {
       for (const connection of connections) connection.followAlarm()
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         stopRights()
         stopTracing?.()
-        stopAlarms?.()
+        stopAlarms()
       })
     )
     yield* Effect.sync(() => {

@@ -1,7 +1,7 @@
 /**
  * Kafka's registration with a node: listeners, settings, clients and admin resources.
  */
-import { define } from "@effectmq/admin/Protocol"
+import { define, withFallbacks } from "@effectmq/admin/Protocol"
 import { protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
 import { clashes, configuredNow, ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
 import { judgeChange } from "@effectmq/schemas/config/DynamicSettings"
@@ -25,7 +25,7 @@ const judgeOf =
       wrong._tag === "ConfigError" ? wrong.message : `it is read when a node starts: ${wrong.reason}`
     )
 
-export const protocol = define({
+export const registration = define({
   name: "kafka",
   title: "Kafka",
   listeners: (atStart, open) => protocolListeners("kafka", atStart, open, limits(atStart.settings)),
@@ -34,8 +34,11 @@ export const protocol = define({
   start: (live, listeners) =>
     Effect.gen(function* () {
       const judgeSetting = judgeOf(yield* ServerSettings)
-      const context = yield* Layer.build(KafkaServer.layer({ kafka: live.map(kafkaOptions), listeners, judgeSetting }))
+      const context = yield* Layer.build(KafkaServer.layerStrict({ kafka: live.map(kafkaOptions), listeners, judgeSetting }))
       const server = Context.get(context, KafkaServer.KafkaServer)
       return { context: Context.add(context, ConsumerGroups, server), listeners: server.listeners, admin: kafkaAdmin(server) }
     })
 })
+
+/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Audit` or `RecentErrors`. */
+export const protocol = withFallbacks(registration)

@@ -1,13 +1,14 @@
 /**
  * Kafka over TCP and TLS.
  *
- * `KafkaServer.layer(options)` listens; the topics that clients see are those of the metadata, and a partition is a shard. When its scope
+ * `KafkaServer.layerStrict(options)` listens; the topics that clients see are those of the metadata, and a partition is a shard. When its scope
  * ends, connections are closed: clients take that as a broker that goes away, and look for it again.
  */
 import * as Administration from "./internal/admin/Administration.js"
 import { advertise } from "./internal/advertise.js"
 import * as Shares from "./internal/shares/Shares.js"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
+import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -20,9 +21,13 @@ import type { TcpListenOptions, TlsListenOptions } from "@effectmq/network/Liste
 import { Network } from "@effectmq/network/Network"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import type { Audit } from "@effectmq/security/Audit"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import type { Bans } from "@effectmq/security/Bans"
+import type { LoginNeeds } from "@effectmq/security/Login"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
+import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
@@ -69,13 +74,29 @@ export interface KafkaServerService {
 
 export class KafkaServer extends Context.Tag("@effectmq/kafka/KafkaServer")<KafkaServer, KafkaServerService>() {}
 
+/** `Messaging` has the rules by which a record of a bound topic becomes an MQTT message. The producer's rights are checked by them. */
+export const layerStrict = (
+  given: KafkaServerOptions
+): Layer.Layer<
+  KafkaServer,
+  ListenError,
+  Messaging | Metadata | Controller | ShardEngines | LoginNeeds | Audit | RecentErrors | Network | Meters
+> => overEngines(given)
+
+/**
+ * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Audit` or `RecentErrors`, and to the
+ * default topic rules without `Messaging`.
+ */
 export const layer = (
   given: KafkaServerOptions
 ): Layer.Layer<
   KafkaServer,
   ListenError,
   Metadata | Controller | ShardEngines | Authenticator | Authorizer | Bans | Network | Meters
-> => Layer.unwrapEffect(Effect.map(ShardEngines, ({ all }) => layerOver(given, usualEngine(all))))
+> => Layer.provide(overEngines(given), OptionalParts.layerFallback())
+
+const overEngines = (given: KafkaServerOptions) =>
+  Layer.unwrapEffect(Effect.map(ShardEngines, ({ all }) => layerOver(given, usualEngine(all))))
 
 const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) => {
   const options = liveOf(given.kafka ?? {}).map((now): KafkaOptions => ({ ...defaultKafkaOptions, engine, ...now }))

@@ -7,13 +7,16 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import { budgetOf } from "@effectmq/network/ConnectionBudget"
 import { AuditTrail } from "@effectmq/security/AuditTrail"
-import { Authenticator, type Credentials, type Principal } from "@effectmq/security/Authenticator"
-import { Authorizer } from "@effectmq/security/Authorizer"
-import { Bans } from "@effectmq/security/Bans"
+import type { Credentials, Principal } from "@effectmq/security/Authenticator"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
-import { type ClientLogin, type LoginExchange, LoginRefused, Login as SharedLogin } from "@effectmq/security/Login"
-import { Tenancy } from "@effectmq/security/Tenancy"
-import { TenantQuotas } from "@effectmq/security/TenantQuotas"
+import {
+  type ClientLogin,
+  type LoginExchange,
+  type LoginNeeds,
+  LoginRefused,
+  loginPorts,
+  Login as SharedLogin
+} from "@effectmq/security/Login"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -47,35 +50,31 @@ export interface LoginService {
 
 export class Login extends Context.Tag("@effectmq/kafka/Login")<Login, LoginService>() {}
 
-export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans | Broker | Topics | Groups> = Layer.scoped(
+export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metadata | Broker | Topics | Groups> = Layer.scoped(
   Login,
   Effect.gen(function* () {
-    const authenticator = yield* Authenticator
-    const authorizer = yield* Authorizer
-    const bans = yield* Bans
+    const ports = yield* loginPorts
+    const { authenticator } = ports
     const broker = yield* Broker
     const topics = yield* Topics
     const groups = yield* Groups
-    const tenancy = Option.getOrUndefined(yield* Effect.serviceOption(Tenancy))
-    const quotas = Option.getOrUndefined(yield* Effect.serviceOption(TenantQuotas))
-    const errors = Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors))
+    const errors = yield* RecentErrors
+    // Only the deprecated `KafkaServer.layer` can be without it.
     const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
-    const login = new SharedLogin({ authenticator, authorizer, bans, tenancy, quotas, nowMs: () => Date.now() })
+    const login = new SharedLogin(ports)
     const trail = yield* AuditTrail
     const pipeline = yield* makePipeline
     const traces = yield* makeConsumerTraces
     const admitted = new Map<Session, ClientLogin>()
-    const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
-    const byteRates =
-      metadata &&
-      new ByteRates(
-        () => metadata.image(),
-        () => performance.now()
-      )
+    const metadata = yield* Metadata
+    const byteRates = new ByteRates(
+      () => metadata.image(),
+      () => performance.now()
+    )
 
     /** As with ACL rules: a right that was taken away is gone at once, one that was given holds from the next login. */
     const isSuperuser = ({ superuser, tenant, user }: Principal): boolean =>
-      superuser && (metadata === undefined || user === undefined || userOf(metadata.image(), tenant, user)?.superuser !== false)
+      superuser && (user === undefined || userOf(metadata.image(), tenant, user)?.superuser !== false)
 
     const stopFollowing = login.onChange(({ clientId, tenant, user }) => {
       for (const [session, { subject }] of admitted) {
@@ -118,8 +117,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
 
     const refused: LoginService["refused"] = ({ clientId, connection }, { message, tenant = broker.options.current.tenant }) =>
       Effect.sync(() => {
-        if (clientId !== "")
-          errors?.note({ tenant, clientId, address: connection.remoteAddress }, "Kafka client refused", message)
+        if (clientId !== "") errors.note({ tenant, clientId, address: connection.remoteAddress }, "Kafka client refused", message)
       })
 
     const openTenant = (tenant: string) =>
@@ -153,7 +151,7 @@ export const layer: Layer.Layer<Login, never, Authenticator | Authorizer | Bans 
           principal,
           permissions: connected.permissions,
           rate: connected.rate,
-          takeBytes: byteRates?.of(principal),
+          takeBytes: byteRates.of(principal),
           recordRules: messaging?.recordRules?.bind(messaging),
           pipeline,
           traces,

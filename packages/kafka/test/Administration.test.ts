@@ -4,6 +4,7 @@
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Meters from "@effectmq/metrics/PrometheusMeters"
 import type { AclAction, AclOperation } from "@effectmq/schemas/metadata/AclRule"
+import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Administration, layer } from "../src/internal/admin/Administration.js"
@@ -15,7 +16,11 @@ it("a superuser without a name administers its tenant only; the client of an ope
     ({ principal: { tenant: "acme", user: undefined, superuser }, isManager: () => true }) as Client
   const rights = Effect.map(Administration, (admin) =>
     [manager(true), manager(false)].map((client) => [admin.mayAdministerTenant(client), admin.mayAdministerCluster(client)])
-  ).pipe(Effect.provide(layer(undefined)), Effect.provide(MetadataStore.layerMemory()), Effect.provide(Meters.layerMemory))
+  ).pipe(
+    Effect.provide(layer(undefined)),
+    Effect.provide(MetadataStore.layerMemory()),
+    Effect.provide([Meters.layerMemory, AuditLog.layerNone])
+  )
   expect(await Effect.runPromise(rights)).toEqual([
     [true, false],
     [true, true]

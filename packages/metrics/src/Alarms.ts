@@ -40,6 +40,16 @@ export interface AlarmsService {
 
 export class Alarms extends Context.Tag("@effectmq/metrics/Alarms")<Alarms, AlarmsService>() {}
 
+/** No alarm is ever active, so AMQP publishers are not blocked when memory or disk run low. */
+export const layerNone: Layer.Layer<Alarms> = Layer.succeed(Alarms, {
+  raise: () => Effect.void,
+  clear: () => Effect.void,
+  watch: () => Effect.void,
+  active: () => [],
+  history: () => [],
+  onChange: () => () => {}
+})
+
 /** Different names that may be in use: far more than there are, far fewer than a metric could not bear. */
 const namesMax = 100
 const historyMax = 1000

@@ -1,7 +1,7 @@
 /**
  * MQTT's registration with a node: listeners, settings, sessions and admin resources.
  */
-import { define } from "@effectmq/admin/Protocol"
+import { define, withFallbacks } from "@effectmq/admin/Protocol"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -14,7 +14,7 @@ import { mqttOptions, sessionStoreOptions } from "./internal/MqttSettings.js"
 import * as MqttServer from "./MqttServer.js"
 import * as SessionStore from "./SessionStore.js"
 
-export const protocol = define({
+export const registration = define({
   name: "mqtt",
   title: "MQTT",
   url: (kind, address, settings) =>
@@ -31,7 +31,7 @@ export const protocol = define({
   subscriptions: "joins",
   start: (live, listeners) =>
     Effect.gen(function* () {
-      const context = yield* MqttServer.layer({
+      const context = yield* MqttServer.layerStrict({
         mqtt: live.map(mqttOptions),
         listeners: listeners.filter((one) => one.kind !== "quic"),
         quicListeners: listeners.filter((one) => one.kind === "quic")
@@ -44,3 +44,6 @@ export const protocol = define({
       return { context: Context.add(context, Sessions, sessions), listeners: server.listeners, admin: mqttAdmin(sessions) }
     })
 })
+
+/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms` or `RecentErrors`. */
+export const protocol = withFallbacks(registration)

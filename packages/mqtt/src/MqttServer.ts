@@ -1,7 +1,7 @@
 /**
  * MQTT 3.1, 3.1.1 and 5.0 over TCP, TLS, WebSocket and secure WebSocket.
  *
- * `MqttServer.layer(options)` restores the sessions of its tenant, then listens. When its scope ends it says goodbye to every
+ * `MqttServer.layerStrict(options)` restores the sessions of its tenant, then listens. When its scope ends it says goodbye to every
  * client (DISCONNECT 0x8B), waits for them, and writes what it knows of their sessions.
  */
 import { type Activations, areMoving, firstOf, register } from "@effectmq/cluster/ShardGroups"
@@ -22,13 +22,13 @@ import { LineBudget } from "@effectmq/network/core/LineBudget"
 import { Network } from "@effectmq/network/Network"
 import { Relay } from "@effectmq/network/Relay"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { Authenticator } from "@effectmq/security/Authenticator"
-import { Authorizer } from "@effectmq/security/Authorizer"
-import { Bans } from "@effectmq/security/Bans"
+import type { Authenticator } from "@effectmq/security/Authenticator"
+import type { Authorizer } from "@effectmq/security/Authorizer"
+import type { Bans } from "@effectmq/security/Bans"
 import { FlappingDetector } from "@effectmq/security/FlappingDetector"
+import { type LoginNeeds, loginPorts } from "@effectmq/security/Login"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import { RecentErrors, type RecentErrorsService } from "@effectmq/security/RecentErrors"
-import { Tenancy } from "@effectmq/security/Tenancy"
-import { TenantQuotas } from "@effectmq/security/TenantQuotas"
 import { rightsOf } from "@effectmq/security/Rights"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
@@ -87,13 +87,22 @@ const droppedIntervalMs = 2000
 /** At most one line in so long about packets that there was no room for. */
 const unfinishedQuietMs = 10_000
 
+export const layerStrict = (
+  options: MqttServerOptions
+): Layer.Layer<
+  MqttServer,
+  ListenError | StorageError | InvalidRewriteRule,
+  Messaging | SessionStore | LoginNeeds | FlappingDetector | RecentErrors | Alarms | Network | Meters
+> => Layer.scoped(MqttServer, make(options))
+
+/** @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms` or `RecentErrors`. */
 export const layer = (
   options: MqttServerOptions
 ): Layer.Layer<
   MqttServer,
   ListenError | StorageError | InvalidRewriteRule,
   Messaging | SessionStore | Authenticator | Authorizer | Bans | FlappingDetector | Network | Meters
-> => Layer.scoped(MqttServer, make(options))
+> => Layer.provide(layerStrict(options), OptionalParts.layerFallback())
 
 /** Does the task at once, and again and again at the interval that it was given last; 0: not at all. */
 const repeater = (task: () => void) =>
@@ -105,9 +114,9 @@ const repeater = (task: () => void) =>
 
 /** What the log tells of a client is remembered for who asks about it. */
 const notesErrors =
-  (errors: RecentErrorsService | undefined) =>
+  (errors: RecentErrorsService) =>
   (tenant: string, what: string, { address, clientId, ...more }: Readonly<Record<string, unknown>>): void => {
-    if (errors === undefined || typeof clientId !== "string" || clientId === "") return
+    if (typeof clientId !== "string" || clientId === "") return
     const said = Object.entries(more).filter(([, value]) => value !== undefined)
     const detail = said.map(([name, value]) => (/^(reason|error)$/.test(name) ? value : `${name} ${value}`)).join(", ")
     errors.note({ tenant, clientId, address: typeof address === "string" ? address : "" }, what, detail)
@@ -138,20 +147,16 @@ const make = (given: MqttServerOptions) =>
 
     const network = yield* Network
     const meters = yield* Meters
-    const authenticator = yield* Authenticator
-    const authorizer = yield* Authorizer
-    const bans = yield* Bans
+    const ports = yield* loginPorts
+    const { authenticator, authorizer, quotas } = ports
     const flapping = yield* FlappingDetector
     const runtime = yield* Effect.runtime<never>()
     const runFork = Runtime.runFork(runtime)
     const nowMs = () => given.time?.nowMs() ?? Date.now()
     const uptimeMs = () => performance.now()
 
-    // Where nobody brings quotas, the configured rates hold for every tenant.
-    const quotas = yield* Effect.serviceOption(TenantQuotas)
-    const tenancy = Option.getOrUndefined(yield* Effect.serviceOption(Tenancy))
     const clocks = { nowMs, uptimeMs: () => given.time?.uptimeMs?.() ?? uptimeMs() }
-    const rights = rightsOf({ authenticator, authorizer, bans, tenancy })
+    const rights = rightsOf(ports)
     const relay = Option.getOrUndefined(yield* Effect.serviceOption(Relay))
     const cluster = relay === undefined && !(yield* areMoving) ? undefined : yield* brokerGroups
     const openTenant = (name: string) =>
@@ -160,7 +165,7 @@ const make = (given: MqttServerOptions) =>
     const waits = new SharedTimer({ nowMs: uptimeMs, after: systemTime.after })
     yield* Effect.addFinalizer(() => Effect.sync(() => waits.stop()))
     const clientLines = new ClientLines(uptimeMs)
-    const noteError = notesErrors(Option.getOrUndefined(yield* Effect.serviceOption(RecentErrors)))
+    const noteError = notesErrors(yield* RecentErrors)
     const context: ConnectionContext & { shuttingDown: boolean } = {
       options,
       pipeline: yield* makePipeline,
@@ -169,7 +174,7 @@ const make = (given: MqttServerOptions) =>
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),
       counters: new ConnectionCounters(),
-      login: makeLogin({ authenticator, authorizer, bans, flapping, tenancy, nowMs, tenant: openTenant }, runtime),
+      login: makeLogin({ ...ports, flapping, nowMs, tenant: openTenant }, runtime),
       nowMs,
       receivedAtMs: nowMs(),
       epoch: 0,
@@ -190,7 +195,7 @@ const make = (given: MqttServerOptions) =>
       activateSessions(group, {
         context,
         clocks,
-        quotas: Option.getOrUndefined(quotas),
+        quotas,
         authorizer,
         rights,
         isOpen: () => authenticator.open(),
@@ -248,13 +253,10 @@ const make = (given: MqttServerOptions) =>
         tenant.sys.publish(figuresOf(context.counters, tenant, snapshot), tenant.tenant === options.tenant ? snapshot : new Map())
       }
     })
-    const alarms = yield* Effect.serviceOption(Alarms)
-    if (Option.isSome(alarms)) {
-      const stop = alarms.value.onChange((alarm) => {
-        if (context.options.sysIntervalMs > 0) for (const { sys } of ofTenant(options.tenant)) sys.alarmChanged(alarm)
-      })
-      yield* Effect.addFinalizer(() => Effect.sync(stop))
-    }
+    const stopAlarms = (yield* Alarms).onChange((alarm) => {
+      if (context.options.sysIntervalMs > 0) for (const { sys } of ofTenant(options.tenant)) sys.alarmChanged(alarm)
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stopAlarms))
     const configure = (changed: Partial<MqttOptions>) => {
       const before = context.options
       const { nodeName, softwareVersion, tenant } = before

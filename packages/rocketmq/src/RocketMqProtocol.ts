@@ -1,7 +1,7 @@
 /**
  * RocketMQ's registration with a node. The server is loaded only where it is turned on.
  */
-import { define } from "@effectmq/admin/Protocol"
+import { define, withFallbacks } from "@effectmq/admin/Protocol"
 import { type ProtocolListener, protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
 import type { BoundListener } from "@effectmq/network/Listener"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -21,7 +21,7 @@ export class RocketMqServer extends Context.Tag("@effectmq/rocketmq/RocketMqServ
 const withHttp2 = (listener: ProtocolListener): ProtocolListener =>
   listener.kind === "tls" ? { ...listener, tls: { ...listener.tls, applicationProtocols: ["h2"] } } : listener
 
-export const protocol = define({
+export const registration = define({
   name: "rocketmq",
   title: "RocketMQ",
   listeners: (atStart, open) =>
@@ -36,3 +36,6 @@ export const protocol = define({
       return { ...started, context: Context.make(RocketMqServer, { listeners: started.listeners }) }
     })
 })
+
+/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy` or `TenantQuotas`. */
+export const protocol = withFallbacks(registration)

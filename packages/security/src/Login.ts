@@ -8,14 +8,16 @@
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import { AuthenticationFailed, type Credentials, type Principal } from "./Authenticator.js"
-import type { Permissions, Subject } from "./Authorizer.js"
+import { AuthenticationFailed, Authenticator, type Credentials, type Principal } from "./Authenticator.js"
+import { Authorizer, type Permissions, type Subject } from "./Authorizer.js"
+import { Bans } from "./Bans.js"
 import { ClientRate } from "./core/ClientRate.js"
 import type { RateLimiter } from "./core/RateLimiter.js"
 import { atTime } from "./internal/atTime.js"
 import { RecordingPermissions } from "./RecordingPermissions.js"
 import { type FollowRights, type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
-import type { TenantQuotasService } from "./TenantQuotas.js"
+import { Tenancy } from "./Tenancy.js"
+import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "./TenantQuotas.js"
 
 export class LoginRefused extends Data.TaggedError("LoginRefused")<{
   readonly reason: AuthenticationFailed["reason"] | "banned" | "quota-exceeded"
@@ -28,6 +30,14 @@ export interface LoginPorts extends RightsPorts {
   readonly quotas?: TenantQuotasService | undefined
   readonly nowMs: () => number
 }
+
+/** What every protocol needs for its logins. */
+export type LoginNeeds = Authenticator | Authorizer | Bans | Tenancy | TenantQuotas
+
+export const loginPorts: Effect.Effect<LoginPorts, never, LoginNeeds> = Effect.map(
+  Effect.all({ authenticator: Authenticator, authorizer: Authorizer, bans: Bans, tenancy: Tenancy, quotas: TenantQuotas }),
+  ({ quotas, ...ports }) => ({ ...ports, quotas: quotas === noQuotas ? undefined : quotas, nowMs: () => Date.now() })
+)
 
 /** For a protocol that names the tenant apart from the user name, as AMQP names a virtual host. */
 export interface NamedTenant {

@@ -1,8 +1,8 @@
 /**
  * The port that remembers who changed what of late, for who asks what is different. The audit log has all of it, and for longer.
  *
- * `note` is synchronous and never fails. Nobody has to bring this port: without it nothing is remembered. Adapter: `RecentChanges.layer`, in
- * memory; `RecentChanges.layerAudit` takes note of the changes that an audit records.
+ * `note` is synchronous and never fails. Adapters: `RecentChanges.layer`, in memory, and
+ * `layerNone`; `RecentChanges.layerAudit` takes note of the changes that an audit records.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -31,6 +31,9 @@ export interface RecentChangesService {
 }
 
 export class RecentChanges extends Context.Tag("@effectmq/security/RecentChanges")<RecentChanges, RecentChangesService>() {}
+
+/** Remembers nothing. */
+export const layerNone: Layer.Layer<RecentChanges> = Layer.succeed(RecentChanges, { note: () => {}, all: () => [] })
 
 const changesMax = 500
 const textMax = 500

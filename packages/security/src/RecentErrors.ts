@@ -1,8 +1,8 @@
 /**
  * The port that remembers what went wrong for each client of late: for who asks why a device is not let in, or gets nothing.
  *
- * `note` is synchronous and never fails. Nobody has to bring this port: without it nothing is remembered. Adapter: `RecentErrors.layer`, in
- * memory; `RecentErrors.layerAudit` also takes note of what rules deny.
+ * `note` is synchronous and never fails. Adapters: `RecentErrors.layer`, in memory, and
+ * `layerNone`; `RecentErrors.layerAudit` also takes note of what rules deny.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -27,6 +27,9 @@ export interface RecentErrorsService {
 }
 
 export class RecentErrors extends Context.Tag("@effectmq/security/RecentErrors")<RecentErrors, RecentErrorsService>() {}
+
+/** Remembers nothing. */
+export const layerNone: Layer.Layer<RecentErrors> = Layer.succeed(RecentErrors, { note: () => {}, of: () => [], all: () => [] })
 
 export const layer: Layer.Layer<RecentErrors> = Layer.effect(
   RecentErrors,

@@ -1,6 +1,6 @@
 /**
- * The port that says which tenant a client belongs to, before anybody looks at its password. Without it a client is in the tenant of
- * the listener. Adapter: `layer` (tenants in metadata).
+ * The port that says which tenant a client belongs to, before anybody looks at its password. Adapters: `layer` (tenants in
+ * metadata), `layerNone`.
  *
  * - The user name `<tenant>:<user>` asks for a tenant, as RabbitMQ's MQTT clients ask for a virtual host. No tenant has a colon in
  *   its name, so the first one divides.
@@ -30,6 +30,9 @@ export interface TenancyService {
 }
 
 export class Tenancy extends Context.Tag("@effectmq/security/Tenancy")<Tenancy, TenancyService>() {}
+
+/** Every client is in the tenant of its listener. */
+export const layerNone: Layer.Layer<Tenancy> = Layer.succeed(Tenancy, { locate: (credentials) => credentials })
 
 export interface TenancyOptions {
   /** Whether a client may ask for a tenant by its user name; default true. */

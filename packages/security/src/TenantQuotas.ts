@@ -1,5 +1,5 @@
 /**
- * The port that says what a tenant may use. Adapters: `layer` (quotas in metadata over defaults), `fixed` for the same for all.
+ * The port that says what a tenant may use. Adapters: `layer` (quotas in metadata over defaults), `layerNone`, `fixed` for the same for all.
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -43,6 +43,12 @@ export const fixed = (defaults: RateLimits = {}): TenantQuotasService => ({
   quota: () => noQuota,
   rate: limiters(() => defaults).rate
 })
+
+/** `loginPorts` recognizes this object and skips the accounting. */
+export const none: TenantQuotasService = fixed()
+
+/** No quotas. MQTT's options `tenantRate` and `clientRate` still apply. */
+export const layerNone: Layer.Layer<TenantQuotas> = Layer.succeed(TenantQuotas, none)
 
 /** A quota's own rate holds where it has one, even above the default. */
 export const layer = (

@@ -9,8 +9,8 @@ import * as RocketMq from "@effectmq/rocketmq/RocketMqProtocol"
 import * as OtherProcesses from "./OtherProcesses.js"
 
 export const allProtocols = [
-  Protocol.provide(Mqtt.protocol, OtherProcesses.layerNetwork),
-  Amqp.protocol,
-  Kafka.protocol,
-  RocketMq.protocol
+  Protocol.provide(Mqtt.registration, OtherProcesses.layerNetwork),
+  Amqp.registration,
+  Kafka.registration,
+  RocketMq.registration
 ]

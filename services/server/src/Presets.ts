@@ -24,6 +24,7 @@ import { AuthenticationFailed, Authenticator, badCredentials, type Credentials }
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -110,7 +111,7 @@ export const simulated =
 const withSettings = <A, E, R>(make: (settings: ServerSettings.ServerSettingsService) => Layer.Layer<A, E, R>) =>
   Layer.unwrapEffect(Effect.map(ServerSettings.ServerSettings, make))
 
-/** These protocols, connected to each other, on one node. It needs an `Authenticator`, access control, and `inMemory` or `onDisk`. */
+/** These protocols, connected to each other, on one node. It needs an `Authenticator`, access control, `minimal` or its parts, and `inMemory` or `onDisk`. */
 export const protocols = <List extends ReadonlyArray<Protocols.AnyProtocol>>(...list: List) =>
   withSettings(({ live }) =>
     Protocols.layer<List[number]>(list).pipe(
@@ -173,6 +174,9 @@ export const onDisk = (directory: string, settings: ProtocolSettings = {}) =>
 
 /** No access control: an authenticated client may do everything, and nobody is banned. */
 export const allowAll = Layer.mergeAll(AclAuthorizer.layerAllowAll, Bans.layerNone, FlappingDetector.layerOff)
+
+/** One tenant, and no quotas, alarms or audit log. To use some of these, provide them above it. */
+export const minimal = OptionalParts.layerNone
 
 export interface PasswordOptions {
   /** Clients name their tenant themselves, so with this `check` must look at `credentials.tenant`. Default: only the default tenant. */

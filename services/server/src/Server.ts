@@ -101,7 +101,7 @@ export type Replaced = Layer.Layer<
 export type ServerProtocol = Protocol<
   never,
   { readonly message: string },
-  Layer.Layer.Context<Replaced> | Messaging.Messaging | Network.Network | NodeState.NodeState | ServerSettings
+  Layer.Layer.Context<Replaced> | Alarms.Alarms | Messaging.Messaging | Network.Network | NodeState.NodeState | ServerSettings
 >
 
 const common = (serverSettings: ServerSettingsService) =>
@@ -165,7 +165,7 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
 ) => {
   const { settings } = serverSettings.atStart
   const whole = RegistryServer.layer.pipe(
-    Layer.provideMerge(AdminApi.layer),
+    Layer.provideMerge(AdminApi.layerStrict),
     Layer.provideMerge(SchemaAdmin.layer),
     Layer.provideMerge(roles(serverSettings, replaced, protocols)),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),

@@ -22,6 +22,7 @@ import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import { AuthenticationFailed, Authenticator } from "@effectmq/security/Authenticator"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -93,15 +94,15 @@ const authenticator = ({ users }: TestBrokerOptions) =>
 
 const free = { kind: "tcp", host: "127.0.0.1", port: 0 } as const
 
-const kafkaServer = KafkaServer.layer({ listeners: [free], kafka: { engine: "memory" } })
+const kafkaServer = KafkaServer.layerStrict({ listeners: [free], kafka: { engine: "memory" } })
 
-const amqpServer = AmqpServer.layer({ listeners: [free] }).pipe(
+const amqpServer = AmqpServer.layerStrict({ listeners: [free] }).pipe(
   Layer.provide(Layer.merge(MetadataDefinitions.layer, Queues.layer({ engine: "memory" })))
 )
 
 const parts = (options: TestBrokerOptions, time: TestTime) =>
   Layer.mergeAll(
-    MqttServer.layer({ listeners: [{ ...free, port: options.port ?? 0 }], time }),
+    MqttServer.layerStrict({ listeners: [{ ...free, port: options.port ?? 0 }], time }),
     options.kafka === true ? kafkaServer : Layer.empty,
     options.amqp === true ? amqpServer : Layer.empty
   ).pipe(
@@ -113,6 +114,7 @@ const parts = (options: TestBrokerOptions, time: TestTime) =>
         AclAuthorizer.layerAllowAll,
         Bans.layerNone,
         FlappingDetector.layerOff,
+        OptionalParts.layerNone,
         Network.layer
       )
     ),

@@ -13,6 +13,7 @@ import { resolve } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -133,11 +134,11 @@ describe("a broker wired by hand", () => {
     }).pipe(Effect.scoped, Effect.runPromise))
 
   it("does not compile where a part is forgotten", () => {
-    const withoutAuthenticator = MqttServer.layer({ listeners: [] }).pipe(
+    const withoutAuthenticator = MqttServer.layerStrict({ listeners: [] }).pipe(
       Layer.provide(Layer.mergeAll(AclAuthorizer.layerAllowAll, Bans.layerNone, FlappingDetector.layerOff)),
       Layer.provide(Layer.mergeAll(Messaging.layer({ engine: "memory" }), SessionStore.layerMemory, Network.layer)),
       Layer.provide(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer())),
-      Layer.provide(PrometheusMeters.layer())
+      Layer.provide([OptionalParts.layerNone, PrometheusMeters.layer()])
     )
     // @ts-expect-error: nobody says who a client is
     const program: Effect.Effect<never, unknown> = Layer.launch(withoutAuthenticator)

@@ -92,7 +92,7 @@ it.scopedLive("a protocol of one's own brings its resources with their roles, it
 
     const state = { ...(yield* NodeState), listeners: [{ name: "stomp.tls", host: "::1", port: 5 }] }
     expect(bannerLines(settingsWith({}), state, [stomp])[1]).toMatch(/STOMP over TLS +stomp:\/\/\[::1\]:5$/)
-  }).pipe(Effect.provide(wholeServer([stomp, Kafka.protocol])))
+  }).pipe(Effect.provide(wholeServer([stomp, Kafka.registration])))
 )
 
 it.scopedLive("a composition of one's own has the admin API with its one protocol", () =>
@@ -105,7 +105,7 @@ it.scopedLive("a composition of one's own has the admin API with its one protoco
 
 it("the server provides the services of its protocols, and of no others", () => {
   const usual = (settings: ServerSettingsService) => Server.layer(settings)
-  const onlyKafka = (settings: ServerSettingsService) => Server.layer(settings, undefined, [Kafka.protocol])
+  const onlyKafka = (settings: ServerSettingsService) => Server.layer(settings, undefined, [Kafka.registration])
   type Services = Sessions | ConsumerGroups | AmqpServer
   expectTypeOf<Extract<Layer.Layer.Success<ReturnType<typeof usual>>, Services>>().toEqualTypeOf<Services>()
   expectTypeOf<Extract<Layer.Layer.Success<ReturnType<typeof onlyKafka>>, Services>>().toEqualTypeOf<ConsumerGroups>()

@@ -9,6 +9,7 @@ import * as MovingGroups from "@effectmq/cluster/MovingGroups"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import * as Alarms from "@effectmq/metrics/Alarms"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as MqttServer from "@effectmq/mqtt/MqttServer"
 import * as SessionStore from "@effectmq/mqtt/SessionStore"
@@ -21,8 +22,11 @@ import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as PasswordHash from "@effectmq/security/PasswordHash"
+import * as RecentErrors from "@effectmq/security/RecentErrors"
 import * as Tenancy from "@effectmq/security/Tenancy"
+import * as TenantQuotas from "@effectmq/security/TenantQuotas"
 import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import * as ConfigFile from "@effectmq/server/ConfigFile"
 import * as Main from "@effectmq/server/Main"
@@ -40,15 +44,15 @@ export const cell = new LiveCell({ receiveMaximum: 100 })
 /** A broker with all rows of the table at once, its files below `data`. */
 export const everything = (data: string) =>
   Layer.mergeAll(
-    MqttServer.layer({
+    MqttServer.layerStrict({
       mqtt: cell,
       listeners: [
         { kind: "tcp", host: "127.0.0.1", port: 0 },
         { kind: "ws", host: "127.0.0.1", port: 0 }
       ]
     }).pipe(Layer.provide(SessionStore.layer())),
-    KafkaServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }),
-    AmqpServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }).pipe(
+    KafkaServer.layerStrict({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }),
+    AmqpServer.layerStrict({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }).pipe(
       Layer.provide([MetadataDefinitions.layer, Queues.layer()])
     )
   ).pipe(
@@ -58,11 +62,12 @@ export const everything = (data: string) =>
         UsersAuthenticator.layer(),
         AclAuthorizer.layer({ defaultEffect: "allow" }),
         Tenancy.layer(),
+        TenantQuotas.layer(),
         FlappingDetector.layer({ connectsMax: 10, windowSeconds: 60, banSeconds: 300 })
       )
     ),
     Layer.provide(Bans.layer()),
-    Layer.provide(Layer.mergeAll(PasswordHash.layer(), AuditLog.layer(), Network.layer)),
+    Layer.provide(Layer.mergeAll(PasswordHash.layer(), AuditLog.layer(), RecentErrors.layer, Alarms.layer(), Network.layer)),
     Layer.provide(ShardEngines.layer({ file: { directory: `${data}/shards` } })),
     Layer.provide(MetadataStore.layer({ node })),
     Layer.provide(Layer.merge(SqliteRaftStore.layer({ filename: `${data}/raft.sqlite` }), ConnectionLimits.layer())),
@@ -70,12 +75,12 @@ export const everything = (data: string) =>
   )
 
 /** Without sockets: `connect` of `MemoryNetwork` is the client's end. */
-export const inMemory = MqttServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 1883 }] }).pipe(
+export const inMemory = MqttServer.layerStrict({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 1883 }] }).pipe(
   Layer.provide(Layer.mergeAll(wordOfTheDay, AclAuthorizer.layerAllowAll, Bans.layerNone, FlappingDetector.layerOff)),
   Layer.provide(Layer.mergeAll(Messaging.layer({ engine: "memory" }), SessionStore.layerMemory)),
   Layer.provideMerge(MemoryNetwork.layer()),
   Layer.provide(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer())),
-  Layer.provide(PrometheusMeters.layer())
+  Layer.provide(Layer.merge(OptionalParts.layerNone, PrometheusMeters.layer()))
 )
 
 /** Below the protocols of a node in a cluster. */

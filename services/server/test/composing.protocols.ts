@@ -12,6 +12,7 @@ import * as Network from "@effectmq/network/Network"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Bans from "@effectmq/security/Bans"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as PasswordHash from "@effectmq/security/PasswordHash"
 import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -21,12 +22,12 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
 export const amqpWithAdminApi = (flags: ReadonlyArray<string>, adminPort: number) =>
-  AdminApi.layer.pipe(
-    Layer.provideMerge(Protocols.layer([Amqp.protocol])),
+  AdminApi.layerStrict.pipe(
+    Layer.provideMerge(Protocols.layer([Amqp.registration])),
     Layer.provideMerge(AdminServer.layer({ host: "127.0.0.1", port: adminPort, token: undefined, metrics: true })),
     Layer.provide(Layer.mergeAll(UsersAuthenticator.layer(), AclAuthorizer.layer({ defaultEffect: "allow" }), Bans.layer())),
     Layer.provide(Layer.mergeAll(Messaging.layer({ engine: "memory" }), Network.layer, PasswordHash.layer(), AuditLog.layer())),
     Layer.provide(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer(), Alarms.layer())),
-    Layer.provide(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer)),
+    Layer.provide(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, OptionalParts.layerNone)),
     Layer.provide(Layer.unwrapEffect(Effect.map(resolve({ flags }), ServerSettings.layer)))
   )

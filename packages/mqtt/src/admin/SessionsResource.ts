@@ -3,7 +3,7 @@
  * its way to them, and what went wrong.
  */
 import type { InflightMessage, SessionSummary, SessionView, SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
-import { recentErrors } from "@effectmq/admin/ClientErrorsResource"
+import { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
@@ -120,7 +120,7 @@ const showSession = Effect.gen(function* () {
     ...summaryOf(tenantId, session),
     subscriptionList: subscriptionsOf(session),
     inflightList: inflightOf(session),
-    errors: (yield* recentErrors)?.of(tenantId, clientId) ?? []
+    errors: (yield* RecentErrors).of(tenantId, clientId)
   }
   return ok(view)
 })

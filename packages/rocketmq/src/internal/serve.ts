@@ -20,18 +20,12 @@ import { listenWhereFree } from "@effectmq/network/ListenWhereFree"
 import { Network } from "@effectmq/network/Network"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { Authenticator } from "@effectmq/security/Authenticator"
-import { Authorizer } from "@effectmq/security/Authorizer"
-import { Bans } from "@effectmq/security/Bans"
-import { Login } from "@effectmq/security/Login"
-import { Tenancy } from "@effectmq/security/Tenancy"
-import { TenantQuotas } from "@effectmq/security/TenantQuotas"
+import { Login, loginPorts } from "@effectmq/security/Login"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberId from "effect/FiberId"
-import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import { rocketMqAdmin } from "./admin/rocketMqAdmin.js"
 import type { Broker } from "./Broker.js"
@@ -61,12 +55,7 @@ const accept = (broker: Broker, connection: Connection): ConnectionHandler => {
   }
 }
 
-const makeLogin = Effect.gen(function* () {
-  const tenancy = Option.getOrUndefined(yield* Effect.serviceOption(Tenancy))
-  const quotas = Option.getOrUndefined(yield* Effect.serviceOption(TenantQuotas))
-  const ports = { authenticator: yield* Authenticator, authorizer: yield* Authorizer, bans: yield* Bans }
-  return new Login({ ...ports, tenancy, quotas, nowMs: () => Date.now() })
-})
+const makeLogin = Effect.map(loginPorts, (ports) => new Login(ports))
 
 const makeBroker = (settings: Live<Settings>) =>
   Effect.gen(function* () {

@@ -22,4 +22,5 @@ const found = Effect.gen(function* () {
   return served
 })
 
+/** @deprecated Use `layerStrict` of `@effectmq/admin/AdminApi`. This leaves out Kafka and AMQP if their services are missing. */
 export const layer = Layer.provide(AdminApi.layer, Layer.effect(ServedProtocols, found))

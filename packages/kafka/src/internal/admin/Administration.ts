@@ -13,7 +13,6 @@ import { adminRoleOf } from "@effectmq/security/Roles"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import type { JudgeSetting } from "../../KafkaOptions.js"
@@ -58,13 +57,15 @@ const codeOf = (error: MetadataError): number => {
   return error._tag === "UpgradeNeeded" ? ErrorCode.unsupportedVersion : errorCodeOf(error)
 }
 
-export const layer = (judgeSetting: JudgeSetting | undefined): Layer.Layer<Administration, never, Metadata | Controller> =>
+export const layer = (
+  judgeSetting: JudgeSetting | undefined
+): Layer.Layer<Administration, never, Metadata | Controller | Audit> =>
   Layer.effect(
     Administration,
     Effect.gen(function* () {
       const metadata = yield* Metadata
       const controller = yield* Controller
-      const audit = Option.getOrUndefined(yield* Effect.serviceOption(Audit))
+      const audit = yield* Audit
       const hasRole = ({ principal }: Client) => adminRoleOf(metadata.image(), principal, Date.now()) === "administrator"
       return {
         image: () => metadata.image(),
@@ -80,7 +81,7 @@ export const layer = (judgeSetting: JudgeSetting | undefined): Layer.Layer<Admin
               onFailure: (error) => failed(codeOf(error), error.message),
               onSuccess: () => {
                 const { tenant, user = "anonymous" } = client.principal
-                audit?.record({
+                audit.record({
                   kind: "admin-change",
                   tenant,
                   by: `${user} (Kafka, ${session.connection.remoteAddress})`,

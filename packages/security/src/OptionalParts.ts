@@ -1,0 +1,44 @@
+/**
+ * The parts that a broker can do without: tenants, quotas, alarms, the audit log, and the recent errors and changes that the admin API shows.
+ * A composition says so with `layerNone`, or with the `layerNone` of a single part.
+ */
+import * as Alarms from "@effectmq/metrics/Alarms"
+import * as Effect from "effect/Effect"
+import * as Context from "effect/Context"
+import * as Layer from "effect/Layer"
+import type { Audit } from "./Audit.js"
+import * as AuditLog from "./AuditLog.js"
+import * as RecentChanges from "./RecentChanges.js"
+import * as RecentErrors from "./RecentErrors.js"
+import * as Tenancy from "./Tenancy.js"
+import * as TenantQuotas from "./TenantQuotas.js"
+
+export type OptionalParts =
+  | Tenancy.Tenancy
+  | TenantQuotas.TenantQuotas
+  | Alarms.Alarms
+  | Audit
+  | RecentErrors.RecentErrors
+  | RecentChanges.RecentChanges
+
+/** None of them. To use some, provide those above this Layer: the nearest one wins. */
+export const layerNone: Layer.Layer<OptionalParts> = Layer.mergeAll(
+  Tenancy.layerNone,
+  TenantQuotas.layerNone,
+  Alarms.layerNone,
+  AuditLog.layerNone,
+  RecentErrors.layerNone,
+  RecentChanges.layerNone
+)
+
+/**
+ * For deprecated Layers only: each part as the composition provides it, else none. It is a new Layer each time, because two users may sit
+ * above different parts and must not share one memoized result.
+ */
+export const layerFallback = (): Layer.Layer<OptionalParts> =>
+  Layer.scopedContext(
+    Effect.zipWith(Layer.build(layerNone), Effect.context<never>(), (none, given) => {
+      const chosen = [...none.unsafeMap].map(([key, service]) => [key, given.unsafeMap.get(key) ?? service] as const)
+      return Context.unsafeMake<OptionalParts>(new Map(chosen))
+    })
+  )
