@@ -4,7 +4,7 @@
 import { LimitReached, UnknownNode } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
-import { quorumOf, reducedTo } from "./Groups.js"
+import { groupOf, isImplicit, quorumOf, reducedTo } from "./Groups.js"
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
@@ -36,10 +36,20 @@ export const changeGroups: DecideOne<"ChangeGroups"> = (image, { groups, locatio
   )
 }
 
+/**
+ * An implicit group ends with its node. Queues that are placed in it need a record that it is retired, since a group that is merely unknown may
+ * be a new one. Only nodes that know shard groups place queues, so all can read that record.
+ */
+const implicitWithQueues = (image: Image, nodeId: number): ReadonlyArray<ShardGroup> => {
+  const group = groupOf(image, nodeId)
+  if (group === undefined || !isImplicit(group)) return []
+  return [...image.amqpByKey.values()].some((one) => one.kind === "queue" && one.placement?.group === nodeId) ? [group] : []
+}
+
 /** The groups that could never reach a quorum again without the node, as its removal leaves them. The others replace it by themselves. */
 export const groupsReducedWithout = (image: Image, nodeId: number): ReadonlyArray<ShardGroup> => {
   const remains = (other: number) => other !== nodeId && image.nodesById.has(String(other))
-  return [...image.groupsById.values()]
+  return [...image.groupsById.values(), ...implicitWithQueues(image, nodeId)]
     .filter(({ replicas }) => replicas.includes(nodeId) && replicas.filter(remains).length < quorumOf(replicas))
     .map((group) => reducedTo(group, remains))
 }
