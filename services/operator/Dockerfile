@@ -16,6 +16,6 @@ ENV PATH=/opt/effectmq/node_modules/.bin:$PATH
 # By number, so that Kubernetes can tell that it is not root.
 USER 1000:1000
 VOLUME /data
-EXPOSE 1883 8083 9092 5672 9644
+EXPOSE 1883 8083 9092 5672 9876 9644
 ENTRYPOINT ["effectmq"]
 CMD ["start", "--data-dir", "/data"]

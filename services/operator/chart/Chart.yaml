@@ -1,6 +1,6 @@
 apiVersion: v2
 name: effectmq
-description: A broker for MQTT, Kafka and AMQP, with its operator
+description: A broker for MQTT, Kafka, AMQP and RocketMQ, with its operator
 type: application
 version: 0.6.0
 appVersion: 0.6.0

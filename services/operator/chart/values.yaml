@@ -39,6 +39,7 @@ cluster:
   # Values of the label topology.kubernetes.io/zone. Nodes are spread over them, and so are replicas.
   zones: []
   # Settings of the broker by their dotted keys, such as log.level: debug
+  # rocketmq.enabled: true also adds RocketMQ's ports to the pods and the Service.
   config: {}
   # Variables of the pods, for settings that come from Secrets.
   env: []

@@ -156,6 +156,36 @@ it("gives each node a load balancer for Kafka, and has it advertise that name", 
   expect(JSON.stringify(world.objects.get("StatefulSet/mq-2"))).toMatch(/kafka\.\S*advertised\S*=kafka-2\.example\.com/)
 })
 
+it("adds RocketMQ's ports where it is turned on, and tells its clients an address that they can reach", () => {
+  const rocketMqOf = (config: Record<string, string | boolean>, more: object = {}) => {
+    const { objects } = running({ nodes: { replicas: 3 }, config, ...more })
+    const found = (name: string, pattern: RegExp) =>
+      Array.from(JSON.stringify(objects.get(name)).matchAll(pattern), ([, it]) => it)
+    return {
+      service: found("Service/mq", /"port":(987\d)/g),
+      pod: found("StatefulSet/mq-2", /"containerPort":(987\d)/g),
+      settings: found("StatefulSet/mq-2", /"rocketmq\.(?!enabled)([^"]*)"/g)
+    }
+  }
+  const on = { "rocketmq.enabled": true }
+  const tls = { clientsSecret: "certificate" }
+  expect(rocketMqOf({}, { tls })).toEqual({ service: [], pod: [], settings: [] })
+  expect(rocketMqOf(on)).toEqual({
+    service: ["9876"],
+    pod: ["9876"],
+    settings: [expect.stringMatching(/^advertised\.address=mq\.[\w-]+\.svc:9876$/)]
+  })
+  expect(rocketMqOf({ ...on, "rocketmq.advertised.address": "mq.example.com:9876" }).settings).toEqual([
+    "advertised.address=mq.example.com:9876"
+  ])
+  expect(rocketMqOf(on, { tls })).toEqual({
+    service: ["9876", "9877"],
+    pod: ["9876", "9877"],
+    settings: ["tls.certFile=/etc/effectmq/clients-tls/tls.crt", "tls.keyFile=/etc/effectmq/clients-tls/tls.key"]
+  })
+  expect(change(running(), { config: { "rocketmq.tcp.port": 1 } }).conditionOf("Refused")?.reason).toBe("ReservedSetting")
+})
+
 const data = ["ConfigMap/mq-nodes", ...[1, 2, 3].map((id) => `PersistentVolumeClaim/mq-${id}`), "Secret/mq-secrets"]
 const left = (world: World) => [...world.objects.keys()].sort()
 const deleting = () => running({ nodes: { replicas: 3 }, deletionPolicy: "Delete" })

@@ -45,14 +45,28 @@ export interface Port {
   readonly protocol: "TCP" | "UDP"
 }
 
-export const clientPorts = ({ spec }: ClusterResource): ReadonlyArray<Port> => {
+export const rocketMqPort = 9876
+
+const isOn = ({ config }: ClusterResource["spec"], key: string): boolean => String(config?.[key]) === "true"
+
+export const servesRocketMq = ({ spec }: ClusterResource): boolean => isOn(spec, "rocketmq.enabled")
+
+export const clientPorts = (cluster: ClusterResource): ReadonlyArray<Port> => {
+  const { spec } = cluster
+  const hasRocketMq = servesRocketMq(cluster)
   const tcp = (ports: Readonly<Record<string, number>>) =>
     Object.entries(ports).map(([name, port]): Port => ({ name, port, protocol: "TCP" }))
-  const plain = tcp({ mqtt: 1883, "mqtt-ws": 8083, kafka: 9092, amqp: 5672 })
+  const plain = tcp({ mqtt: 1883, "mqtt-ws": 8083, kafka: 9092, amqp: 5672, ...(hasRocketMq && { rocketmq: rocketMqPort }) })
   if (spec.tls?.clientsSecret === undefined) return plain
-  const quic: ReadonlyArray<Port> =
-    String(spec.config?.["mqtt.quic.enabled"]) === "true" ? [{ name: "mqtt-quic", port: 14567, protocol: "UDP" }] : []
-  return [...plain, ...tcp({ "mqtt-tls": 8883, "mqtt-wss": 8085, "kafka-tls": 9093, "amqp-tls": 5671 }), ...quic]
+  const quic: ReadonlyArray<Port> = isOn(spec, "mqtt.quic.enabled") ? [{ name: "mqtt-quic", port: 14567, protocol: "UDP" }] : []
+  const tls = tcp({
+    "mqtt-tls": 8883,
+    "mqtt-wss": 8085,
+    "kafka-tls": 9093,
+    "amqp-tls": 5671,
+    ...(hasRocketMq && { "rocketmq-tls": 9877 })
+  })
+  return [...plain, ...tls, ...quic]
 }
 
 /** Each node has two node ports: for Kafka, and for Kafka over TLS. */

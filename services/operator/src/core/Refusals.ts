@@ -58,7 +58,7 @@ export const refusalsOf = (
   ].filter((refusal) => refusal !== undefined)
 
 const reservedKeys =
-  /^(node\.|data\.dir$|cluster\.(nodes|join|observer|replicas|secret|rpc\.|tls\.)|admin\.(http\.|token$)|(mqtt|kafka|amqp)\.(tcp|tls|ws|wss|quic)\.(host|port)$)/
+  /^(node\.|data\.dir$|cluster\.(nodes|join|observer|replicas|secret|rpc\.|tls\.)|admin\.(http\.|token$)|(mqtt|kafka|amqp|rocketmq)\.(tcp|tls|ws|wss|quic)\.(host|port)$)/
 
 /** With one of these, nothing at all is done. */
 export const blockingRefusal = ({ config = {}, ...spec }: ClusterSpec, roster: Roster): Refusal | undefined => {

@@ -9,9 +9,11 @@ import {
   labelsOf,
   nodeName,
   nodesName,
+  rocketMqPort,
   rpcAddress,
   rpcPort,
   secretName,
+  servesRocketMq,
   withId
 } from "./Names.js"
 import { type ClusterResource, hasVolume, rolesByPool, serves, votes } from "./Resources.js"
@@ -38,10 +40,22 @@ const advertised = ({ spec: { externalKafka } }: ClusterResource, member: Member
     })
   }
 
+/**
+ * Every node is the whole RocketMQ broker, so clients are sent to the Service, which outlives a pod. With TLS there are two ports and still one
+ * setting, so it stays unset and each client is told the pod and port that it reached.
+ */
+const rocketMqAdvertised = (cluster: ClusterResource) =>
+  servesRocketMq(cluster) &&
+  cluster.spec.tls?.clientsSecret === undefined && {
+    "rocketmq.advertised.address": `${cluster.metadata.name}.${cluster.metadata.namespace}.svc:${rocketMqPort}`
+  }
+
 const settingsOf = (cluster: ClusterResource, member: Member): Readonly<Record<string, unknown>> => {
   const { config = {}, tls } = cluster.spec
+  const withTls = ["mqtt", "kafka", "amqp", "admin", ...(servesRocketMq(cluster) ? ["rocketmq"] : [])]
   return {
     "auth.required": String(config["auth.allowAnonymous"]) !== "true",
+    ...rocketMqAdvertised(cluster),
     ...Object.fromEntries(
       Object.keys(config)
         .toSorted()
@@ -60,7 +74,7 @@ const settingsOf = (cluster: ClusterResource, member: Member): Readonly<Record<s
     ...(serves(member.pool) && advertised(cluster, member)),
     ...(tls?.clientsSecret !== undefined && {
       "mqtt.tls.port": 8883,
-      ...Object.assign({}, ...["mqtt", "kafka", "amqp", "admin"].map((prefix) => keyPair(prefix, clientsTlsPath)))
+      ...Object.assign({}, ...withTls.map((prefix) => keyPair(prefix, clientsTlsPath)))
     }),
     ...(tls?.nodesSecret !== undefined && { ...keyPair("cluster", nodesTlsPath), "cluster.tls.caFile": `${nodesTlsPath}/ca.crt` })
   }
