@@ -5,18 +5,26 @@
 import type { AmqpMessageView } from "@effectmq/schemas/admin/AmqpDetails"
 import type { RecordPage } from "@effectmq/schemas/admin/Records"
 import type { RouteTrial } from "@effectmq/schemas/admin/Routing"
-import { afterAll, beforeAll, describe, expect, it } from "vitest"
-import { BrokerProcess } from "../support/BrokerProcess.js"
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { RemotingClient } from "../clients/rocketmq/RemotingClient.js"
+import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { adminOf, amqpAt, mqttAt, producerAt, reaches } from "../support/Pipelines.js"
 
 let broker: BrokerProcess
+let rocketMqPort: number
 let admin: ReturnType<typeof adminOf>
 
 beforeAll(async () => {
   const rewrite = JSON.stringify([{ action: "publish", source: "old/#", regex: "^old/(.+)$", dest: "plant/$1" }])
+  rocketMqPort = await freePort()
   broker = await BrokerProcess.start({
     hasAllProtocols: true,
-    settings: { "auth.allowAnonymous": true, "mqtt.rewrite": rewrite }
+    settings: {
+      "auth.allowAnonymous": true,
+      "mqtt.rewrite": rewrite,
+      "rocketmq.enabled": true,
+      "rocketmq.tcp.port": rocketMqPort
+    }
   })
   admin = adminOf(broker)
 })
@@ -219,7 +227,8 @@ describe("the route explorer", () => {
   const ways = [
     { protocol: "mqtt", destination: "old/1" },
     { protocol: "kafka", destination: "plant", key: "plant/1" },
-    { protocol: "amqp", destination: "amq.topic", key: "plant.1" }
+    { protocol: "amqp", destination: "amq.topic", key: "plant.1" },
+    { protocol: "rocketmq", destination: "plant", key: "plant/1" }
   ]
 
   it("names the rule or the schema that stops a message, and leaves no trace", async () => {
@@ -251,15 +260,46 @@ describe("the route explorer", () => {
     await admin.call("DELETE", "amqp/queues/late")
   })
 
+  it("names the ban of a user, client id or address, and records no refusal", async () => {
+    const bans = [
+      [{ user: "eve" }, "user", "eve"],
+      [{ clientId: "probe" }, "clientId", "probe"],
+      [{ address: "192.0.2.7" }, "address", "192.0.2.7"]
+    ] as const
+    for (const [publisher, kind, value] of bans) {
+      expect((await explore({ ...ways[0], payload: hot, ...publisher })).stoppedBy).toBeNull()
+      await admin.put(`bans/${kind}/${value}`, { reason: "floods" })
+      for (const way of ways) {
+        const trial = await explore({ ...way, payload: hot, ...publisher })
+        expect(trial).toMatchObject({
+          receivers: 0,
+          stoppedBy: { name: `ban of ${kind} ${value}`, detail: "the client cannot connect (floods)" }
+        })
+        expect(trial.steps).toContainEqual(expect.objectContaining({ name: "chained", isBlocked: true }))
+      }
+    }
+    expect(broker.output).not.toContain("refused-banned")
+  })
+
   it("finds the receivers that real messages of each protocol reach", async () => {
     const screen = await mqttAt(broker.port, { clientId: "screen" }, "plant/+")
     const worker = await mqttAt(broker.port, { clientId: "worker" }, "$share/g/plant/#")
     await mqttAt(broker.port, { clientId: "elsewhere" }, "plant/2")
+    const rocketMq = await RemotingClient.open(rocketMqPort)
+    onTestFinished(() => void rocketMq.socket.destroy())
+    await admin.put("topics/other.one")
+    for (const [consumerGroup, topic] of Object.entries({ billing: "plant", unrelated: "other%one" }))
+      expect(await rocketMq.call(15, { consumerGroup, topic, queueId: 0, commitOffset: 0 })).toMatchObject({ code: 0 })
+    expect(receivers(await explore({ protocol: "rocketmq", destination: "other%one" }))).toEqual([
+      "rocketmq-group unrelated",
+      "topic other.one"
+    ])
     const queues = ["alarms", "chained", "direct"]
     for (const way of ways) {
       expect(receivers(await explore({ ...way, payload: hot }))).toEqual([
         "client screen",
         ...queues.map((name) => `queue ${name}`),
+        "rocketmq-group billing",
         "shared-subscription $share/g/plant/#",
         "topic plant"
       ])
@@ -267,19 +307,25 @@ describe("the route explorer", () => {
     await screen.send("old/1", hot)
     await (await producerAt(broker.kafkaPort)).send({ topic: "plant", messages: [{ key: "plant/1", value: hot }] })
     ;(await amqpAt(broker.amqpPort)).channel.publish("amq.topic", "plant.1", Buffer.from(hot))
+    await rocketMq.send("plant", hot, { KEYS: "plant/1" })
     const counts = async () => [
       screen.got.length,
       worker.got.length,
       (await admin.records("plant")).length,
       ...(await Promise.all(queues.map(async (name) => (await admin.call("GET", `amqp/queues/${name}`)).ready)))
     ]
-    await expect.poll(counts, { timeout: 10_000 }).toEqual([3, 3, 3, 3, 3, 3])
+    await expect.poll(counts, { timeout: 10_000 }).toEqual([4, 4, 4, 4, 4, 4])
   })
 
   it("explains what goes nowhere, and stops at a loop of rules", async () => {
     const stopOf = async (body: object) => (await explore(body)).stoppedBy?.name
     expect(await stopOf({ protocol: "mqtt", destination: "a/+" })).toBe("Topic name")
     expect(await stopOf({ protocol: "kafka", destination: "nothing" })).toBe("Unknown topic")
+    expect(await stopOf({ protocol: "rocketmq", destination: "a/b" })).toBe("Topic name")
+    expect((await explore({ protocol: "rocketmq", destination: "nothing" })).steps).toMatchObject([
+      { name: "New topic", verdict: "unknown" }
+    ])
+    expect((await broker.command("route", "rocketmq", "other%one")).stdout).toContain("topic other.one")
     expect(await stopOf({ protocol: "amqp", destination: "nothing" })).toBe("Unknown exchange")
     expect((await explore({ protocol: "amqp", destination: "amq.direct", key: "x" })).steps.at(-1)?.name).toBe("Unroutable")
     await admin.put("amqp/queues/full", { arguments: { "x-max-length": 0, "x-overflow": "reject-publish" } })
@@ -291,7 +337,13 @@ describe("the route explorer", () => {
     expect(await stopOf({ protocol: "mqtt", destination: "vault", payload: "plain" })).toBe("interceptor sealed")
     await admin.put("sealed/exchange/history")
     const guarded = await explore({ ...ways[0], payload: hot })
-    expect([guarded.stoppedBy, ...receivers(guarded)]).toEqual([null, "queue alarms", "queue direct", "topic plant"])
+    expect([guarded.stoppedBy, ...receivers(guarded)]).toEqual([
+      null,
+      "queue alarms",
+      "queue direct",
+      "rocketmq-group billing",
+      "topic plant"
+    ])
     await admin.put("rules/loop", { sql: 'SELECT payload FROM "loop"', actions: [{ to: "mqtt", topic: "loop" }] })
     expect((await explore({ protocol: "mqtt", destination: "loop", payload: "{}" })).steps.at(-1)?.detail).toContain(
       "loop detected"

@@ -33,6 +33,7 @@ export const longest = [
   "test/chaos/rules.test.ts",
   "test/chaos/shareGroups.test.ts",
   "test/clients/dashboardDetails.test.ts",
+  "test/clients/dashboardRocketMq.test.ts",
   "test/clients/hdfs.test.ts",
   "test/clients/logins/cluster.test.ts",
   "test/clients/logins/fleet.test.ts",

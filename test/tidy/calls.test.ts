@@ -72,7 +72,7 @@ describe("calls", () => {
       // Required by the type of `layerStrict`; only a deprecated `layer` can be without them.
       "packages/admin/src/CallerRights.ts": "Authorizer",
       "packages/admin/src/LoginsResource.ts": "Authenticator Authorizer Bans",
-      "packages/admin/src/RoutingResource.ts": "Authorizer",
+      "packages/admin/src/RoutingResource.ts": "Authorizer Bans",
       "packages/admin/src/internal/principalCallers.ts": "Authenticator",
       "packages/amqp/src/StreamTopics.ts": "Metadata Controller",
       "packages/amqp/src/internal/NodeHosts.ts": "Metadata Controller",

@@ -94,6 +94,14 @@ export interface ProtocolAdmin {
   readonly codecs?: RecordCodecs
   /** The rules and connectors that would read a message, for `/routing/try`. It publishes and counts nothing. */
   readers?(tenant: string, arrival: Arrival): Effect.Effect<ReadonlyArray<ReaderTrial>>
+  /** The stored topic that its clients mean by a name, for `/routing/try`. Left: why the name is invalid. */
+  storedTopic?(name: string): Either.Either<StoredTopic, string>
+}
+
+export interface StoredTopic {
+  readonly name: string
+  /** A client with the right to it creates the topic by using it. */
+  readonly isCreatedOnUse: boolean
 }
 
 export interface RecordCodecs {

@@ -9,10 +9,14 @@ import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpRouting, RouteTrial, Subscribers, TryRouteBody } from "@effectmq/schemas/admin/Routing"
+import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import { Authorizer } from "@effectmq/security/Authorizer"
+import { Bans } from "@effectmq/security/Bans"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import * as Option from "effect/Option"
 import { AdminError, badRequest, body, knownTenant, ok, query, tenant } from "./AdminRequest.js"
 import { typedContent } from "./internal/typedContent.js"
 import { subscribersListedMax, sumSubscribers } from "./ListOrder.js"
@@ -20,6 +24,7 @@ import { ServedProtocols } from "./Protocol.js"
 import { SubscribersQuery, TenantQuery } from "./Queries.js"
 import { type Routes, viewer } from "./Routes.js"
 import { ServerSettings } from "./ServerSettings.js"
+import { connectionOf } from "./TrialRights.js"
 import type { Look } from "./Watches.js"
 
 /** Asks the admin API of the whole cluster from within a request. */
@@ -58,9 +63,9 @@ const listSubscribers = Effect.gen(function* () {
 const destinationOf = ({ destination, key, protocol, retain }: TryRouteBody): Destination =>
   protocol === "amqp"
     ? { to: "exchange", exchange: destination, routingKey: key ?? "" }
-    : protocol === "kafka"
-      ? { to: "topic", topic: destination, key }
-      : { to: "mqtt", topic: destination, retain }
+    : protocol === "mqtt"
+      ? { to: "mqtt", topic: destination, retain }
+      : { to: "topic", topic: destination, key }
 
 const tryRoute = Effect.gen(function* () {
   const tenantId = yield* tenant
@@ -86,7 +91,11 @@ const tryRoute = Effect.gen(function* () {
     delayedEnabled: settings["mqtt.delayed.enabled"],
     delayedSecondsMax: settings["mqtt.delayed.secondsMax"]
   }
-  const served = [...(yield* ServedProtocols).values()]
+  const servedByName = yield* ServedProtocols
+  const served = [...servedByName.values()]
+  const storedTopic = servedByName.get("rocketmq")?.storedTopic
+  const bans = Option.getOrUndefined(yield* Effect.serviceOption(Bans))
+  const nowMs = yield* Clock.currentTimeMillis
   const { RouteExplorer } = yield* Effect.promise(() => import("./internal/RouteExplorer.js"))
   const explorer = new RouteExplorer({
     tenant: tenantId,
@@ -100,11 +109,20 @@ const tryRoute = Effect.gen(function* () {
       Effect.map(ask<AmqpRouting>("/amqp/routing", { trial: JSON.stringify(trial) }), ({ result, status }) =>
         status === 404 ? undefined : result
       ),
+    banOf: (publisher) => bans?.find?.({ tenant: tenantId, user: publisher.user, ...connectionOf(publisher) }, nowMs),
+    rocketMq: storedTopic && {
+      storedTopic,
+      groups: (topic, limit) =>
+        Effect.map(
+          ask<ReadonlyArray<RocketMqGroupView>>("/rocketmq-groups", { topic, limit: String(limit) }),
+          ({ result }) => result
+        )
+    },
     readers: (arrival) =>
       Effect.map(Effect.all(served.flatMap((one) => one.readers?.(tenantId, arrival) ?? [])), (all) => all.flat())
   })
   const message = { ...(yield* typedContent(asked)), publisher: { user, groups, clientId, address } }
-  return ok(yield* explorer.explore(destinationOf(asked), message))
+  return ok(yield* explorer.explore(protocol, destinationOf(asked), message))
 })
 
 export const router = HttpRouter.empty.pipe(

@@ -6,6 +6,12 @@ import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { RouteStep, TrialPublisher } from "@effectmq/schemas/admin/Routing"
 import type { AuthorizerService, Denial, Permissions } from "@effectmq/security/Authorizer"
 
+/** The client id and address that an imagined publisher has, with their defaults. */
+export const connectionOf = ({ address, clientId, isRule, user }: TrialPublisher) => ({
+  clientId: clientId ?? user ?? "client",
+  address: address ?? (isRule === true ? "" : "127.0.0.1")
+})
+
 export class TrialRights {
   /** undefined: it has all rights. */
   readonly permissions: Permissions | undefined
@@ -24,8 +30,7 @@ export class TrialRights {
     const external = known === undefined && groups.length > 0 ? { provider: "", groups, roles: [] } : undefined
     const subject = {
       principal: { tenant, user, external, superuser: !isRule && known?.superuser === true },
-      clientId: publisher.clientId ?? user ?? "client",
-      address: publisher.address ?? (isRule ? "" : "127.0.0.1"),
+      ...connectionOf(publisher),
       ...(virtualHost !== undefined && { virtualHost })
     }
     const denied = (denial: Denial) => {

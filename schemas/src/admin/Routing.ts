@@ -1,6 +1,6 @@
 /**
- * `POST /api/v1/routing/try`: where a message would go, and what would stop it. It is put together from `GET /subscribers` of all nodes and
- * `GET /amqp/routing` of the node that has the virtual host.
+ * `POST /api/v1/routing/try`: where a message would go, and what would stop it. It is put together from `GET /subscribers` and
+ * `GET /rocketmq-groups` of all nodes, and `GET /amqp/routing` of the node that has the virtual host.
  */
 import * as Schema from "effect/Schema"
 import { contentFields } from "./Records.js"
@@ -25,8 +25,8 @@ export type TrialPublisher = typeof TrialPublisher.Type
 
 /** Without a payload, what depends on it is reported as `unknown`. */
 export const TryRouteBody = Schema.Struct({
-  protocol: Schema.Literal("mqtt", "kafka", "amqp"),
-  /** The MQTT topic, the Kafka topic or the exchange. */
+  protocol: Schema.Literal("mqtt", "kafka", "amqp", "rocketmq"),
+  /** The MQTT, Kafka or RocketMQ topic, or the exchange. */
   destination: Schema.String.pipe(Schema.maxLength(65_535)),
   /** The key of the record, or the routing key. */
   key: optional(name),
@@ -40,7 +40,7 @@ export const RouteStep = Schema.Struct({
   /** A step follows from the last one before it with a lower depth. */
   depth: Schema.Int,
   kind: Schema.Literal(
-    ...(["mqtt-topic", "topic", "exchange", "queue", "client", "shared-subscription"] as const),
+    ...(["mqtt-topic", "topic", "exchange", "queue", "client", "shared-subscription", "rocketmq-group"] as const),
     ...(["rule", "connector", "acl", "check", "note"] as const)
   ),
   name: Schema.String,
@@ -55,7 +55,7 @@ export type RouteStep = typeof RouteStep.Type
 export const RouteTrial = Schema.Struct({
   /** The first step that keeps the message from being routed at all. */
   stoppedBy: Schema.NullOr(RouteStep),
-  /** Clients, shared subscriptions, stored topics, queues and connectors that would get it or an output of a rule. */
+  /** Clients, shared subscriptions, stored topics, RocketMQ groups, queues and connectors that would get it or an output of a rule. */
   receivers: Schema.Int,
   steps: Schema.Array(RouteStep),
   /** The route is longer than what was explored or listed. */

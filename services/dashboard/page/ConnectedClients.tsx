@@ -1,5 +1,5 @@
 /**
- * The clients of Kafka and AMQP that are connected: who, from where, since when; and their connections ended.
+ * The clients of Kafka, AMQP and RocketMQ that are connected: who, from where, since when; and their connections ended.
  */
 import type { ConnectionProtocol, ConnectionSummary, ConnectionList } from "@effectmq/schemas/admin/Connections"
 import { useState } from "preact/hooks"

@@ -27,6 +27,7 @@ export const unanswered = signal(0)
 interface Answer {
   readonly data?: unknown
   readonly error?: string
+  readonly isMissing?: boolean
 }
 
 type Listener = (answer: Answer) => void
@@ -43,7 +44,8 @@ let stream: AbortController | undefined
 let isPlanned = false
 
 /** What was shown before stays beside the error, unless it no longer exists. */
-const refusal = (status: number, error: string): Answer => (status === 404 ? { data: undefined, error } : { error })
+const refusal = (status: number, error: string): Answer =>
+  status === 404 ? { data: undefined, error, isMissing: true } : { error }
 
 const tell = ({ body, status, watch }: WatchEvent): void => {
   if (status === 401) signInWanted.value = true
@@ -131,6 +133,8 @@ const watch = (path: string, listener: Listener): (() => void) => {
 export interface Live<A> {
   readonly data: A | undefined
   readonly error: string | undefined
+  /** The answer was 404. */
+  readonly isMissing: boolean
   /** Asks at once: after a change that was made here. */
   readonly reload: () => void
 }
@@ -173,6 +177,7 @@ export const useLive = <A>(path: ReadonlyArray<string> | undefined, query: Query
   return {
     data: isOwn ? (answer.data as A | undefined) : undefined,
     error: isOwn ? answer.error : undefined,
+    isMissing: isOwn && answer.isMissing === true,
     reload: () => void load()
   }
 }

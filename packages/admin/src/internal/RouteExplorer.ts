@@ -1,5 +1,5 @@
 /**
- * Follows an imagined message through the broker: rights, topic rules, interceptors, subscribers, bound topics, exchanges, rules and their outputs.
+ * Follows an imagined message through the broker: bans, rights, topic rules, interceptors, subscribers, bound topics, exchanges, rules and their outputs.
  * Each decision is made by the code that makes it for real messages. Nothing is published, stored or counted.
  *
  * It goes on behind a step that stops the message, so that one sees what that step keeps it from.
@@ -14,15 +14,25 @@ import type { Interceptor, MessageReach, MessageSource } from "@effectmq/messagi
 import { headerText } from "@effectmq/messaging/MessageHeaders"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/TopicRights"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import type { AmqpRouting, AmqpTrial, RouteStep, RouteTrial, Subscribers, TrialPublisher } from "@effectmq/schemas/admin/Routing"
+import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
+import type {
+  AmqpRouting,
+  AmqpTrial,
+  RouteStep,
+  RouteTrial,
+  Subscribers,
+  TrialPublisher,
+  TryRouteBody
+} from "@effectmq/schemas/admin/Routing"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { keyOfTopic, sharedExchange, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { AuthorizerService, Permissions } from "@effectmq/security/Authorizer"
+import type { BanEntry } from "@effectmq/security/core/BanTable"
 import { compacts } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import type { Arrival, ReaderTrial } from "../Protocol.js"
+import type { Arrival, ReaderTrial, StoredTopic } from "../Protocol.js"
 import { TrialRights } from "../TrialRights.js"
 import { findingsOf, type TrialAddress, type TrialMessage } from "./TrialMessage.js"
 
@@ -38,11 +48,21 @@ export interface ExplorerParts {
   /** undefined: AMQP does not run. */
   amqp(trial: AmqpTrial): Effect.Effect<Either.Either<AmqpRouting, string> | undefined>
   readers(arrival: Arrival): Effect.Effect<ReadonlyArray<ReaderTrial>>
+  banOf(publisher: TrialPublisher): BanEntry | undefined
+  /** undefined: RocketMQ does not run. */
+  readonly rocketMq: RocketMqParts | undefined
+}
+
+interface RocketMqParts {
+  storedTopic(name: string): Either.Either<StoredTopic, string>
+  /** Those with offsets in the topic. */
+  groups(topic: string, limit: number): Effect.Effect<Either.Either<ReadonlyArray<RocketMqGroupView>, string>>
 }
 
 const stepsMax = 300
 /** Publishes that are followed: the message itself, and outputs of rules. */
 const publishesMax = 30
+const groupsListedMax = 50
 const textLengthMax = 1000
 
 /** Where the next step is written. */
@@ -65,6 +85,11 @@ const note = (name: string, detail: string, verdict: Step["verdict"] = "passes")
   detail
 })
 
+const banStep = ({ kind, reason, untilMs, value }: BanEntry): Step => {
+  const until = untilMs === undefined ? "" : ` until ${new Date(Math.min(untilMs, 8.64e15)).toISOString()}`
+  return stops(`ban of ${kind} ${value}`, `the client cannot connect${until}${reason === "" ? "" : ` (${reason})`}`)
+}
+
 export class RouteExplorer {
   private readonly steps: Array<RouteStep> = []
   private stoppedBy: RouteStep | null = null
@@ -74,8 +99,15 @@ export class RouteExplorer {
 
   constructor(private readonly parts: ExplorerParts) {}
 
-  explore(destination: Destination, message: TrialMessage): Effect.Effect<RouteTrial> {
-    return Effect.map(this.publish({ depth: 0, isBlocked: false, isOriginal: true }, destination, message), () => {
+  explore(protocol: TryRouteBody["protocol"], to: Destination, message: TrialMessage): Effect.Effect<RouteTrial> {
+    const start = { depth: 0, isBlocked: false, isOriginal: true }
+    const ban = this.parts.banOf(message.publisher)
+    const place = ban === undefined ? start : this.stop(start, banStep(ban))
+    const walk =
+      protocol === "rocketmq" && to.to === "topic"
+        ? this.toRocketMq(place, to.topic, to.key?.toString(), message)
+        : this.publish(place, to, message)
+    return Effect.map(walk, () => {
       const { more, receivers, steps, stoppedBy } = this
       return { stoppedBy, receivers, steps, more }
     })
@@ -166,7 +198,20 @@ export class RouteExplorer {
     return this.fanOut(place, topic, "mqtt", message, retain)
   }
 
-  private toTopic(at: Place, name: string, key: string | undefined, message: TrialMessage): Walk {
+  /** Behind its name, a RocketMQ topic is a stored topic with the checks of a Kafka record. */
+  private toRocketMq(at: Place, given: string, key: string | undefined, message: TrialMessage): Walk {
+    const { image, rocketMq, tenant } = this.parts
+    const stored = rocketMq?.storedTopic(given)
+    if (stored === undefined) this.stop(at, stops("RocketMQ", "this broker does not serve RocketMQ"))
+    else if (Either.isLeft(stored)) this.stop(at, stops("Topic name", stored.left))
+    else if (stored.right.isCreatedOnUse && topicOf(image, tenant, stored.right.name) === undefined) {
+      this.add(at, note("New topic", `there is no topic ${given}; it is created if the client has the right to`, "unknown"))
+    } else return this.toTopic(at, stored.right.name, key, message, "the queue that the producer chooses")
+    return Effect.void
+  }
+
+  /** `chosen`: where it is stored if the key does not decide that. */
+  private toTopic(at: Place, name: string, key: string | undefined, message: TrialMessage, chosen?: string): Walk {
     const { image, recordRules, tenant } = this.parts
     const topic = isReservedTopic(name) ? undefined : topicOf(image, tenant, name)
     if (topic === undefined) {
@@ -192,7 +237,7 @@ export class RouteExplorer {
       kind: "topic",
       name,
       verdict: "receives",
-      detail: `stored in ${topic.partitions === 1 ? "partition 0" : where}`
+      detail: `stored in ${topic.partitions === 1 ? "partition 0" : (chosen ?? where)}`
     })
     return this.inTopic(below(place), topic, key, message, true)
   }
@@ -201,6 +246,7 @@ export class RouteExplorer {
   private inTopic(place: Place, topic: Topic, key: string | undefined, message: TrialMessage, isRelayed: boolean): Walk {
     return Effect.gen(this, function* () {
       const { mqttFilter, name } = topic
+      yield* this.addGroups(place, name)
       yield* this.read(place, "topic", name, { topic: name, key, offset: 0 }, message, (rights) => mayReadTopic(rights, topic))
       if (!isRelayed || mqttFilter === undefined) return
       const verdict = this.parts.recordRules.judge(streamTopicOf(mqttFilter, name, key || undefined))
@@ -286,6 +332,20 @@ export class RouteExplorer {
       if (from !== "amqp") yield* this.toExchange(place, sharedExchange, keyOfTopic(topic), message, topic)
       const fields = { topic, clientid, username, peerhost, flags: { retain } }
       yield* this.read(place, "mqtt", topic, fields, message, (rights, filter) => rights.subscribe(filter ?? topic))
+    })
+  }
+
+  /** A group names its filter in each request, so the broker does not know it here. */
+  private addGroups(place: Place, topic: string): Walk {
+    const { rocketMq } = this.parts
+    if (rocketMq === undefined || this.steps.length >= stepsMax) return Effect.void
+    return Effect.map(rocketMq.groups(topic, groupsListedMax + 1), (answer) => {
+      if (Either.isLeft(answer)) return void this.add(place, note("RocketMQ groups", answer.left, "unknown"))
+      this.more ||= answer.right.length > groupsListedMax
+      for (const { group: name, members } of answer.right.slice(0, groupsListedMax)) {
+        const detail = `one member gets it if its filter matches; ${members.length} connected`
+        this.add(place, { kind: "rocketmq-group", name, verdict: "receives", detail })
+      }
     })
   }
 

@@ -20,6 +20,7 @@ const labels: Partial<Record<RouteStep["kind"], string>> = {
   exchange: "exchange ",
   queue: "queue ",
   client: "client ",
+  "rocketmq-group": "RocketMQ group ",
   rule: "rule ",
   connector: "connector "
 }
@@ -40,16 +41,17 @@ const summaryOf = ({ receivers, stoppedBy }: RouteTrial): string =>
 export const route = Command.make(
   "route",
   {
-    protocol: Args.choice<"mqtt" | "kafka" | "amqp">(
+    protocol: Args.choice<"mqtt" | "kafka" | "amqp" | "rocketmq">(
       [
         ["mqtt", "mqtt"],
         ["kafka", "kafka"],
-        ["amqp", "amqp"]
+        ["amqp", "amqp"],
+        ["rocketmq", "rocketmq"]
       ],
-      { name: "mqtt|kafka|amqp" }
+      { name: "mqtt|kafka|amqp|rocketmq" }
     ).pipe(Args.withDescription("the publisher's protocol")),
     destination: Args.text({ name: "topic|exchange" }).pipe(Args.withDescription("amq.default is the default exchange")),
-    key: optional("key", "the record's key, or the routing key"),
+    key: optional("key", "the record's key, the routing key, or RocketMQ's keys"),
     payload: optional("payload", "needed to check schemas and run rules"),
     header: Options.text("header").pipe(Options.withDescription("NAME=VALUE"), Options.repeated),
     retain: Options.boolean("retain").pipe(Options.withDescription("with MQTT's retain flag")),

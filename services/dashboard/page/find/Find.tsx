@@ -10,6 +10,8 @@ const shownMax = 10
 const Found = ({ finder, text }: { readonly finder: Finder; readonly text: string }) => {
   const answer = useLive<unknown>(finder.path, { ...finder.query, contains: text, limit: shownMax + 1 })
   const names = answer.data === undefined ? undefined : [...new Set(finder.namesOf(answer.data))]
+  const needed = useLive<unknown>(finder.needs, { limit: 1 })
+  if (needed.isMissing) return null
   return (
     <section class={`card panel${names?.length === 0 ? " empty" : ""}`} aria-label={finder.title}>
       <h2>{finder.title}</h2>

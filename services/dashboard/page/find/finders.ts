@@ -9,6 +9,8 @@ export interface Finder {
   readonly namesOf: (answer: unknown) => ReadonlyArray<string>
   /** Where each name leads. */
   readonly place: string
+  /** It is left out while this path does not exist, because its protocol is turned off. */
+  readonly needs?: ReadonlyArray<string>
 }
 
 /** From a list, or from the list that stands under a key, the same text of each. */
@@ -25,7 +27,7 @@ export const finders: ReadonlyArray<Finder> = [
   { title: "Topics", path: ["topics"], namesOf: each("name"), place: "topics" },
   { title: "Queues", path: ["amqp", "queues"], namesOf: each("name"), place: "queues" },
   { title: "Exchanges", path: ["amqp", "exchanges"], namesOf: each("name"), place: "exchanges" },
-  { title: "Consumer groups", path: ["groups"], namesOf: each("group"), place: "groups" },
+  { title: "Kafka groups", path: ["groups"], namesOf: each("group"), place: "groups" },
   {
     title: "Kafka clients",
     path: ["connections"],
@@ -39,5 +41,20 @@ export const finders: ReadonlyArray<Finder> = [
     query: { protocol: "amqp" },
     namesOf: each("clientId", "connections"),
     place: "amqp-clients"
+  },
+  {
+    title: "RocketMQ clients",
+    path: ["connections"],
+    query: { protocol: "rocketmq" },
+    namesOf: each("clientId", "connections"),
+    place: "rocketmq-clients",
+    needs: ["rocketmq-groups"]
+  },
+  {
+    title: "RocketMQ groups",
+    path: ["rocketmq-groups"],
+    namesOf: each("group"),
+    place: "rocketmq-groups",
+    needs: ["rocketmq-groups"]
   }
 ]

@@ -33,6 +33,16 @@ export const Connected = ({ status }: { readonly status: Status | undefined }) =
       what: <a href={`#/${id}-clients`}>{title}</a>,
       value: count(meter(`${id}_connections`), "connection")
     })),
+    // It has no gauge while it is turned off.
+    ...(status?.meters["effectmq_rocketmq_connections"] === undefined
+      ? []
+      : [
+          {
+            id: "rocketmq",
+            what: <a href="#/rocketmq-clients">RocketMQ</a>,
+            value: count(meter("rocketmq_connections"), "client")
+          }
+        ]),
     ...(erring.data?.clients ?? []).map(({ clientId, errors: [last] }) => ({
       id: `erring ${clientId}`,
       what: <NameLink place="clients" name={clientId} />,

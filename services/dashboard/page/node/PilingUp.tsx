@@ -12,7 +12,8 @@ const shownMax = 6
 const kinds = {
   session: { place: "clients", words: "MQTT client" },
   queue: { place: "queues", words: "AMQP queue" },
-  group: { place: "groups", words: "Kafka consumer group" }
+  group: { place: "groups", words: "Kafka consumer group" },
+  "rocketmq-group": { place: "rocketmq-groups", words: "RocketMQ group" }
 } as const
 
 export const PilingUp = () => {

@@ -40,6 +40,8 @@ const nouns: Readonly<Record<string, string>> = {
   delayed: "delayed message",
   retained: "retained message of",
   group: "consumer group",
+  "rocketmq-group": "RocketMQ group",
+  "access-key": "access key",
   "cluster-node": "node",
   "amqp-definitions": "RabbitMQ definitions:"
 }

@@ -2,12 +2,13 @@
  * RocketMQ's clients, and its consumer groups with their lag.
  */
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
+import type { ComponentChildren } from "preact"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
 import { ConnectedClients } from "../ConnectedClients.js"
 import { useLive } from "../live.js"
 import { number, short } from "../text.js"
-import { Field, Form, ItemHead, Name, NameLink, Problem, Table } from "../ui.js"
+import { Field, Form, ItemHead, Name, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
 
 const place = "rocketmq-groups"
 
@@ -21,7 +22,7 @@ const One = ({ name }: { readonly name: string }) => {
         label="Queues"
         items={group.data?.queues}
         id={(each) => `${each.topic} ${each.partition}`}
-        none="It has no offsets."
+        none="No committed offsets."
         columns={[
           { head: "Topic", cell: (each) => <NameLink place="topics" name={each.topic} /> },
           { head: "Queue", cell: (each) => each.partition, right: true },
@@ -61,20 +62,26 @@ const One = ({ name }: { readonly name: string }) => {
   )
 }
 
+const nameOf = ({ group }: RocketMqGroupView) => group
+
 const List = () => {
-  const groups = useLive<ReadonlyArray<RocketMqGroupView>>([place])
+  const search = useSearch()
+  const groups = useLive<ReadonlyArray<RocketMqGroupView>>([place], search.query)
   return (
     <>
+      <div class="row">
+        <SearchField label="Name contains" search={search} />
+      </div>
       <Problem of={groups} />
       <Table<RocketMqGroupView>
         label="Consumer groups"
-        items={groups.data}
-        id={(each) => each.group}
+        items={pageOf(groups.data)}
+        id={nameOf}
         none="No groups found."
         columns={[
           { head: "Group", cell: (each) => <NameLink place={place} name={each.group} /> },
           { head: "Ordered", cell: (each) => (each.ordered ? "yes" : "no") },
-          { head: "Retries", cell: (each) => each.retriesMax, right: true },
+          { head: "Retry limit", cell: (each) => each.retriesMax, right: true },
           { head: "Members", cell: (each) => each.members.length, right: true },
           { head: "Lag", cell: (each) => number(each.lag), right: true },
           {
@@ -91,21 +98,27 @@ const List = () => {
           }
         ]}
       />
+      <Pages search={search} items={groups.data} nameOf={nameOf} />
     </>
   )
 }
 
-export const RocketMqGroups = ({ item }: { readonly item: string }) => {
-  const status = useLive<{ readonly listeners: ReadonlyArray<{ readonly name: string }> }>(["status"])
-  if (status.data === undefined) return <Problem of={status} />
-  if (!status.data.listeners.some(({ name }) => name.startsWith("rocketmq."))) {
-    return (
-      <p>
-        This node does not serve RocketMQ. Start it with <code>rocketmq.enabled=true</code>.
-      </p>
-    )
-  }
-  return item === "" ? <List /> : <One name={item} />
-}
+/** By the route and not by this node's listeners: a node without protocols forwards it to a broker. */
+const WhereServed = ({ children }: { readonly children: ComponentChildren }) =>
+  useLive([place], { limit: 1 }).isMissing ? (
+    <p>
+      RocketMQ is turned off. Start the brokers with <code>rocketmq.enabled=true</code>.
+    </p>
+  ) : (
+    children
+  )
 
-export const RocketMqClients = ({ item }: { readonly item: string }) => <ConnectedClients protocol="rocketmq" sought={item} />
+export const RocketMqGroups = ({ item }: { readonly item: string }) => (
+  <WhereServed>{item === "" ? <List /> : <One name={item} />}</WhereServed>
+)
+
+export const RocketMqClients = ({ item }: { readonly item: string }) => (
+  <WhereServed>
+    <ConnectedClients protocol="rocketmq" sought={item} />
+  </WhereServed>
+)

@@ -13,7 +13,8 @@ type Protocol = TryRouteBody["protocol"]
 const protocols = {
   mqtt: { title: "MQTT", destination: "Topic", example: "plant/1/temperature", key: undefined },
   kafka: { title: "Kafka", destination: "Topic", example: "orders", key: "Key" },
-  amqp: { title: "AMQP", destination: "Exchange", example: "the default exchange", key: "Routing key" }
+  amqp: { title: "AMQP", destination: "Exchange", example: "the default exchange", key: "Routing key" },
+  rocketmq: { title: "RocketMQ", destination: "Topic", example: "orders", key: "Keys" }
 } as const
 
 const kinds: Readonly<Record<RouteStep["kind"], { readonly label?: string; readonly place?: string }>> = {
@@ -23,6 +24,7 @@ const kinds: Readonly<Record<RouteStep["kind"], { readonly label?: string; reado
   queue: { label: "Queue", place: "queues" },
   client: { label: "MQTT client", place: "clients" },
   "shared-subscription": { label: "Shared subscription" },
+  "rocketmq-group": { label: "RocketMQ group", place: "rocketmq-groups" },
   rule: { label: "Rule", place: "rules" },
   connector: { label: "Connector", place: "connectors" },
   acl: {},
@@ -102,7 +104,7 @@ export const RouteExplorer = ({ item }: { readonly item: string }) => {
     const body = {
       protocol,
       destination: field("destination"),
-      ...Object.fromEntries(["key", "payload", "user", "clientId"].map((name) => [name, optional(name)])),
+      ...Object.fromEntries(["key", "payload", "user", "clientId", "address"].map((name) => [name, optional(name)])),
       headers: textHeadersOf(field),
       retain: field("retain") === "on"
     }
@@ -148,6 +150,9 @@ export const RouteExplorer = ({ item }: { readonly item: string }) => {
         </Field>
         <Field label="Client id">
           <input name="clientId" placeholder="same as the user" autocomplete="off" />
+        </Field>
+        <Field label="Address">
+          <input name="address" placeholder="127.0.0.1" autocomplete="off" />
         </Field>
         {protocol === "mqtt" ? (
           <label class="check">

@@ -1,6 +1,7 @@
 /**
  * What an operator sees of consumer groups, and does with them. Any node can answer for any group.
  */
+import { namesOf, type PageWanted } from "@effectmq/admin/NamePages"
 import { endsOnly, placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
@@ -41,6 +42,24 @@ export const localViews = (broker: Broker, tenant?: string): Effect.Effect<Reado
     const homes = broker.consumers.homes().filter((home) => home.tenant === (tenant ?? home.tenant))
     const views = homes.flatMap((home) => Array.from(home.coordinator.groups(), (group) => viewOf(broker, home.tenant, group)))
     return Effect.allSuccesses(views, { concurrency })
+  })
+
+/** A page of the same, by name. `topic`: only groups with offsets in that stored topic. Lag is read for the page alone. */
+export const localPage = (broker: Broker, tenant: string, wanted: PageWanted & { readonly topic?: string | undefined }) =>
+  Effect.gen(function* () {
+    const homes = broker.consumers.homes().filter((home) => home.tenant === tenant)
+    const all = homes.flatMap(({ coordinator }) => [...coordinator.groups()])
+    const readsTopic = (group: string) =>
+      Effect.match(broker.consumers.Describe({ tenant, group }), {
+        onFailure: () => false,
+        onSuccess: ({ cursors }) => cursors.some(({ topic }) => topic === wanted.topic)
+      })
+    const matching = wanted.topic === undefined ? all : yield* Effect.filter(all, readsTopic)
+    const page = (yield* namesOf(matching, (group) => group, wanted)).toSorted()
+    return yield* Effect.allSuccesses(
+      page.map((group) => viewOf(broker, tenant, group)),
+      { concurrency }
+    )
   })
 
 export const reset = ({ consumers }: Broker, tenant: string, group: string, topics: ReadonlyArray<Topic>, wish: ResetGroupBody) =>

@@ -8,12 +8,15 @@ import {
   badRequest,
   body,
   done,
+  knownTenant,
   notFound,
   ofMetadata,
   ok,
   pathPart,
+  query,
   tenant
 } from "@effectmq/admin/AdminRequest"
+import { NamesQuery } from "@effectmq/admin/Queries"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -22,9 +25,12 @@ import { PutRocketMqGroupBody } from "@effectmq/schemas/admin/RocketMq"
 import { defaultGroupSettings, rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import type { Broker } from "../Broker.js"
 import { checkGroup } from "../core/names.js"
-import { localViews, reset, viewOf } from "./Groups.js"
+import { localPage, reset, viewOf } from "./Groups.js"
+
+export const GroupsQuery = Schema.Struct({ ...NamesQuery.fields, topic: Schema.optional(Schema.String) })
 
 const ofConsumers = ({ message, reason }: ConsumerRefused) =>
   new AdminError(
@@ -49,8 +55,9 @@ export const groupsResource = (broker: Broker) => {
   })
 
   const list = Effect.gen(function* () {
-    const views = yield* localViews(broker, yield* tenant)
-    return ok(views.toSorted((one, other) => (one.group < other.group ? -1 : 1)))
+    const wanted = yield* query(GroupsQuery)
+    const topic = wanted.topic?.replaceAll("%", ".")
+    return ok(yield* localPage(broker, yield* knownTenant(wanted.tenant), { ...wanted, topic }))
   })
 
   const put = Effect.gen(function* () {

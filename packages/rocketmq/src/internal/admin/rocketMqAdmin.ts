@@ -10,16 +10,21 @@ import { Meters } from "@effectmq/metrics/Meters"
 import { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import * as RocketMq from "@effectmq/schemas/admin/RocketMq"
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Schedule from "effect/Schedule"
 import type { Broker } from "../Broker.js"
+import { storedName } from "../core/names.js"
 import { localViews } from "./Groups.js"
-import { groupsResource } from "./groupsResource.js"
+import { GroupsQuery, groupsResource } from "./groupsResource.js"
 import { keysResource } from "./keysResource.js"
 
 const answer = RocketMq.RocketMqGroupView
 
 const routes: Routes = {
-  "GET /rocketmq-groups": viewer("RocketMQ's consumer groups with their lag", { query, answer: RocketMq.RocketMqGroupList }),
+  "GET /rocketmq-groups": viewer("RocketMQ's consumer groups with their lag", {
+    query: GroupsQuery,
+    answer: RocketMq.RocketMqGroupList
+  }),
   "GET /rocketmq-groups/:group": viewer("One group: members, offsets and lag", { query, answer }),
   "PUT /rocketmq-groups/:group": operator("Sets order and retries of a group", {
     query,
@@ -74,6 +79,15 @@ export const rocketMqAdmin = (broker: Broker) =>
         }
       },
       clients: (tenant) => broker.clients.connected(tenant),
+      backlog: (tenant, add) =>
+        Effect.map(localViews(broker, tenant), (views) => {
+          for (const { group, lag } of views) add("rocketmq-group", group, lag)
+        }),
+      storedTopic: (name) =>
+        Either.try({
+          try: () => ({ name: storedName(name), isCreatedOnUse: broker.settings.current["rocketmq.autoCreateTopics"] }),
+          catch: (error) => (error as Error).message
+        }),
       meters: { messagesIn: "effectmq_rocketmq_messages_in_total", messagesOut: "effectmq_rocketmq_messages_out_total" },
       waiting: () => Effect.sync(() => lags.reduce((sum, { value }) => sum + value, 0))
     }
