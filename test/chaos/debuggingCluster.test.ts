@@ -2,10 +2,13 @@
  * The routes behind the dashboard's detail pages give the same answers on every node of a cluster.
  */
 import type { AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
+import type { RecordPage } from "@effectmq/schemas/admin/Records"
 import type { RouteTrial } from "@effectmq/schemas/admin/Routing"
 import { expect, it, onTestFinished } from "vitest"
+import { RemotingClient } from "../clients/rocketmq/RemotingClient.js"
+import { freePort } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
-import { amqpAt, mqttAt } from "../support/Pipelines.js"
+import { adminOf, amqpAt, mqttAt } from "../support/Pipelines.js"
 
 it("browses, peeks, sends back and explores from any node, and loses no letter when the nodes are killed", async () => {
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
@@ -80,4 +83,79 @@ it("browses, peeks, sends back and explores from any node, and loses no letter w
     Promise.all(nodeIds.flatMap((id) => [`work-${id}`, `dead-${id}`]).map(async (name) => (await queue(name)).ready))
   await expect.poll(counts, { timeout: 60_000 }).toEqual(nodeIds.flatMap(() => [letters, 0]))
   for (const nodeId of nodeIds) expect(await head(1, `work-${nodeId}`)).toEqual(["0", "1", "2"])
+})
+
+it("a node without protocols forwards browsing, tailing, peeking and exploring to a broker", async () => {
+  const cluster = await ClusterProcesses.start({ nodes: 1, settings: { "node.roles": "meta", "cluster.replicas": 1 } })
+  onTestFinished(() => cluster.remove())
+  const rocketMqPort = await freePort()
+  const shared = { "cluster.replicas": 1 }
+  await cluster.prepareGuest(2, { ...shared, "node.roles": "journal" })
+  await cluster.prepareGuest(
+    3,
+    { ...shared, "node.roles": "broker", "rocketmq.enabled": true, "rocketmq.tcp.port": rocketMqPort },
+    true
+  )
+  const broker = cluster.node(3)
+  await Promise.all([cluster.node(2).start(), broker.start()])
+  const admin = adminOf(broker)
+  const states = async () => new Set((await cluster.status(3))?.groups?.map(({ state }) => state))
+  await expect.poll(states, { timeout: 60_000 }).toEqual(new Set(["online"]))
+  await admin.put("topics/plant", { partitions: 2, mqttFilter: "plant/#" })
+  const screen = await mqttAt(broker.port, { clientId: "screen" }, "plant/1")
+  const { channel } = await amqpAt(broker.amqpPort)
+  await channel.assertQueue("work")
+  await channel.bindQueue("work", "amq.topic", "plant.1")
+  await screen.send("plant/1", "first")
+  const rocketMq = await RemotingClient.open(rocketMqPort)
+  onTestFinished(() => void rocketMq.socket.destroy())
+  expect(await rocketMq.call(15, { consumerGroup: "billing", topic: "plant", queueId: 0, commitOffset: 0 })).toMatchObject({
+    code: 0
+  })
+
+  const values = ({ records }: RecordPage) => records.map(({ valueBase64 }) => atob(valueBase64 ?? ""))
+  const stored = ["first"]
+  for (const nodeId of [1, 2]) {
+    const node = cluster.node(nodeId)
+    const { ask, call } = adminOf(node)
+    const page: RecordPage = await call("GET", "records/plant")
+    expect(values(page)).toEqual(stored.toReversed())
+    expect(await call("GET", "amqp/queues/work/messages")).toMatchObject([{ payload: btoa("first") }])
+    const { steps }: RouteTrial = await call("POST", "routing/try", {
+      protocol: "rocketmq",
+      destination: "plant",
+      key: "plant/1"
+    })
+    expect(steps.flatMap(({ name, verdict }) => (verdict === "receives" ? [name] : []))).toEqual([
+      "plant",
+      "billing",
+      "screen",
+      "work"
+    ])
+    expect(await call("GET", "subscribers?topic=plant/1")).toMatchObject({ clientCount: 1 })
+    expect(await call("GET", "rocketmq-groups?contains=bill")).toMatchObject([{ group: "billing" }])
+    expect(await call("GET", "amqp-connections")).toHaveLength(1)
+    expect((await ask("GET", "records/missing")).status).toBe(404)
+
+    // The dashboard's live tail.
+    const watch = new URLSearchParams({ watch: `/records/plant?from=${page.to}` })
+    const reader = ((await fetch(`${node.adminUrl}/api/v1/events?${watch}`)).body as ReadableStream).getReader()
+    const payload = `through node ${nodeId}`
+    await call("POST", "records/plant", { key: "plant/2", payload })
+    stored.push(payload)
+    for (let events = ""; !events.includes(btoa(payload)); ) events += Buffer.from((await reader.read()).value)
+    await reader.cancel()
+  }
+
+  // The caller's rights go along.
+  await admin.put("users/olga", { password: "password", role: "viewer" })
+  const { token } = await adminOf(cluster.node(1)).call("POST", "sign-in", { user: "olga", password: "password" })
+  const statusOf = async (path: string) =>
+    (await fetch(`${cluster.node(1).adminUrl}/api/v1/${path}`, { headers: { authorization: `Bearer ${token}` } })).status
+  const statuses = () => Promise.all(["records/plant", "amqp/queues/work/messages"].map(statusOf))
+  expect(await statuses()).toEqual([200, 200])
+  const who = { user: "olga" }
+  await admin.call("POST", "acl/rules", { effect: "deny", action: "all", filter: "plant/#", who })
+  await admin.call("POST", "acl/rules", { effect: "deny", action: "all", filter: "#", names: "^work$", who })
+  await expect.poll(statuses, { timeout: 10_000 }).toEqual([403, 403])
 })
