@@ -38,16 +38,16 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
   counter("connections_opened", "Accepted connections", () => counters.connectionsOpened)
   counter("logins_refused", "Refused clients", () => counters.loginsRefused)
   counter("published", "Messages from clients", () => counters.published)
-  counter("published_bytes", "Bodies of messages from clients, bytes", () => counters.publishedBytes)
+  counter("published_bytes", "Body bytes published by clients", () => counters.publishedBytes)
   counter("unroutable", "Unroutable messages", () => counters.unroutable)
   counter(
     "forwards_refused",
-    "Times that a sealed or schema-bound destination refused a message that the broker passed on",
+    "Forwarded messages that a sealed or schema-bound destination refused",
     () => counters.forwardsRefused
   )
   counter("confirmed", "Confirms to publishers; one may stand for many messages", () => counters.confirmed)
   counter("delivered", "Messages to clients", () => counters.delivered)
   counter("acknowledged", "Deliveries that clients settled", () => counters.acknowledged)
   counter("protocol_errors", "Channels and connections closed for an error", () => counters.protocolErrors)
-  counter("missed_heartbeats", "Connections ended because the client was silent", () => counters.missedHeartbeats)
+  counter("missed_heartbeats", "Connections closed for missed heartbeats", () => counters.missedHeartbeats)
 }

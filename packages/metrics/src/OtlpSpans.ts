@@ -25,7 +25,7 @@ export const layer = (given: Options<OtlpSpansOptions>, resource: Attributes = {
       const firstUrl = live.current.url
       const meters = yield* Meters
       const counters = {
-        exported: meters.counter("effectmq_tracing_spans_exported_total", "Spans that the collector took"),
+        exported: meters.counter("effectmq_tracing_spans_exported_total", "Spans accepted by the collector"),
         dropped: meters.counter("effectmq_tracing_spans_dropped_total", "Spans lost because the collector was slow or down")
       }
       const scope = yield* Effect.scope

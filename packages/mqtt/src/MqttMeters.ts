@@ -46,16 +46,16 @@ export const registerMeters = (
   sent("pingresp", () => counters.pings)
   counter("sent_payload_bytes", "Payload bytes of PUBLISH packets to clients", () => counters.publishBytesSent)
   counter("publishes_refused", "Refused PUBLISH packets", () => counters.publishesRefused)
-  counter("protocol_errors", "Connections ended because of what the client sent", () => counters.protocolErrors)
+  counter("protocol_errors", "Connections closed for a protocol error", () => counters.protocolErrors)
   gauge("unfinished_packets_bytes", "Memory of incomplete packets", () => packetLimits.unfinishedBytes)
   counter(
     "unfinished_packets_refused",
     "Connections closed because the memory for incomplete packets was exhausted",
     () => packetLimits.unfinishedRefused
   )
-  counter("keep_alive_timeouts", "Connections ended by their keep alive", () => counters.keepAliveTimeouts)
+  counter("keep_alive_timeouts", "Connections closed by a keep-alive timeout", () => counters.keepAliveTimeouts)
   counter("takeovers", "Connections taken over by another connection of the same client", () => counters.takeovers)
-  counter("rate_limited", "Times a connection was paused for its rate", () => counters.rateLimited)
+  counter("rate_limited", "Times a connection was paused by a rate limit", () => counters.rateLimited)
   gauge("sessions", "Sessions now, connected or not", () => sum(tenants, ({ registry }) => registry.size))
   gauge("sessions_connected", "Sessions with a connection now", () => sum(tenants, ({ registry }) => registry.connectedCount))
   gauge("sessions_persistent", "Sessions that outlive their connections now", () =>
@@ -63,11 +63,11 @@ export const registerMeters = (
   )
   counter("wills_published", "Wills published", () => sum(tenants, ({ registry }) => registry.willsPublished))
   counter("slow_deliveries", "Deliveries slower than the threshold", () => sum(tenants, ({ slow }) => slow.slowDeliveries))
-  gauge("slow_subscribers", "Slow clients and topics remembered now", () => sum(tenants, ({ slow }) => slow.size))
+  gauge("slow_subscribers", "Entries in the list of slow subscribers", () => sum(tenants, ({ slow }) => slow.size))
   const dropped = (reason: string, read: (counters: SessionCounters) => number) =>
     counter(
       "dropped_messages",
-      "Messages that did not reach a subscriber by reason",
+      "Messages dropped for a subscriber, by reason",
       () => sum(tenants, (tenant) => read(tenant.counters)),
       { reason }
     )

@@ -81,7 +81,7 @@ const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersServic
   const memory = new MemoryBudget(() => options.current.memoryBytesMax ?? defaultMemoryBytesMax)
   meters.gauge(
     "effectmq_connections_memory_bytes",
-    "Memory of unfinished requests, decompression and unsent answers",
+    "Memory used by incomplete requests, decompression and unsent responses",
     () => memory.bytes
   )
   meters.observableCounter(

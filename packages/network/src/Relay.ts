@@ -85,8 +85,8 @@ export const make = Effect.gen(function* () {
   const hosts = new Set<RelayHost>()
   const homesByProtocol = new Map<string, ProtocolHomes>()
   const count = (all: Iterable<{ readonly size: number }>) => [...all].reduce((sum, { size }) => sum + size, 0)
-  meters.gauge("effectmq_relay_passed", "Client connections that were given to other nodes", () => count(callersByNode.values()))
-  meters.gauge("effectmq_relay_taken", "Client connections that other nodes have given to this one", () => count(hosts))
+  meters.gauge("effectmq_relay_passed", "Client connections relayed to other nodes", () => count(callersByNode.values()))
+  meters.gauge("effectmq_relay_taken", "Client connections relayed to this node", () => count(hosts))
 
   const take: RelayAcceptor = (opening, carrier, end) => {
     const homes = homesByProtocol.get(opening.protocol)

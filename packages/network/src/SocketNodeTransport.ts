@@ -97,8 +97,8 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
     const acceptors = new Map<string, NodeLinkAcceptor>()
     const called = new Set<FramedLink>()
     const hosted = new LinkAdmission(handshakesMax, linksMax)
-    meters.gauge("effectmq_links", "Open links that others made", () => hosted.open.size)
-    meters.gauge("effectmq_links_made", "Links that this node made, those in their handshake among them", () => called.size)
+    meters.gauge("effectmq_links", "Open inbound links", () => hosted.open.size)
+    meters.gauge("effectmq_links_made", "Outbound links, including those in their handshake", () => called.size)
     const budget = new LineBudget(linesAtOnce, linesQuietMs, nowMs())
     let stopping = false
     const onRefused = (address: string, reason: string) => {

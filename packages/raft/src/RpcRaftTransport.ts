@@ -61,9 +61,12 @@ export const make = (
     const runFork = Runtime.runFork(runtime)
     const dropped = meters.counter(
       "effectmq_raft_messages_dropped_total",
-      "Messages to other members that were not sent, and of them that found no room"
+      "Raft messages dropped: outbound ones not sent, and inbound ones at a full queue"
     )
-    const strange = meters.counter("effectmq_raft_messages_refused_total", "Messages that did not come from whom they name")
+    const strange = meters.counter(
+      "effectmq_raft_messages_refused_total",
+      "Messages refused because their sender id did not match the peer"
+    )
     let membersById: ReadonlyMap<number, Member> = new Map()
     /** Members, and others who are answered. */
     const peers = new Map<number, Peer>()

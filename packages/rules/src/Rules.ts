@@ -33,8 +33,8 @@ import { Tallies } from "./internal/Tallies.js"
 const addMeters = (meters: MetersService, tallies: Tallies): void => {
   const counter = (name: string, help: string, ...figure: Parameters<Tallies["total"]>) =>
     meters.observableCounter(`effectmq_${name}_total`, help, () => tallies.total(...figure))
-  counter("rule_messages", "Messages given to rules", "rule", "received")
-  counter("rule_outputs", "Outputs of rules that their destination took", "rule", "sent")
+  counter("rule_messages", "Messages evaluated by rules", "rule", "received")
+  counter("rule_outputs", "Rule outputs accepted by their destination", "rule", "sent")
   counter("rule_failures", "Messages that a rule failed on", "rule", "failed")
   counter("connector_sent", "Messages that connectors delivered", "connector", "sent")
   counter("connector_dead_letters", "Messages that connectors dead-lettered", "connector", "deadLetters")

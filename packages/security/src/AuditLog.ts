@@ -40,8 +40,10 @@ export const layer = (options: AuditLogOptions = {}): Layer.Layer<Audit, never, 
           {
             bucket: new TokenBucket(options.linesPerSecond ?? 20, options.burst ?? 100),
             leftOut: 0,
-            events: meters.counter("effectmq_audit_events_total", "Decisions about security, by kind.", { kind }),
-            leftOutEver: meters.counter("effectmq_audit_left_out_total", "Decisions that were counted and not written.", { kind })
+            events: meters.counter("effectmq_audit_events_total", "Audit events, by kind.", { kind }),
+            leftOutEver: meters.counter("effectmq_audit_left_out_total", "Audit events that were counted but not logged.", {
+              kind
+            })
           }
         ])
       )

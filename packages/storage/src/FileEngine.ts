@@ -116,7 +116,7 @@ export const make = (given: Options<FileEngineOptions>) =>
       seconds: service.histogram("effectmq_wal_sync_seconds", "Time of one sync of the write-ahead log", secondsBuckets),
       appendSeconds: service.histogram(
         "effectmq_append_seconds",
-        "Time from the append of a batch until it was as durable as its topic asks",
+        "Time from the append of a batch until it is as durable as its topic requires",
         secondsBuckets
       ),
       bytes: service.counter("effectmq_wal_synced_bytes_total", "Bytes made durable in the write-ahead log")

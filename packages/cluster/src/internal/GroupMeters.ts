@@ -59,14 +59,14 @@ export const registerGroupMeters = (
       })
     )
   each("epoch", "Epoch of each shard group whose primary this node is", ({ epoch }) => epoch)
-  each("replicas", "Its replicas", ({ replicas }) => replicas.length)
-  each("replicas_in_sync", "Its replicas that keep up", ({ inSync }) => inSync.length)
-  each("lag_bytes", "What its slowest connected replica has not synced", (_, { followers }) =>
+  each("replicas", "Replicas of the shard group", ({ replicas }) => replicas.length)
+  each("replicas_in_sync", "In-sync replicas of the shard group", ({ inSync }) => inSync.length)
+  each("lag_bytes", "Bytes that the slowest connected replica of the shard group has not synced", (_, { followers }) =>
     Math.max(0, ...followers.map(({ lagBytes = 0 }) => lagBytes))
   )
   meters.gauge(
     "effectmq_shard_groups_offline",
-    "Shard groups without a living majority of replicas",
+    "Shard groups without a majority of replicas online",
     () => groupsOf(image()).filter((group) => isOffline(image(), group)).length
   )
 }

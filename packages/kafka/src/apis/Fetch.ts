@@ -240,7 +240,7 @@ const poll = Effect.fnUntraced(function* (
 export const fetch = api(
   table,
   Effect.map(Effect.all([Broker, Meters]), ([{ options }, meters]): Handler<typeof table> => {
-    const sent = meters.counter("effectmq_kafka_records_out_total", "Records to Kafka clients")
+    const sent = meters.counter("effectmq_kafka_records_out_total", "Records fetched by Kafka clients")
     let lastId = 0
     const serve = (set: FetchSet, request: Request, call: Call, isFull: boolean) =>
       Effect.ensuring(

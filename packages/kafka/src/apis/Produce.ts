@@ -311,7 +311,7 @@ const closedPartitions = (request: Request, call: Call): ReadonlyArray<readonly 
 export const produce = api(
   table,
   Effect.map(Effect.all([Broker, Meters, Transactions]), ([{ options }, meters, transactions]): Handler<typeof table> => {
-    const received = meters.counter("effectmq_kafka_records_in_total", "Records of Kafka clients")
+    const received = meters.counter("effectmq_kafka_records_in_total", "Records produced by Kafka clients")
     const admission = new BatchAdmission(() => options.current.batchBytesMax)
     const begin = (request: Request, call: Call) => {
       const { transactionalId } = request

@@ -121,14 +121,10 @@ const register = (meters: typeof Meters.Service, peers: Peers): void => {
   const { counters } = peers
   const counter = (name: string, help: string, read: () => number) =>
     meters.observableCounter(`effectmq_peers_${name}_total`, help, read)
-  counter("messages_sent", "Messages passed on to other nodes", () => counters.sent)
-  counter("messages_received", "Messages that other nodes passed on", () => counters.received)
-  counter("messages_dropped", "Messages not passed on: QoS 0 to a node that took no more, or too large", () => counters.dropped)
-  counter("messages_lost", "Messages that retention took before another node had them", () => counters.lost)
+  counter("messages_sent", "Messages forwarded to other nodes", () => counters.sent)
+  counter("messages_received", "Messages received from other nodes", () => counters.received)
+  counter("messages_dropped", "Messages not forwarded: QoS 0 to a congested node, or too large", () => counters.dropped)
+  counter("messages_lost", "Messages deleted by retention before another node received them", () => counters.lost)
   meters.gauge("effectmq_peers_waiting_bytes", "Bytes on their way to other nodes", () => peers.waitingBytes)
-  meters.gauge(
-    "effectmq_peers_held_messages",
-    "Publishes that wait until this node is in touch with its cluster",
-    () => peers.heldCount
-  )
+  meters.gauge("effectmq_peers_held_messages", "Publishes held until this node reaches its cluster", () => peers.heldCount)
 }

@@ -73,11 +73,11 @@ export class ConnectionHome {
     this.outputBytesMax = options.outputBytesMax
     this.connectTimeoutMs = options.connectTimeoutMs
     const transport = { transport: kind }
-    this.accepted = meters.counter("effectmq_connections_accepted_total", "Connections given to a protocol", transport)
+    this.accepted = meters.counter("effectmq_connections_accepted_total", "Accepted connections", transport)
     this.receivedBytes = meters.counter("effectmq_network_received_bytes_total", "Bytes received", transport)
     this.sentBytes = meters.counter("effectmq_network_sent_bytes_total", "Bytes sent", transport)
     for (const reason of closeReasons)
-      this.closedByReason.set(reason, meters.counter("effectmq_connections_closed_total", "Ended connections", { reason }))
+      this.closedByReason.set(reason, meters.counter("effectmq_connections_closed_total", "Closed connections", { reason }))
   }
 
   configure({ connectTimeoutMs, outputBytesMax }: ListenerLimits): void {

@@ -44,7 +44,7 @@ const make = Effect.gen(function* () {
   const run = yield* FiberSet.makeRuntime<never>()
   const dropped = (yield* Meters).counter(
     "effectmq_kafka_share_dropped_total",
-    "Records that share groups gave up at their delivery limit"
+    "Records that share groups dropped at their delivery limit"
   )
   const homesByTenant = new Map<string, ShareHome>()
   const outstandingByTenant = new Map<string, number>()
