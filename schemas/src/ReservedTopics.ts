@@ -34,5 +34,8 @@ export const auditTopic = "__effectmq_audit"
 
 const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__node-"]
 
+/** RocketMQ's retry and dead-letter topics. They belong to clients, but the broker copies messages of any topic into them. */
+export const holdsCopies = (name: string): boolean => /^\.(RETRY|DLQ)\.[^/]+$/.test(name)
+
 export const isReservedTopic = (name: string): boolean =>
   name.startsWith("__") && (names.has(name) || prefixes.some((prefix) => name.startsWith(prefix)))

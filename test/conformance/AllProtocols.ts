@@ -21,6 +21,7 @@ export const allProtocols = async (settings: Settings = {}) => {
   return {
     broker,
     kafkaPort,
+    amqpPort,
     putTopic: async (name: string, config: object) => {
       const answer = await fetch(`${broker.adminUrl}/api/v1/topics/${name}`, { method: "PUT", body: JSON.stringify(config) })
       expect(answer.ok, await answer.text()).toBe(true)

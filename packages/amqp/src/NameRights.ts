@@ -1,6 +1,7 @@
 /**
  * Rights by names and keys, and on the topics that `amq.topic` and streams share with other protocols.
  */
+import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import { deniesTopic, type Permissions, type Subject } from "@effectmq/security/Authorizer"
 import type { NameRights } from "./connection/ConnectionContext.js"
 import { sharedExchange } from "./exchanges/Route.js"
@@ -34,8 +35,10 @@ export const nameRights = (permissions: Permissions, rewritten: (topic: string) 
     readKey: (exchange, key) => permissions.key?.("subscribe", exchange, key) ?? true,
     writeStream: (topic) => permissions.publish(topic, false),
     readStream: (topic) => permissions.subscribe(topic),
-    writeOwnStream: (topic) => !deniesTopic(permissions, "publish", topic),
-    readOwnStream: (topic) => !deniesTopic(permissions, "subscribe", topic),
+    // Declaring a stream first must not open a topic that the broker copies other topics' messages into.
+    writeOwnStream: (topic) =>
+      holdsCopies(topic) ? permissions.publish(topic, false) : !deniesTopic(permissions, "publish", topic),
+    readOwnStream: (topic) => (holdsCopies(topic) ? permissions.subscribe(topic) : !deniesTopic(permissions, "subscribe", topic)),
     seeOwnStream: (queue) =>
       !deniesTopic(permissions.quietly ?? permissions, "publish", streamTopicOf(queue)) ||
       !deniesTopic(permissions, "subscribe", streamTopicOf(queue)),

@@ -38,6 +38,20 @@ const world = (defaultEffect: "allow" | "deny" = "deny") => {
 }
 
 describe("AclAuthorizer", () => {
+  it.each<[string, ReadonlyArray<AclRule>, boolean]>([
+    ["a rule for everything", [rule("allow", "all", "#"), rule("deny", "all", "pay")], true],
+    ["a rule for everything behind a denial", [rule("deny", "all", "pay"), rule("allow", "all", "#")], false],
+    ["a rule for everything but $SYS", [rule("deny", "all", "$SYS/#"), rule("allow", "all", "#")], true],
+    ["a rule for one level", [rule("allow", "all", "+")], false],
+    ["a rule for the client's id", [rule("allow", "all", "%c/#")], false],
+    ["its own rule", [rule("deny", "all", "pay"), rule("allow", "all", "#"), rule("allow", "all", ".DLQ.g")], true],
+    ["a prefix", [rule("deny", "all", "pay"), { ...rule("allow", "all", ".DLQ."), prefix: true }], true]
+  ])("a dead-letter topic, by %s", (_, given, allowed) => {
+    const rules = new AclRules(given).of({ user: "anna", clientId: ".DLQ.g", address: "" })
+    expect(judgeSubscribe(rules, ".DLQ.g", false).allowed).toBe(allowed)
+    expect(judgePublish(rules, ".DLQ.g", false, false).allowed).toBe(allowed)
+  })
+
   it.effect("the first rule that applies decides, else the default", () => {
     const { metadata, run } = world()
     metadata.setRules([

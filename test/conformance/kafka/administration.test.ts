@@ -113,6 +113,20 @@ it("a prefixed grant opens its topics, a later denial wins, and `effectmq acl` h
   expect((await admin("GET", "/acl")).rules).toMatchObject([{ filter: "a/+" }])
 })
 
+it("binding a topic to an MQTT filter does not open it", async () => {
+  const eve = await newUser("eve")
+  const binding = { name: "effectmq.mqtt.filter", value: "eve" }
+  await create(root, "sealed")
+  await grant("eve", "read", "eve")
+  await grant("eve", "alterConfigs", "sealed")
+  await grant("eve", "create", "*")
+  expect(await configure(eve, 2, "sealed", binding.name, binding.value)).toBe(denied)
+  expect([await create(eve, ".DLQ.g", [binding]), await create(eve, "eves", [binding])]).toEqual([denied, none])
+  await grant("eve", "read", "sealed")
+  expect(await configure(eve, 2, "sealed", binding.name, binding.value)).toBe(none)
+  expect([await remove(root, "sealed"), await remove(root, "eves")]).toEqual([none, none])
+})
+
 it("each operation gives its own right and no other", async () => {
   const bob = await newUser("bob")
   await grant("bob", "create", "bob-", prefixed)

@@ -46,12 +46,12 @@ export const alterTopic =
       const changed = change(wanted, textsOf(topic, options.current))
       if (typeof changed === "string") return refuse(ErrorCode.invalidConfig, changed)
       const filter = changed.get("effectmq.mqtt.filter") || undefined
-      // Whoever binds a topic can read what is published under the filter, and whoever unbinds it what was.
-      const exposed = filter === topic.mqttFilter || client.isManager() ? [] : [filter, topic.mqttFilter]
+      // Whoever binds a topic can read what it holds and what is published under the filter, and whoever unbinds it what was.
+      const exposed = filter === topic.mqttFilter || client.isManager() ? [] : [filter, topic.mqttFilter ?? topic.name]
       if (exposed.some((one) => one !== undefined && !client.permissions.subscribe(one))) {
         return refuse(
           ErrorCode.topicAuthorizationFailed,
-          "changing the MQTT filter needs the right to subscribe to the old and the new one"
+          "changing the MQTT filter needs the right to read the topic and to subscribe to the new filter"
         )
       }
       if (validateOnly) return refuse(ErrorCode.none, null)

@@ -12,6 +12,7 @@ import { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/TopicRights"
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import type { Client } from "../Session.js"
 
 export const managersOnly = "only superusers may do this"
@@ -59,9 +60,9 @@ export const maySee = (client: Client, topic: Topic): boolean =>
 export const mayLocate = (client: Client, topic: Topic): boolean =>
   describeRuling(client, topic.name) ?? (mayWrite(quietly(client), topic) || mayRead(client, topic))
 
-/** Binding a filter lets its maker read what is published there. */
+/** Binding a filter lets its maker read what is published there, and what the broker copies into the topic. */
 export const mayCreate = ({ permissions }: Client, name: string, mqttFilter?: string | undefined): boolean =>
   (permissions.operation?.("create", name) ??
     permissions.operation?.("create", clusterTarget) ??
     permissions.publish(name, false)) &&
-  (mqttFilter === undefined || permissions.subscribe(mqttFilter))
+  (mqttFilter === undefined || (permissions.subscribe(mqttFilter) && (!holdsCopies(name) || permissions.subscribe(name))))

@@ -15,6 +15,7 @@
  * levels in front of that name.
  */
 import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import { type AddressBlock, blockHolds, parseAddress, parseAddressBlock } from "./Address.js"
 import {
   coversLevels,
@@ -162,18 +163,25 @@ const append = <V>(lists: Map<string, Array<V>>, key: string, value: V): void =>
   else list.push(value)
 }
 
-const copiesTopic = /^\.(RETRY|DLQ)\.[^/]+$/
-
-/**
- * RocketMQ's retry and dead-letter topics hold messages of any topic, so the default does not open them to a subject that is denied some
- * topic for that action.
- */
-const mayHoldDenied = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe", topic: string): boolean =>
-  copiesTopic.test(topic) &&
+const deniesSomeTopic = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe"): boolean =>
   rules.some(({ rule }) => {
     const isForAction = (rule.action === action || rule.action === "all") && rule.retain === undefined
     return rule.effect === "deny" && isForAction && rule.names === undefined && !rule.filter.startsWith("$")
   })
+
+/** Retry and dead-letter topics hold messages of any topic, so the default does not open them to a subject that is denied one. */
+const mayHoldDenied = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe", topic: string): boolean =>
+  holdsCopies(topic) && deniesSomeTopic(rules, action)
+
+/** Nor does an allow rule that matches them only by a wildcard or a placeholder, unless it allows every topic. */
+const isTooWide = (rules: ReadonlyArray<SubjectRule>, rule: AclRule, action: "publish" | "subscribe", topic: string): boolean => {
+  if (rule.effect === "deny" || rule.filter.startsWith(".") || !holdsCopies(topic)) return false
+  const earlier = rules.slice(
+    0,
+    rules.findIndex((one) => one.rule === rule)
+  )
+  return rule.filter !== (rule.prefix === true ? "" : "#") || deniesSomeTopic(earlier, action)
+}
 
 /** May the subject of these rules publish to the topic? */
 export const judgePublish = (
@@ -185,8 +193,8 @@ export const judgePublish = (
   const topicLevels = levelsOf(topic)
   for (const { levels, rule } of rules) {
     if (isForNames(rule) || rule.action === "subscribe" || (rule.retain !== undefined && rule.retain !== retain)) continue
-    if (rule.prefix === true ? topic.startsWith(rule.filter) : matchesLevels(levels, topicLevels))
-      return { allowed: rule.effect === "allow", rule }
+    const applies = rule.prefix === true ? topic.startsWith(rule.filter) : matchesLevels(levels, topicLevels)
+    if (applies && !isTooWide(rules, rule, "publish", topic)) return { allowed: rule.effect === "allow", rule }
   }
   return { allowed: allowedByDefault && !mayHoldDenied(rules, "publish", topic), rule: undefined }
 }
@@ -201,7 +209,7 @@ export const judgeSubscribe = (rules: ReadonlyArray<SubjectRule>, filter: string
       rule.prefix === true
         ? (allowed ? prefixCovers : prefixIntersects)(rule.filter, filter)
         : (allowed ? coversLevels : intersectsLevels)(levels, filterLevels)
-    if (applies) return { allowed, rule }
+    if (applies && !isTooWide(rules, rule, "subscribe", filter)) return { allowed, rule }
   }
   return { allowed: allowedByDefault && !mayHoldDenied(rules, "subscribe", filter), rule: undefined }
 }
