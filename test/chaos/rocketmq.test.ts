@@ -1,5 +1,5 @@
 /**
- * RocketMQ under `kill -9`, alone and in a cluster, and under damaged requests.
+ * RocketMQ under `kill -9`, alone and in a cluster, on a full disk, with slow readers and under damaged requests.
  */
 import { connect } from "node:http2"
 import { describe, expect, it } from "vitest"
@@ -8,6 +8,7 @@ import { type Answer, frameOf, locatorOf, RemotingClient } from "../clients/rock
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { isFull, sized } from "../support/Full.js"
+import { SmallDisk } from "../support/SmallDisk.js"
 import { until } from "../support/Until.js"
 
 const on = { "rocketmq.enabled": true, "rocketmq.tcp.port": 0, "rocketmq.transactions.checkAfterMs": 200 }
@@ -104,6 +105,27 @@ const round = async (name: string, before: BrokerProcess, crash: () => Promise<B
   return { leased, open: bodiesOf(open).sort(), grpc }
 }
 
+/** Asks for 2 GB at once and reads nothing until another client has been served. It keeps its connection, and no node swells. */
+const readSlowly = async (brokers: ReadonlyArray<BrokerProcess>, topic: string) => {
+  const port = await portOf(brokers[0] as BrokerProcess)
+  const [slow, other] = [await RemotingClient.open(port), await RemotingClient.open(port)]
+  await served(() => other.call(105, { topic }))
+  const body = "x".repeat(1024 * 1024)
+  for (const e of queues) expect(await served(() => other.send(topic, body, {}, { e }))).toMatchObject({ code: 0 })
+  const before = brokers.map((broker) => broker.residentBytes())
+  slow.socket.pause()
+  const pulls = Array.from({ length: 2000 }, (_, number) => slow.pull(`slow${number}`, topic, 0, { queueId: number % 4 }))
+  expect(await readAll(other, topic)).toHaveLength(queues.length)
+  const grownMiB = () => Math.max(...brokers.map((broker, index) => broker.residentBytes() - (before[index] as number))) / 2 ** 20
+  expect(grownMiB()).toBeLessThan(500)
+  slow.socket.resume()
+  const answers = await Promise.all(pulls)
+  expect(new Set(answers.map(({ code, next }) => `${code} ${next}`))).toEqual(new Set(["0 1", "20 0"]))
+  expect(grownMiB()).toBeLessThan(500)
+  expect(await readAll(slow, topic)).toHaveLength(queues.length)
+  for (const { socket } of [slow, other]) socket.destroy()
+}
+
 const onlyOnce = <A>(run: () => Promise<A>) => {
   let result: Promise<A> | undefined
   return () => {
@@ -149,6 +171,10 @@ describe("RocketMQ", () => {
         }
         await until(listsAll, () => `all are members: ${listed}`)
       }
+      await readSlowly(
+        cluster.nodeIds.map((nodeId) => cluster.node(nodeId)),
+        "heavy"
+      )
       for (const [victim, witness] of [
         [1, 2],
         [3, 1]
@@ -169,6 +195,54 @@ describe("RocketMQ", () => {
       await cluster.remove()
     }
   })
+
+  it("holds a slow reader back", async () => {
+    const broker = await BrokerProcess.start({ settings: on })
+    await readSlowly([broker], "heavy").finally(() => broker.remove())
+  })
+
+  it.runIf(SmallDisk.isPermitted("RocketMQ on a full disk"))(
+    "refuses what a full disk cannot take, and loses nothing",
+    async () => {
+      const disk = SmallDisk.mount(192)
+      const broker = await BrokerProcess.start({ dataDir: disk.folder, settings: on })
+      try {
+        let client = await RemotingClient.open(await portOf(broker))
+        await client.call(105, { topic: "t" })
+        const padding = " ".repeat(256 * 1024)
+        const acknowledged: Array<string> = []
+        const send = async (name: string, properties = {}) => {
+          const answer = await client.send("t", name + padding, properties)
+          if (answer.code === 0) acknowledged.push(name)
+          else expect([2, 14], answer.remark).toContain(answer.code)
+          return answer
+        }
+        const half = locatorOf(await send("half", { TRAN_MSG: true }))
+        disk.fill()
+        for (let number = 0; (await send(`${number}`, number % 8 === 7 ? { DELAY: 1 } : {})).code === 0; number++);
+        expect((await send("delayed", { DELAY: 1 })).code).not.toBe(-1)
+        await client.endTransaction(half, true)
+        expect(await readAll(client, "t", [0])).not.toHaveLength(0)
+
+        disk.free()
+        await until(async () => (await send("after")).code === 0, "it takes messages again", 60_000)
+        await until(async () => (await client.endTransaction(half, true)).code === 0, "the transaction is committed", 60_000)
+        await broker.kill9()
+        await broker.start()
+        client = await RemotingClient.open(await portOf(broker))
+        let missing = acknowledged
+        const isComplete = async () => {
+          const stored = new Set((await readAll(client, "t", [0])).map((body) => body.trimEnd()))
+          missing = acknowledged.filter((name) => !stored.has(name))
+          return missing.length === 0
+        }
+        await until(isComplete, () => `these are stored: ${missing}`, 60_000)
+      } finally {
+        await broker.remove()
+        disk.unmount()
+      }
+    }
+  )
 
   it("survives damaged requests of both protocols without a fault", async () => {
     const port = await freePort()

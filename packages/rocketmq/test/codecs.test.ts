@@ -2,14 +2,17 @@
  * Filters by example, and the codecs with round trips and arbitrary bytes.
  */
 import { gzipSync } from "node:zlib"
+import { packRecord } from "@effectmq/messaging/consumers/LogRecord"
+import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { decodeCommand, MalformedCommand, signedText } from "../src/internal/codec/Command.js"
+import { DeliveryWriter } from "../src/internal/codec/DeliveryWriter.js"
 import { allFromGrpc, fromGrpc } from "../src/internal/codec/GrpcMessage.js"
 import { formatProperties, parseProperties } from "../src/internal/codec/Properties.js"
 import { codecOf } from "../src/internal/codec/Protobuf.js"
 import { decodeBatch, locatorId, locatorOf, parseLocator } from "../src/internal/codec/WireMessage.js"
-import { fromRecord, toRecord } from "../src/internal/core/Message.js"
+import { fromRecord, identified, toRecord } from "../src/internal/core/Message.js"
 import { Refusal } from "../src/internal/core/Refusal.js"
 import { compileSql } from "../src/internal/core/Sql92.js"
 
@@ -60,6 +63,58 @@ describe("codecs", () => {
         expect(fromRecord(toRecord(message, 2))).toEqual(message)
         expect(parseProperties(formatProperties(message.properties, 32_767))).toEqual(message.properties)
       })
+    )
+  })
+
+  it("deliver any record as the message that it is read as", () => {
+    const special = [
+      "KEYS",
+      "UNIQ_KEY",
+      "message-id",
+      "emq-born",
+      "emq-flag",
+      "emq-retries",
+      "emq-qos",
+      "user.UNIQ_KEY",
+      "expiry"
+    ]
+    const odd = fc.constantFrom("-3", "1e3", "1700000000000", "9".repeat(17), "a\u0002b", "ü", "x".repeat(20_000))
+    const header = fc.record({
+      name: fc.oneof(fc.string({ minLength: 1 }), fc.constantFrom(...special, "a\u0001")),
+      value: fc.option(fc.oneof(fc.string(), odd), { nil: undefined })
+    })
+    // The id comes under one of its three names.
+    const headers = fc.uniqueArray(header, {
+      selector: ({ name }) => name.replace(/user\.|message-id/, (it) => (it === "user." ? "" : "UNIQ_KEY"))
+    })
+    const key = fc.option(fc.constantFrom("", "k"), { nil: undefined })
+    fc.assert(
+      fc.property(headers, key, fc.constantFrom("t", "t".repeat(200)), (headers, key, topic) => {
+        const record = {
+          timestampMs: 2 ** 40,
+          key: key === undefined ? key : Buffer.from(key),
+          value: Buffer.from("body"),
+          headers
+        }
+        const cursor = new RecordCursor(packRecord(record))
+        cursor.next()
+        const writer = new DeliveryWriter({ topic, topicId: 9, partition: 3, storeHost: Buffer.alloc(8) })
+        writer.write(cursor, locatorOf(false, 3, 0))
+        const bytes = writer.finish()
+        const given = fromRecord(record)
+        const writable = parseProperties(formatProperties(given.properties, Number.POSITIVE_INFINITY))
+        const message = identified({ ...given, properties: writable }, 9, 3, 0)
+        const propertiesAt = 92 + (topic.length > 127 ? 2 : 1) + topic.length
+        expect([bytes.readInt32BE(0), bytes.readInt16BE(propertiesAt)]).toEqual([bytes.length, bytes.length - propertiesAt - 2])
+        expect({
+          body: bytes.subarray(88, 88 + bytes.readInt32BE(84)),
+          properties: parseProperties(bytes.toString("utf8", propertiesAt + 2)),
+          flag: bytes.readInt32BE(16),
+          bornMs: Number(bytes.readBigInt64BE(40)),
+          retries: bytes.readInt32BE(72)
+        }).toEqual({ ...message, properties: parseProperties(formatProperties(message.properties, 32_767)) })
+      }),
+      { numRuns: 300 }
     )
   })
 

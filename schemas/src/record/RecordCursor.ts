@@ -37,7 +37,8 @@ export class RecordCursor {
   /** Below `valueStart` where the value is null. */
   valueEnd = -1
   headerCount = 0
-  #headersStart = 0
+  /** Where the first header begins, behind their count. */
+  headersStart = 0
   #reader = new ByteReader()
   #end = 0
   #left = 0
@@ -95,7 +96,7 @@ export class RecordCursor {
       this.valueStart = valueSize < 0 ? reader.position : reader.skip(valueSize)
       this.valueEnd = valueSize < 0 ? -1 : reader.position
       this.headerCount = reader.varint()
-      this.#headersStart = reader.position
+      this.headersStart = reader.position
       if (this.headerCount < 0 || this.headerCount * 2 > reader.remaining)
         throw new BytesError(`${this.headerCount} headers in a record`)
       if (this.headerCount === 0 && reader.remaining !== 0) throw new BytesError("bytes after the last header of a record")
@@ -120,7 +121,7 @@ export class RecordCursor {
   headers(): ReadonlyArray<ReadHeader> {
     const headers: Array<ReadHeader> = []
     if (this.headerCount === 0) return headers
-    const reader = new ByteReader(this.bytes, this.#headersStart, this.end)
+    const reader = new ByteReader(this.bytes, this.headersStart, this.end)
     for (let index = 0; index < this.headerCount; index++) {
       const name = reader.utf8(reader.varint())
       const size = reader.varint()

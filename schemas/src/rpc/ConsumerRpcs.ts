@@ -28,7 +28,7 @@ const group = { group: Text }
 /** A batch of one record. */
 const PackedRecord = Schema.Uint8ArrayFromSelf
 
-/** Waits up to `waitMs` at the end of the partition. Outside of it there are no batches, and `nextOffset` is `from`. */
+/** Waits up to `waitMs` at the end of the partition. Outside of it, or with a `bytesMax` of 0, there are no batches, and `nextOffset` is `from`. */
 export const Read = call(
   "Read",
   { ...place, from: Int, bytesMax: Int, waitMs: Int },

@@ -2,7 +2,7 @@
  * `npm run bench -- rocketmq`: sending and consuming 1 KiB by the remoting protocol, beside Apache RocketMQ (`npm run test:peers -- --install rocketmq`).
  *
  * Each broker has one core and is started for each flush policy. Apache's name server shares its broker's process, which has the JVM's own heap size and
- * no proxy. Memory is the peak resident size, without the pages of mapped files.
+ * no proxy. Memory is the peak resident size, with and without the pages of mapped files.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -52,14 +52,16 @@ const peers = {
   }
 }
 
-const anonymousMiB = (pid) => Number(/RssAnon:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) / 1024
+const residentMiB = (pid, field) =>
+  Number(new RegExp(`${field}:\\s+(\\d+) kB`).exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) / 1024
 
 const measure = async (peer, isSynced, runs, seconds) => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-bench-"))
   const { child, port } = await peers[peer](folder, isSynced)
-  const result = { memory: 0 }
+  const result = { memory: 0, resident: 0 }
   const sampler = setInterval(() => {
-    result.memory = Math.max(result.memory, anonymousMiB(child.pid))
+    result.memory = Math.max(result.memory, residentMiB(child.pid, "RssAnon"))
+    result.resident = residentMiB(child.pid, "VmHWM")
   }, 200)
   try {
     for (const [name, load] of Object.entries(isSynced ? { send } : { send, consume })) {
@@ -113,11 +115,13 @@ export const benchRocketMq = async ({
     const { effectmq: own, rocketmq: other } = results
     rows.push(rateRow(`send, ${name} flush: messages a second`, own?.send, other?.send))
     if (!cases[name]) rows.push(rateRow("consume: messages a second", own?.consume, other?.consume))
-    rows.push({
-      ...rateRow(`memory, ${name} flush: MiB`, { rate: own?.memory }, { rate: other?.memory }),
-      "µs of processor a message": "-",
-      goal: "at most 0.33x"
-    })
+    for (const [field, what] of Object.entries({ memory: "memory without mapped files", resident: "resident memory" })) {
+      rows.push({
+        ...rateRow(`${what}, ${name} flush: MiB`, { rate: own?.[field] }, { rate: other?.[field] }),
+        "µs of processor a message": "-",
+        goal: "at most 0.33x"
+      })
+    }
   }
   say(table(rows))
   if (write) writeSection("rocketmq", [table(rows)], `Apache RocketMQ 5.3.3; ${pinning}; ${machine}`)

@@ -1,7 +1,10 @@
 /**
  * RocketMQ's remoting protocol, its topics as those of other protocols, and access keys.
  */
+import { createHmac } from "node:crypto"
+import { connect as connectHttp2 } from "node:http2"
 import { deflateSync } from "node:zlib"
+import { connect } from "amqplib"
 import { FilterExpression } from "rocketmq-client-nodejs"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { freePort } from "../../support/BrokerProcess.js"
@@ -184,6 +187,31 @@ describe("RocketMQ's remoting protocol", () => {
     expect(await outcast.send("banned", "x")).toMatchObject({ code: 0, extFields: { queueOffset: "0" } })
   })
 
+  it("refuses a client from the moment its id is banned, also the pull that waits", async () => {
+    await route("watched")
+    const known = await open()
+    await known.heartbeat("known")
+    const waiting = known.pull("g", "watched", 0)
+    await api("PUT", "bans/clientId/known", {})
+    expect(await known.send("watched", "x")).toMatchObject({ code: 16 })
+    await client.send("watched", "secret")
+    expect(await waiting).toMatchObject({ code: 16, messages: [] })
+  })
+
+  it("gives each message of a large batch once, a few at a time", async () => {
+    await world.putTopic("sliced", { partitions: 1 })
+    const bodies = Array.from({ length: 100 }, (_, number) => `${number}`)
+    await Promise.all(bodies.map((body) => client.send("sliced", body)))
+    const pull = (from: number) => client.pull("g", "sliced", from, { maxMsgNums: 7 })
+    const pulled: Array<string> = []
+    while (pulled.length < bodies.length) pulled.push(...(await pull(pulled.length)).messages.map(({ body }) => body))
+    expect(pulled).toEqual(bodies)
+    expect(await pull(0)).toMatchObject({ next: 7 })
+    await api("DELETE", "topics/sliced")
+    await world.putTopic("sliced", { partitions: 1 })
+    expect(await pull(7)).toMatchObject({ code: 21, messages: [] })
+  })
+
   it("tries a long filter on a part of the queue at a time, and misses nothing", async () => {
     await world.putTopic("sieved", { partitions: 1 })
     const text = "x".repeat(8192)
@@ -216,6 +244,14 @@ describe("RocketMQ's remoting protocol", () => {
       expect((await guest.pull("g", topic, 0)).code, topic).toBe(topic.endsWith("pay") ? 16 : 0)
     }
     expect(await guest.send("%RETRY%pay", "forged", { RETRY_TOPIC: "pay" })).toMatchObject({ code: 16 })
+    await addRule("allow", "guest", "#")
+    expect((await guest.pull("g", "%DLQ%pay", 0)).code).toBe(16)
+    const amqp = await connect(`amqp://guest:secret@127.0.0.1:${world.amqpPort}/mint`)
+    const channel = (await amqp.createChannel()).on("error", () => undefined)
+    await channel.assertQueue(".DLQ.early", { arguments: { "x-queue-type": "stream" } })
+    await channel.prefetch(1)
+    await expect(channel.consume(".DLQ.early", () => undefined)).rejects.toThrow("ACCESS_REFUSED")
+    await amqp.close()
     await addRule("allow", "guest", ".DLQ.pay")
     expect((await guest.pull("g", "%DLQ%pay", 0)).messages).toHaveLength(1)
   })
@@ -246,6 +282,29 @@ describe("RocketMQ's remoting protocol", () => {
     const grpc = grpcClients(() => port, guest)
     await expect((await grpc.simple("own", "%RETRY%pay")).receive()).rejects.toThrow("no right to read")
     await grpc.stop()
+  })
+
+  it("refuses a gRPC signature whose date is old or no date", async () => {
+    await api("PUT", "tenants/dated", {})
+    await api("PUT", "users/ann?tenant=dated", { password: "secret" })
+    const { accessKey, secretKey } = await api("POST", "access-keys?tenant=dated", { user: "ann" })
+    const session = connectHttp2(`http://127.0.0.1:${port}`)
+    const isRefused = async (date: string) => {
+      const signature = createHmac("sha1", secretKey).update(date).digest("hex")
+      const call = session.request({
+        ":method": "POST",
+        ":path": "/apache.rocketmq.v2.MessagingService/Heartbeat",
+        "x-mq-client-id": "dated",
+        "x-mq-date-time": date,
+        authorization: `MQv2-HMAC-SHA1 Credential=${accessKey}, SignedHeaders=x-mq-date-time, Signature=${signature}`
+      })
+      return Buffer.concat(await call.end(Buffer.alloc(5)).toArray()).includes("the signed date")
+    }
+    const inHours = (hours: number) => new Date(Date.now() + hours * 3_600_000).toISOString()
+    const compact = (hours: number) => inHours(hours).replace(/[-:]|\.\d+/g, "")
+    const dates = [compact(14), inHours(-12), compact(-16), compact(16), `${accessKey}plain`, ""]
+    expect(await Promise.all(dates.map(isRefused))).toEqual([false, false, true, true, true, true])
+    session.destroy()
   })
 
   it("logs both protocols in by access key, in the key's tenant", async () => {

@@ -54,6 +54,8 @@ export interface Consumers extends Calls<Exclude<ConsumerCall, "Unresolved">> {
 export const pollMsMax = 20_000
 
 const callLimits = { callsMax: 65_536, callTimeoutMs: pollMsMax + 10_000 }
+/** From one shard group of another node at once. */
+const remoteReadsMax = 16
 const repeats = Schedule.intersect(Schedule.spaced(100), Schedule.recurs(25))
 
 const activate = (parts: Omit<ConsumerPorts, "run">) =>
@@ -169,7 +171,21 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
     const byGroup = ({ group, tenant }: CallOf<"Describe">) => consumerShardGroupOf(metadata.image(), tenant, group)
     const byId = ({ id, tenant }: { readonly id: string; readonly tenant: string }) => byGroup({ tenant, group: id })
 
-    const Read = routed("Read", byPartition)
+    const read = routed("Read", byPartition)
+    const turnsByShardGroup = new Map<number | undefined, Effect.Semaphore>()
+    /** Another node's answers wait in its memory until they are sent, so few reads are under way, and those that wait carry no records. */
+    const Read = (call: CallOf<"Read">): Effect.Effect<AnswerOf<"Read">, ConsumerRefused> =>
+      Effect.suspend(() => {
+        const shardGroupId = byPartition(call)
+        if (call.bytesMax === 0 || call.from < 0 || callsAt(shardGroupId) === calls) return read(call)
+        const turns = turnsByShardGroup.get(shardGroupId) ?? Effect.unsafeMakeSemaphore(remoteReadsMax)
+        turnsByShardGroup.set(shardGroupId, turns)
+        const fetch = turns.withPermits(1)(read({ ...call, waitMs: 0 }))
+        if (call.waitMs === 0) return fetch
+        return Effect.flatMap(read({ ...call, bytesMax: 0 }), (ends) =>
+          ends.endOffset > call.from ? fetch : Effect.succeed(ends)
+        )
+      })
     const { calls, homes } = yield* serve({ rules, metadata, writers, Read })
     callsAt = yield* shardGroupCalls({
       local: calls,

@@ -15,7 +15,8 @@ export interface LogRecord {
 
 const builder = new RecordBatchBuilder()
 
-const recordOf = (cursor: RecordCursor): LogRecord => ({
+/** Its bytes are lent. */
+export const recordOf = (cursor: RecordCursor): LogRecord => ({
   timestampMs: cursor.timestampMs,
   key: cursor.key,
   value: cursor.value,

@@ -204,7 +204,7 @@ export class SharedReader {
   /** One read waits at the end of a partition for all members. */
   private watch(partition: number, from: number): void {
     this.watched.set(partition, from)
-    const read = this.ports.Read({ ...placeOf(this.topic, partition), from, bytesMax: 1, waitMs: watchMs })
+    const read = this.ports.Read({ ...placeOf(this.topic, partition), from, bytesMax: 0, waitMs: watchMs })
     const ended = Effect.sync(() => {
       if (this.watched.get(partition) === from) this.watched.delete(partition)
       this.wake()

@@ -59,7 +59,7 @@ export const partitionReads = Effect.gen(function* () {
       if (isInside && waitMs > 0) yield* whenCommitted(shard, () => reader.hasMore(from), waitMs)
       const nothing = { batches: [], nextOffset: from }
       const { batches, nextOffset } =
-        isInside && reader.hasMore(from)
+        isInside && bytesMax > 0 && reader.hasMore(from)
           ? yield* Effect.catchAll(inTurn(reader.read(from, { bytesMax })), (error) =>
               error._tag === "OffsetOutOfRange" ? Effect.succeed(nothing) : Effect.fail(unavailable(error))
             )

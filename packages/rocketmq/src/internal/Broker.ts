@@ -4,6 +4,7 @@
 import type { ConsumerRules } from "@effectmq/messaging/consumers/ConsumerPorts"
 import type { Consumers } from "@effectmq/messaging/consumers/Consumers"
 import type { Members } from "@effectmq/messaging/consumers/Members"
+import type { RecordRuns } from "@effectmq/messaging/consumers/RecordRuns"
 import type { Connection } from "@effectmq/network/Connection"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -26,10 +27,13 @@ export interface Broker {
   readonly sender: Sender
   readonly consumers: Consumers
   readonly members: Members
+  readonly runs: RecordRuns
   readonly rules: ConsumerRules
   readonly delivered: { value: number }
   /** Runs a request, which may also throw its `Refusal`. Answers how to cancel it; `done` is then not called. */
   run<A>(request: () => Effect.Effect<A, { readonly message: string }>, done: (result: A | Refusal) => void): () => void
+  /** The same for a step that is no Effect. */
+  attempt<A>(step: () => A): A | Refusal
   /** Counts and logs it. */
   refused(connection: Connection, request: string, reason: string): void
 }

@@ -50,6 +50,8 @@ export class Client implements LocalMember {
   changed: (group: string) => void = () => {}
   /** Set while it can be asked about a transaction. */
   ask: ((transaction: OpenTransaction) => void) | undefined
+  /** Its id has been banned. */
+  expel: () => void = () => this.connection.close("closed-by-broker")
   isClosed = false
 
   constructor(
@@ -116,8 +118,11 @@ export class Clients {
   review(tenant: string | undefined, user: string | undefined): void {
     for (const client of this.all) {
       if ((tenant ?? client.tenant) !== client.tenant || (user ?? client.user) !== client.user) continue
-      if (this.login.lossOf(client.login.subject) !== undefined) client.connection.close("closed-by-broker")
-      else for (const group of client.groups) if (!client.mayUse(group)) client.leave(group)
+      const { subject } = client.login
+      if (this.login.lossOf(subject) === undefined) {
+        for (const group of client.groups) if (!client.mayUse(group)) client.leave(group)
+      } else if (this.login.lossOf({ ...subject, clientId: "" }) === undefined) client.expel()
+      else client.connection.close("closed-by-broker")
     }
   }
 

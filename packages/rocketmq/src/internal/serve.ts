@@ -6,9 +6,11 @@ import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import { makeConsumers } from "@effectmq/messaging/consumers/Consumers"
 import { makeMembers } from "@effectmq/messaging/consumers/Members"
 import { makePartitionWriters } from "@effectmq/messaging/consumers/PartitionWriters"
+import { RecordRuns } from "@effectmq/messaging/consumers/RecordRuns"
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { makePipeline } from "@effectmq/messaging/Pipeline"
+import { systemTime } from "@effectmq/messaging/Time"
 import { Controller } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -79,9 +81,14 @@ const makeBroker = (settings: Live<Settings>) =>
     const recordRules = () => messaging.recordRules?.() ?? new PublishRules()
     const sender = new Sender({ writers, consumers, pipeline: yield* makePipeline, received, recordRules, run: runFork })
     const lines = new ClientLines(() => performance.now())
+    const failed = (cause: Cause.Cause<unknown>) => {
+      runFork(Effect.logError("a request of a RocketMQ client failed", cause))
+      return new Refusal("unavailable", "internal error")
+    }
 
     const broker: Broker = {
       ...{ settings, clients, topics, sender, consumers, members, rules, delivered },
+      runs: new RecordRuns(systemTime),
       run: (request, done) => {
         const fiber = runFork(Effect.suspend(request))
         fiber.addObserver((exit) => {
@@ -89,10 +96,16 @@ const makeBroker = (settings: Live<Settings>) =>
           if (Cause.isInterruptedOnly(exit.cause)) return
           const error = Cause.squash(exit.cause)
           if (error instanceof Refusal || Cause.isFailure(exit.cause)) return done(refusalOf(error as Error))
-          runFork(Effect.logError("a request of a RocketMQ client failed", exit.cause))
-          done(new Refusal("unavailable", "internal error"))
+          done(failed(exit.cause))
         })
         return () => fiber.unsafeInterruptAsFork(FiberId.none)
+      },
+      attempt: (step) => {
+        try {
+          return step()
+        } catch (error) {
+          return error instanceof Refusal ? error : failed(Cause.die(error))
+        }
       },
       refused: ({ remoteAddress: address }, request, reason) => {
         refusals.value++

@@ -60,27 +60,39 @@ export const toRecord = ({ body, bornMs, flag, properties, retries }: Message, n
   return { timestampMs: nowMs, key: keys === undefined ? undefined : Buffer.from(keys), value: body, headers }
 }
 
+export const bornMsOf = (text: string): number => {
+  const ms = Number.parseInt(text, 10)
+  return Number.isSafeInteger(ms) ? Math.max(0, ms) : 0
+}
+
+export const flagOf = (text: string): number => Number(text) | 0
+
+export const retriesOf = (text: string): number => Math.max(0, flagOf(text))
+
 /** Any protocol may have written the record. */
 export const fromRecord = ({ headers, key, timestampMs, value = empty }: LogRecord): Message => {
   const properties: Properties = new Map()
-  let [bornMs, flag, retries] = [timestampMs, 0, 0]
+  let [bornMs, flag, retries] = [Math.max(0, timestampMs), 0, 0]
   for (const header of headers) {
     const { name } = header
     const text = header.value?.toString() ?? ""
-    if (name === "emq-born") bornMs = Number.parseInt(text, 10) || 0
-    else if (name === "emq-flag") flag = Number(text) | 0
-    else if (name === "emq-retries") retries = Math.max(0, Number(text) | 0)
+    if (name === "emq-born") bornMs = bornMsOf(text)
+    else if (name === "emq-flag") flag = flagOf(text)
+    else if (name === "emq-retries") retries = retriesOf(text)
     else if (name === headerName.messageId) properties.set("UNIQ_KEY", text)
     else if (!name.startsWith("emq-")) properties.set(userHeaderFromStored(name) ?? name, text)
   }
   if (key !== undefined) properties.set("KEYS", key.toString())
-  return { body: value, properties, flag, bornMs: Number.isSafeInteger(bornMs) ? Math.max(0, bornMs) : 0, retries }
+  return { body: value, properties, flag, bornMs, retries }
 }
 
-/** Gives a message without an id one that is the same at each delivery. */
+const hex = (value: number, digits: number) => value.toString(16).toUpperCase().padStart(digits, "0")
+
+/** For a message without an id: the same at each delivery. */
+export const idOf = (topicId: number, partition: number, offset: number): string =>
+  hex(topicId, 12) + hex(partition, 4) + hex(offset, 16)
+
 export const identified = (message: Message, topicId: number, partition: number, offset: number): Message => {
-  if (message.properties.has("UNIQ_KEY")) return message
-  const hex = (value: number, digits: number) => value.toString(16).toUpperCase().padStart(digits, "0")
-  message.properties.set("UNIQ_KEY", hex(topicId, 12) + hex(partition, 4) + hex(offset, 16))
+  if (!message.properties.has("UNIQ_KEY")) message.properties.set("UNIQ_KEY", idOf(topicId, partition, offset))
   return message
 }

@@ -37,6 +37,16 @@ const signatureIn = (call: GrpcCall) => {
   return keyId === undefined ? undefined : signatureOf(keyId, given, call.header("x-mq-date-time") ?? "")
 }
 
+/** Most clients sign their local time as if it were UTC. */
+const dateSkewMsMax = 15 * 3600 * 1000
+
+/** A signature covers nothing but the date, so without this one that was seen once would be valid for ever. */
+const checkDate = (text = "", nowMs: number): void => {
+  const [, year, month, day, hour, minute] = /^(\d{4})-?(\d\d)-?(\d\d)T(\d\d):?(\d\d)[\d:.+Z-]*$/.exec(text) ?? []
+  const isRecent = Math.abs(Date.parse(`${year}-${month}-${day}T${hour}:${minute}Z`) - nowMs) <= dateSkewMsMax
+  if (!isRecent) refuse("unauthenticated", `the signed date "${text.slice(0, 40)}" is not within 15 hours of the broker's time`)
+}
+
 export class MessagingService implements GrpcService {
   readonly messageBytesMax = requestBytesMax
   private readonly clients: ConnectionClients
@@ -60,6 +70,7 @@ export class MessagingService implements GrpcService {
     const { codec, method, name } = served
     const { memory } = budgetOf(connection)
     const isStream = method === Telemetry
+    const openedMs = Date.now()
     const send = (response: object) => call.send(codec.encode(response))
     let [begun, finished] = [0, 0]
     let cancel: (() => void) | undefined
@@ -83,7 +94,7 @@ export class MessagingService implements GrpcService {
         begun++
         const giveMemory = Effect.sync(() => memory.give(bytes.length))
         const request = () =>
-          Effect.flatMap(this.clientOf(call), ([client, key]) =>
+          Effect.flatMap(this.clientOf(call, openedMs), ([client, key]) =>
             method(codec.decode(bytes), { broker, client, call, send, logOut: () => this.clients.logOut(key) })
           )
         cancel = broker.run(() => Effect.ensuring(Effect.suspend(request), giveMemory), done)
@@ -106,9 +117,10 @@ export class MessagingService implements GrpcService {
     this.clients.close()
   }
 
-  private clientOf(call: GrpcCall): Effect.Effect<readonly [Client, string], Refusal> {
+  private clientOf(call: GrpcCall, openedMs: number): Effect.Effect<readonly [Client, string], Refusal> {
     const clientId = checkClientId(call.header("x-mq-client-id") || refuse("invalid", "the header x-mq-client-id is missing"))
     const signature = signatureIn(call)
+    if (signature !== undefined) checkDate(call.header("x-mq-date-time"), openedMs)
     const key = `${signature?.keyId ?? ""}/${clientId}`
     const known = this.clients.find(key, signature)
     return known === undefined

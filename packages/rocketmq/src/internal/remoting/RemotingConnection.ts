@@ -31,7 +31,6 @@ import { endTransaction, recall, send, sendBack, sendCode, transactionCheck } fr
 import { type Handler, Request, type Session } from "./Request.js"
 
 const handlers = new Map<number, Handler>([
-  [11, pull],
   [14, groupOffset],
   [15, commitOffset],
   [29, offsetAtTime],
@@ -47,10 +46,10 @@ const handlers = new Map<number, Handler>([
   [46, checkSubscription],
   [105, route],
   [106, clusterInfo],
-  [361, pull],
   [370, recall]
 ])
 
+const pullCode = { plain: 11, lite: 361 } as const
 const membersChangedCode = 40
 const pause = { login: 1, output: 2, backlog: 8 } as const
 const pullsMax = 10_000
@@ -164,13 +163,13 @@ export class RemotingConnection implements ConnectionHandler {
       if (isHeartbeat) this.namedId = checkClientId(readHeartbeat(command.body).clientID)
       const clientId = isHeartbeat || client === undefined ? this.namedId : client.clientId
       if (client?.clientId === clientId) return this.dispatch(client, command, done)
-      // If the new id is banned, the former login must not serve on. Closing would only bring the client back without an id.
+      // If the new id is banned, the former login must not serve on.
       if (client !== undefined) this.clients.logOut(key)
       this.waiting = []
       connection.pause(pause.login)
       broker.run(
         () => this.clients.logIn(key, signature, clientId),
-        (result) => this.loggedIn(result, command, done)
+        (result) => this.loggedIn(result, key, command, done)
       )
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
@@ -178,13 +177,15 @@ export class RemotingConnection implements ConnectionHandler {
     }
   }
 
-  private loggedIn(result: Client | Refusal, command: Command, done: (result: Outgoing | Refusal) => void): void {
+  private loggedIn(result: Client | Refusal, key: string, command: Command, done: (result: Outgoing | Refusal) => void): void {
     const waiting = this.waiting ?? []
     this.waiting = undefined
     this.connection.resume(pause.login)
     if (result instanceof Refusal) done(result)
     else {
       result.changed = (consumerGroup) => this.tell({ code: membersChangedCode, fields: { consumerGroup } })
+      // Closing would only bring a client whose id is banned back without one. This way each request is refused.
+      result.expel = () => this.clients.logOut(key)
       result.ask = (transaction) => this.tell(transactionCheck(this.session.storeHost, transaction))
       this.dispatch(result, command, done)
     }
@@ -196,9 +197,9 @@ export class RemotingConnection implements ConnectionHandler {
     const request = new Request(this.broker, this.session, client, command)
     try {
       if (code === sendCode.short || code === sendCode.batch || code === sendCode.long) return send(request, done)
+      if (code === pullCode.plain || code === pullCode.lite) return this.pull(request, done)
       const handler = handlers.get(code) ?? refuse("unsupported", `request code ${code} is not supported`)
-      if (handler === pull) this.pull(request, done)
-      else this.broker.run(() => handler(request), done)
+      this.broker.run(() => handler(request), done)
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
       done(error)
@@ -207,15 +208,15 @@ export class RemotingConnection implements ConnectionHandler {
 
   private pull(request: Request, done: (result: Outgoing | Refusal) => void): void {
     if (this.pulls.size >= pullsMax) refuse("busy", `a connection has at most ${pullsMax} pulls under way`)
-    const cancel = () => interrupt()
-    this.pulls.add(cancel)
-    const interrupt = this.broker.run(
-      () => pull(request),
-      (result) => {
-        this.pulls.delete(cancel)
-        done(result)
-      }
-    )
+    let interrupt: (() => void) | undefined
+    const cancel = () => interrupt?.()
+    let isAnswered = false
+    interrupt = pull(request, (result) => {
+      isAnswered = true
+      this.pulls.delete(cancel)
+      done(result)
+    })
+    if (!isAnswered) this.pulls.add(cancel)
   }
 
   private tell(request: Outgoing): void {
@@ -227,7 +228,7 @@ export class RemotingConnection implements ConnectionHandler {
     const { connection } = this
     if (this.isClosed) return
     writeHead(connection, outgoing, opaque, flag)
-    if (outgoing.body !== undefined) connection.writeShared(outgoing.body)
+    if (outgoing.body !== undefined) connection.write(outgoing.body)
     if (connection.saturated) connection.pause(pause.output)
   }
 }

@@ -3,22 +3,23 @@
  */
 import { endsOnly, placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
 import { pollMsMax } from "@effectmq/messaging/consumers/Consumers"
-import { filterTurn, visitRecords } from "@effectmq/messaging/consumers/LogRecord"
+import { filterTurn, recordOf } from "@effectmq/messaging/consumers/LogRecord"
+import { RecordRun, runBytes } from "@effectmq/messaging/consumers/RecordRuns"
+import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
 import type { Outgoing } from "../codec/Command.js"
-import { type Delivered, encodeMessages, locatorOf } from "../codec/WireMessage.js"
+import { DeliveryWriter } from "../codec/DeliveryWriter.js"
+import { locatorOf } from "../codec/WireMessage.js"
 import { filterOf, filterText } from "../core/Filter.js"
 import { fromRecord, identified } from "../core/Message.js"
 import { groupOfRetryTopic } from "../core/names.js"
-import { refuse } from "../core/Refusal.js"
+import { Refusal, refuse } from "../core/Refusal.js"
 import { checkPartition, checkRead } from "../Topics.js"
 import { type Handler, type Request, responseCode, success } from "./Request.js"
 
 const pullFlag = { commits: 1, waits: 2, hasFilter: 4 } as const
 const messagesMax = 1024
 const answerBytesMax = 1024 * 1024
-/** Read at once for a filter, which may match little. */
-const filteredBytes = 256 * 1024
 
 const queueOf = (request: Request) => {
   const topic = request.broker.topics.readable(request.client, request.text("topic"))
@@ -38,7 +39,8 @@ const subscribedFilter = (request: Request, flags: number, group: string): strin
   return type === "TAG" ? "" : refuse("noSubscription", "no heartbeat has brought this subscription yet")
 }
 
-export const pull: Handler = (request) => {
+/** Not an Effect: most pulls are answered at once, from the rest of an earlier read. For one that must read it answers how to cancel it. */
+export const pull = (request: Request, done: (result: Outgoing | Refusal) => void): (() => void) | undefined => {
   const { broker, client, session } = request
   const group = groupOf(request)
   const { place, topic } = queueOf(request)
@@ -56,13 +58,11 @@ export const pull: Handler = (request) => {
       () => undefined
     )
   }
-  const bytesMax = Math.min(answerBytesMax, Math.max(filter === undefined ? 0 : filteredBytes, countMax * session.messageBytes))
+  const expectedBytes = Math.min(answerBytesMax, countMax * session.messageBytes)
+  const reader = `${place.topicId} ${place.partition} ${group}`
 
-  return Effect.map(broker.consumers.Read({ ...place, from, bytesMax, waitMs }), (read) => {
-    // Rights may have changed while it waited.
-    checkRead(client, broker.topics.find(client.tenant, topic.name) ?? topic)
-    client.group(group)
-    const { endOffset, startOffset } = read
+  const answerFrom = (run: RecordRun): Outgoing => {
+    const { endOffset, startOffset } = run.read
     const answer = (code: number, next: number, body?: Buffer): Outgoing => ({
       code,
       fields: {
@@ -73,32 +73,53 @@ export const pull: Handler = (request) => {
       },
       body
     })
-    if (read.nextOffset === from) {
+    if (run.isOver) {
       const nearest = Math.max(startOffset, Math.min(endOffset, from))
       return answer(nearest === from ? responseCode.noMessage : responseCode.offsetMoved, nearest)
     }
+    if (client.connection.saturated) {
+      // The client pulls again when it has read the answers before this one.
+      broker.runs.keep(reader, run)
+      return answer(responseCode.noMatch, from)
+    }
     const { partition, topicId } = place
-    const isRetry = groupOfRetryTopic(topic.name) === group
-    const found: Array<Delivered> = []
-    let sizeBytes = 0
-    let passed = from
+    const retryGroup = groupOfRetryTopic(topic.name)
+    const delivery = { topic: request.text("topic"), topicId, partition, storeHost: session.storeHost }
+    const writer = new DeliveryWriter(delivery)
     const mayFilterOn = filterTurn(subscribed)
-    const isAll = visitRecords(read.batches, from, (record, offset) => {
-      passed = offset + 1
-      const message = identified(fromRecord(record), topicId, partition, offset)
-      if (filter?.(message.properties) === false) return mayFilterOn(record)
-      broker.topics.checkRetry(client, "subscribe", topic, message)
-      found.push({ message, partition, offset, storedMs: record.timestampMs, locator: locatorOf(isRetry, partition, offset) })
-      sizeBytes += message.body.length
-      return found.length < countMax && sizeBytes < answerBytesMax && mayFilterOn(record)
-    })
-    const nextOffset = isAll ? read.nextOffset : passed
-    if (found.length === 0) return answer(responseCode.noMatch, nextOffset)
-    const body = encodeMessages(request.text("topic"), session.storeHost, found)
-    session.messageBytes = Math.ceil(body.length / found.length)
-    broker.delivered.value += found.length
-    return answer(responseCode.success, nextOffset, body)
-  })
+    const { cursor } = run
+    for (let goesOn = true; goesOn && writer.count < countMax && writer.sizeBytes < answerBytesMax && run.next(); ) {
+      if (filter !== undefined || retryGroup !== undefined) {
+        const record = recordOf(cursor)
+        const message = identified(fromRecord(record), topicId, partition, cursor.offset)
+        goesOn = mayFilterOn(record)
+        if (filter?.(message.properties) === false) continue
+        broker.topics.checkRetry(client, "subscribe", topic, message)
+      }
+      writer.write(cursor, locatorOf(retryGroup === group, partition, cursor.offset))
+    }
+    broker.runs.keep(reader, run)
+    if (writer.count === 0) return answer(responseCode.noMatch, run.nextOffset)
+    session.messageBytes = Math.ceil(writer.sizeBytes / writer.count)
+    broker.delivered.value += writer.count
+    return answer(responseCode.success, run.nextOffset, writer.finish())
+  }
+
+  const kept = broker.runs.take(reader, from)
+  if (kept !== undefined) return void done(broker.attempt(() => answerFrom(kept)))
+  // A filter may match little.
+  const bytesMax = Math.max(expectedBytes, filter !== undefined || broker.runs.hasRoom ? runBytes : 1)
+  const answerRead = (read: AnswerOf<"Read">) => {
+    // Rights may have changed while it waited.
+    if (client.isClosed) refuse("unauthenticated", "the client is no longer logged in")
+    checkRead(client, broker.topics.find(client.tenant, topic.name) ?? topic)
+    client.group(group)
+    return answerFrom(new RecordRun(read, from))
+  }
+  return broker.run(
+    () => broker.consumers.Read({ ...place, from, bytesMax, waitMs }),
+    (read) => done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
+  )
 }
 
 export const commitOffset: Handler = (request) => {

@@ -2,15 +2,17 @@
  * Sending, transactions, and messages that consumers send back.
  */
 import { placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
-import { recordAt, unpackRecord } from "@effectmq/messaging/consumers/LogRecord"
+import { recordAt, recordOf } from "@effectmq/messaging/consumers/LogRecord"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import * as Effect from "effect/Effect"
 import { brokerName } from "../Broker.js"
 import type { OpenTransaction } from "../Clients.js"
 import type { Outgoing } from "../codec/Command.js"
+import { DeliveryWriter } from "../codec/DeliveryWriter.js"
 import { parseProperties } from "../codec/Properties.js"
 import { unpackBody } from "../codec/unpackBody.js"
-import { decodeBatch, encodeMessages, locatorId, locatorOf, locatorOfId, parseLocator } from "../codec/WireMessage.js"
+import { decodeBatch, locatorId, locatorOf, locatorOfId, parseLocator } from "../codec/WireMessage.js"
 import { delayMsOfLevel, fromRecord, identified, type Message, propertiesBytesMax, toRecord } from "../core/Message.js"
 import { clientName, deadLetterTopicOf, groupOfRetryTopic, retryTopicOf } from "../core/names.js"
 import { Refusal, refuse } from "../core/Refusal.js"
@@ -161,15 +163,17 @@ export const transactionCheck = (
   storeHost: Buffer,
   { id, partition, record: packed, topic: stored }: OpenTransaction
 ): Outgoing => {
-  const record = unpackRecord(packed)
-  const message = fromRecord(record)
+  const record = new RecordCursor(packed)
+  record.next()
   const locator = locatorOfId(Number(id))
-  const msgId = message.properties.get("UNIQ_KEY")
+  const msgId = fromRecord(recordOf(record)).properties.get("UNIQ_KEY")
   const topic = clientName(stored)
+  const writer = new DeliveryWriter({ topic, topicId: 0, partition, storeHost })
+  writer.write(record, locator)
   const ids = { msgId, transactionId: msgId, offsetMsgId: locatorId(storeHost, locator) }
   return {
     code: checkTransactionCode,
     fields: { topic, bname: brokerName, tranStateTableOffset: "0", commitLogOffset: id, ...ids },
-    body: encodeMessages(topic, storeHost, [{ message, partition, offset: 0, storedMs: record.timestampMs, locator }])
+    body: writer.finish()
   }
 }
