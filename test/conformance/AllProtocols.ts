@@ -20,6 +20,7 @@ export const allProtocols = async (settings: Settings = {}) => {
   }
   return {
     broker,
+    kafka,
     kafkaPort,
     amqpPort,
     putTopic: async (name: string, config: object) => {

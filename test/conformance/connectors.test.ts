@@ -160,7 +160,8 @@ describe("rights", () => {
 
     const produce = (topic: string) => kafka.send({ topic, messages: [{ value: "by a client" }] })
     const refused = /Topic authorization failed/
-    for (const topic of ["connector.fed", "connector.fed.dead"]) {
+    await admin.put("topics/.DLQ.readers")
+    for (const topic of ["connector.fed", "connector.fed.dead", ".DLQ.readers"]) {
       await expect(produce(topic)).rejects.toThrow(refused)
       const asStream = (await amqpAt(broker.amqpPort, "eve:a%20long%20password@")).channel
         .on("error", () => undefined)

@@ -385,6 +385,8 @@ it("shows payloads only to those who have the right to them, whichever route is 
   expect([(await asked("records/public")).status, (await asked("records/public?tenant=other")).status]).toEqual([200, 403])
   const patched = async (topic: string, change: object) =>
     (await fetch(`${broker.adminUrl}/api/v1/topics/${topic}`, { method: "PATCH", headers, body: JSON.stringify(change) })).status
+  const deadLetters = { method: "PUT", headers, body: JSON.stringify({ mqttFilter: "open/#" }) }
+  expect((await fetch(`${broker.adminUrl}/api/v1/topics/.DLQ.billing`, deadLetters)).status).toBe(403)
   await admin.put("topics/bound", { mqttFilter: "secret" })
   expect(await patched("secret", { mqttFilter: "open/#" })).toBe(403)
   expect(await patched("bound", { mqttFilter: null })).toBe(403)

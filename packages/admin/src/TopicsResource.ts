@@ -9,7 +9,7 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
+import { holdsCopies, isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
@@ -93,7 +93,11 @@ const createTopic = Effect.gen(function* () {
   const name = yield* pathPart("name")
   if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is reserved`))
   const { replicas, ...wished } = yield* body(CreateTopicBody)
-  if (typeof wished.mqttFilter === "string") yield* checkMayBind(tenantId, name, wished.mqttFilter)
+  if (typeof wished.mqttFilter === "string") {
+    // The filter would decide who may read what the broker copies here.
+    if (holdsCopies(name)) yield* checkMayRead(tenantId, `the topic ${name}`, (permissions) => permissions.subscribe(name))
+    yield* checkMayBind(tenantId, name, wished.mqttFilter)
+  }
   const usual = (yield* ServerSettings).live.current["storage.engine"]
   const storage = yield* storageOf({ engine: wished.engine ?? usual, replicas })
   yield* checkEngine(storage.engine, wished.engine !== undefined, wished)

@@ -35,13 +35,15 @@ export const nameRights = (permissions: Permissions, rewritten: (topic: string) 
     readKey: (exchange, key) => permissions.key?.("subscribe", exchange, key) ?? true,
     writeStream: (topic) => permissions.publish(topic, false),
     readStream: (topic) => permissions.subscribe(topic),
-    // Declaring a stream first must not open a topic that the broker copies other topics' messages into.
+    // Declaring a stream first must not open, or set the retention of, a topic that the broker copies other topics' messages into.
     writeOwnStream: (topic) =>
       holdsCopies(topic) ? permissions.publish(topic, false) : !deniesTopic(permissions, "publish", topic),
     readOwnStream: (topic) => (holdsCopies(topic) ? permissions.subscribe(topic) : !deniesTopic(permissions, "subscribe", topic)),
     seeOwnStream: (queue) =>
-      !deniesTopic(permissions.quietly ?? permissions, "publish", streamTopicOf(queue)) ||
-      !deniesTopic(permissions, "subscribe", streamTopicOf(queue)),
+      holdsCopies(queue)
+        ? permissions.publish(queue, false)
+        : !deniesTopic(permissions.quietly ?? permissions, "publish", streamTopicOf(queue)) ||
+          !deniesTopic(permissions, "subscribe", streamTopicOf(queue)),
     seeStream: ({ mqttFilter, name }) =>
       (mqttFilter === undefined && (permissions.quietly ?? permissions).publish(name, false)) ||
       permissions.subscribe(mqttFilter ?? name),

@@ -3,7 +3,9 @@
  */
 import { createHmac } from "node:crypto"
 import { connect as connectHttp2 } from "node:http2"
-import { deflateSync } from "node:zlib"
+import { deflateSync, gzipSync } from "node:zlib"
+import { batchHeaderSizeBytes, sealBatch } from "@effectmq/schemas/record/RecordBatch"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { connect } from "amqplib"
 import { FilterExpression } from "rocketmq-client-nodejs"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
@@ -212,6 +214,43 @@ describe("RocketMQ's remoting protocol", () => {
     expect(await pull(7)).toMatchObject({ code: 21, messages: [] })
   })
 
+  it("passes a few megabytes at a time where a filter matches nothing", async () => {
+    await world.putTopic("bulky", { partitions: 1 })
+    const builder = new RecordBatchBuilder()
+    for (let count = 0; count < 12; count++) builder.append(Date.now(), undefined, Buffer.alloc(1024 * 1024), [])
+    const plain = builder.finish({ attributes: 1 })
+    const packed = Buffer.concat([plain.subarray(0, batchHeaderSizeBytes), gzipSync(plain.subarray(batchHeaderSizeBytes))])
+    sealBatch(packed, 0, packed.length, 12)
+    const topicData = [{ name: "bulky", partitionData: [{ index: 0, records: [packed] }] }]
+    await world.kafka("Produce", 9, { acks: -1, timeoutMs: 30_000, topicData })
+    expect(await client.pull("g", "bulky", 0, { subscription: "none" })).toMatchObject({ code: 20, next: 4 })
+  })
+
+  it("recalls a delayed message once", async () => {
+    await route("recalled")
+    const { recallHandle = "" } = (await client.send("recalled", "x", { DELAY: 18, UNIQ_KEY: "ID" })).extFields
+    expect(await client.call(370, { recallHandle })).toMatchObject({ code: 0, extFields: { msgId: "ID" } })
+    expect(await client.call(370, { recallHandle })).toMatchObject({ code: 604 })
+  })
+
+  it("shows clients in the command line, and lag and traffic in the metrics", async () => {
+    await route("metered")
+    const member = await open()
+    await member.heartbeat("metered-client", "meter")
+    const metric = async (name: string) => {
+      const text = await (await fetch(`${world.broker.adminUrl}/metrics`)).text()
+      return Number(new RegExp(`^effectmq_rocketmq_${name}\\S* (\\d+)`, "m").exec(text)?.[1])
+    }
+    const traffic = async () => [await metric("messages_in_total"), await metric("messages_out_total")] as const
+    const [received, delivered] = await traffic()
+    for (const body of "abc") await member.send("metered", body)
+    await member.pull("meter", "metered", 1)
+    await member.call(15, { consumerGroup: "meter", topic: "metered", queueId: 0, commitOffset: 1 })
+    expect(await traffic()).toEqual([received + 3, delivered + 2])
+    await until(async () => (await metric('group_lag{[^}]*"meter"')) === 2, "the lag is measured", 30_000)
+    expect((await world.broker.command("connection", "list")).stdout).toMatch(/rocketmq.*metered-client|metered-client.*rocketmq/)
+  })
+
   it("tries a long filter on a part of the queue at a time, and misses nothing", async () => {
     await world.putTopic("sieved", { partitions: 1 })
     const text = "x".repeat(8192)
@@ -248,9 +287,7 @@ describe("RocketMQ's remoting protocol", () => {
     expect((await guest.pull("g", "%DLQ%pay", 0)).code).toBe(16)
     const amqp = await connect(`amqp://guest:secret@127.0.0.1:${world.amqpPort}/mint`)
     const channel = (await amqp.createChannel()).on("error", () => undefined)
-    await channel.assertQueue(".DLQ.early", { arguments: { "x-queue-type": "stream" } })
-    await channel.prefetch(1)
-    await expect(channel.consume(".DLQ.early", () => undefined)).rejects.toThrow("ACCESS_REFUSED")
+    await expect(channel.assertQueue(".DLQ.early", { arguments: { "x-queue-type": "stream" } })).rejects.toThrow("ACCESS_REFUSED")
     await amqp.close()
     await addRule("allow", "guest", ".DLQ.pay")
     expect((await guest.pull("g", "%DLQ%pay", 0)).messages).toHaveLength(1)

@@ -1,6 +1,6 @@
 /**
  * The same Java programs against EffectMQ and Apache RocketMQ: the classic client, the starter of Spring Boot, and the 5.x client.
- * EffectMQ is given access keys, and TLS for the 5.x client.
+ * EffectMQ is given access keys, and TLS for the classic and the 5.x client.
  */
 import { execFile } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
@@ -15,6 +15,8 @@ import { configureApache, javaArguments } from "./apache.mjs"
 
 interface Target {
   readonly nameServer: string
+  /** Where it serves TLS. */
+  readonly tlsNameServer?: string
   /** The first arguments of `Grpc`. */
   readonly grpc: ReadonlyArray<string>
   readonly key: ReadonlyArray<string>
@@ -36,6 +38,7 @@ const effectmq = async (): Promise<Target> => {
   const { accessKey, secretKey } = await api("POST", "access-keys", { user: "java" })
   return {
     nameServer: `127.0.0.1:${port}`,
+    tlsNameServer: `127.0.0.1:${tlsPort}`,
     grpc: [`127.0.0.1:${tlsPort}`, "true"],
     key: [accessKey, secretKey],
     stop: async () => {
@@ -50,7 +53,7 @@ const apache = async (): Promise<Target> => {
   const [nameServer, broker, replication] = [await freePort(), await freePort(), await freePort()]
   const [grpc, proxy] = [await freePort(), await freePort()]
   // A topic that its first message creates reaches the name server later, and creations wait for each other.
-  const classic = "first plain batch filters ordered delayed halves retries broadcast pull".split(" ")
+  const classic = "first plain batch filters ordered delayed halves retries broadcast pull shared".split(" ")
   const topics = [...classic, "spring", "g-simple", "g-push", "g-ordered", "g-delayed", "g-halves"]
   const { stop } = await startPeer("rocketmq", (folder) => {
     // By default it drops a transaction after 15 checks, also if no producer was reached, and refuses a send that has waited 200 ms.
@@ -69,10 +72,10 @@ const apache = async (): Promise<Target> => {
 }
 
 /** The lines that it prints for its cases. */
-const run = async (peer: string, program: string, words: ReadonlyArray<string>) => {
+const run = async (peer: string, program: string, words: ReadonlyArray<string>, flags: ReadonlyArray<string> = []) => {
   const home = mkdtempSync(join(tmpdir(), "effectmq-java-"))
   const options = { maxBuffer: 2 ** 26, timeout: 240_000, killSignal: "SIGKILL" } as const
-  const running = promisify(execFile)("java", [...quick, ...javaArguments(peer, program, home), ...words], options)
+  const running = promisify(execFile)("java", [...quick, ...flags, ...javaArguments(peer, program, home), ...words], options)
   const { stdout } = await running.finally(() => rmSync(home, { recursive: true, force: true }))
   const lines = stdout.split("\n").flatMap((line) => (line.startsWith("> ") ? [line.slice(2)] : []))
   // At once, since a run that is cut short shows no differences.
@@ -91,7 +94,9 @@ describe.each([
   afterAll(() => target?.stop())
 
   it("serves the classic client", async () => {
-    expect(await run("rocketmq-spring", "Classic", [target.nameServer, ...target.key])).toEqual([
+    const { key, nameServer, tlsNameServer } = target
+    const flags = [`-Dtls.enable=${tlsNameServer !== undefined}`]
+    expect(await run("rocketmq-spring", "Classic", [tlsNameServer ?? nameServer, ...key], flags)).toEqual([
       "batch [a, b, c]",
       "broadcast [all, all]",
       "delayed [level true, time true]",
@@ -100,6 +105,7 @@ describe.each([
       "plain [[8000, tag, key, 7, red, true]]",
       "pull [[second], 0]",
       "retries [[retries 0, retries 1], [poison]]",
+      "shared [[2, 2], [0, 4]]",
       "transactions [COMMIT_MESSAGE, UNKNOW]"
     ])
   })

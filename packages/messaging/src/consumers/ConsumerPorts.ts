@@ -47,4 +47,4 @@ export const unavailable = ({ message }: { readonly message: string }) => refuse
 export const placeOf = ({ name, tenant, topicId }: Topic, partition: number) => ({ tenant, topic: name, topicId, partition })
 
 /** The rest of a `Read` that only looks at the ends of a partition. */
-export const endsOnly = { from: -1, bytesMax: 1, waitMs: 0 }
+export const endsOnly = { from: -1, bytesMax: 0, waitMs: 0 }

@@ -173,18 +173,14 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
 
     const read = routed("Read", byPartition)
     const turnsByShardGroup = new Map<number | undefined, Effect.Semaphore>()
-    /** Another node's answers wait in its memory until they are sent, so few reads are under way, and those that wait carry no records. */
+    /** Another node's answers wait in its memory until they are sent, so few reads are under way. One that waits should ask for no bytes. */
     const Read = (call: CallOf<"Read">): Effect.Effect<AnswerOf<"Read">, ConsumerRefused> =>
       Effect.suspend(() => {
         const shardGroupId = byPartition(call)
-        if (call.bytesMax === 0 || call.from < 0 || callsAt(shardGroupId) === calls) return read(call)
+        if (call.bytesMax === 0 || callsAt(shardGroupId) === calls) return read(call)
         const turns = turnsByShardGroup.get(shardGroupId) ?? Effect.unsafeMakeSemaphore(remoteReadsMax)
         turnsByShardGroup.set(shardGroupId, turns)
-        const fetch = turns.withPermits(1)(read({ ...call, waitMs: 0 }))
-        if (call.waitMs === 0) return fetch
-        return Effect.flatMap(read({ ...call, bytesMax: 0 }), (ends) =>
-          ends.endOffset > call.from ? fetch : Effect.succeed(ends)
-        )
+        return turns.withPermits(1)(read(call))
       })
     const { calls, homes } = yield* serve({ rules, metadata, writers, Read })
     callsAt = yield* shardGroupCalls({

@@ -51,15 +51,21 @@ export const visitRecords = (
 /** Characters of a filter, times the records that it is tried on. A record counts once more for each 128 bytes of its key and headers. */
 const filterWorkMax = 2 ** 21
 
+/** Of records that are looked at in one turn of the event loop, unpacked. */
+export const turnBytesMax = 4 * 1024 * 1024
+/** Decoding a header costs about as much as unpacking so many bytes. */
+const headerCostBytes = 64
+
 /** Counts the records that a filter is tried on in one turn of the event loop. Answers whether another may follow. */
 export const filterTurn = (filter: string): ((record: LogRecord) => boolean) => {
-  if (filter === "") return () => true
   let work = 0
-  return ({ headers, key }) => {
+  let turnBytes = 0
+  return ({ headers, key, value }) => {
     let sizeBytes = key?.length ?? 0
-    for (const { value } of headers) sizeBytes += value?.length ?? 0
+    for (const header of headers) sizeBytes += header.name.length + (header.value?.length ?? 0)
     work += filter.length * (1 + (sizeBytes >> 7))
-    return work < filterWorkMax
+    turnBytes += sizeBytes + (value?.length ?? 0) + headerCostBytes * (1 + headers.length)
+    return work < filterWorkMax && turnBytes < turnBytesMax
   }
 }
 

@@ -166,7 +166,9 @@ const append = <V>(lists: Map<string, Array<V>>, key: string, value: V): void =>
 const deniesSomeTopic = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe"): boolean =>
   rules.some(({ rule }) => {
     const isForAction = (rule.action === action || rule.action === "all") && rule.retain === undefined
-    return rule.effect === "deny" && isForAction && rule.names === undefined && !rule.filter.startsWith("$")
+    if (rule.effect !== "deny" || !isForAction) return false
+    // A rule for a queue's name closes the topic of that stream.
+    return rule.names === undefined ? !rule.filter.startsWith("$") : rule.keys === undefined && !isCatchAllDenial(rule)
   })
 
 /** Retry and dead-letter topics hold messages of any topic, so the default does not open them to a subject that is denied one. */

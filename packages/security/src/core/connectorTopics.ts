@@ -3,11 +3,17 @@
  */
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { connectorSetting, connectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
+import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 
-export const mayBeConnectorTopic = (name: string): boolean => name.startsWith(ownTopicPrefix)
+export const mayBeConnectorTopic = (name: string): boolean => name.startsWith(ownTopicPrefix) || holdsCopies(name)
 
-/** Also before the topic is created, and after its connector is deleted. */
-export const isConnectorTopic = (image: Image, tenant: string, name: string): boolean =>
-  mayBeConnectorTopic(name) &&
-  (image.definitions.setOf(connectors.kind, tenant).byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) ||
-    topicOf(image, tenant, name)?.settings?.some(({ key }) => key === connectorSetting) === true)
+/** Also before the topic is created, and after its connector is deleted. While there are connectors, so is a topic that may hold copies of theirs. */
+export const isConnectorTopic = (image: Image, tenant: string, name: string): boolean => {
+  if (!mayBeConnectorTopic(name)) return false
+  const { byName } = image.definitions.setOf(connectors.kind, tenant)
+  if (holdsCopies(name)) return byName.size > 0
+  return (
+    byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) ||
+    topicOf(image, tenant, name)?.settings?.some(({ key }) => key === connectorSetting) === true
+  )
+}

@@ -170,6 +170,32 @@ public class Classic {
     return seen;
   }
 
+  /** Two members of a group: sends to all queues until each member has its own two, and then the second takes over. */
+  static Object shared() throws Exception {
+    producer.send(message("shared", "first"));
+    var members = new ArrayList<DefaultMQPushConsumer>();
+    var queuesSeen = new ArrayList<BlockingQueue<String>>();
+    for (var name : List.of("left", "right")) {
+      var consumer = consumer("shared");
+      consumer.setInstanceName(name);
+      members.add(consumer);
+      queuesSeen.add(listen(consumer, "shared", MessageSelector.byTag("*"), got -> text(got) + "/" + got.getQueueId()));
+    }
+    var shares = new ArrayList<Object>();
+    int round = 0;
+    for (int wanted : List.of(2, 4)) {
+      while (true) {
+        var prefix = ++round + "/";
+        for (var queue : producer.fetchPublishMessageQueues("shared")) producer.send(message("shared", "" + round), queue);
+        Thread.sleep(1000);
+        var counts = queuesSeen.stream().map(seen -> seen.stream().filter(text -> text.startsWith(prefix)).distinct().count()).toList();
+        if (counts.equals(List.of(4L - wanted, (long) wanted)) && shares.add(counts)) break;
+      }
+      members.get(0).shutdown();
+    }
+    return shares;
+  }
+
   static Object pull() throws Exception {
     var queue = producer.send(message("pull", "first")).getMessageQueue();
     producer.send(message("pull", "second"), queue);
@@ -206,7 +232,7 @@ public class Classic {
     producer.send(message("first", "x"));
     Map<String, Callable<Object>> cases = Map.of("plain", Classic::plain, "batch", Classic::batch, "filters", Classic::filters,
         "ordered", Classic::ordered, "delayed", Classic::delayed, "transactions", Classic::transactions, "retries", Classic::retries,
-        "broadcast", Classic::broadcast, "pull", Classic::pull);
+        "broadcast", Classic::broadcast, "pull", Classic::pull, "shared", Classic::shared);
     var results = new TreeMap<String, Future<Object>>();
     var threads = Executors.newCachedThreadPool();
     cases.forEach((name, run) -> results.put(name, threads.submit(run)));

@@ -9,6 +9,7 @@
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"
+import * as Effect from "effect/Effect"
 import { type Broker, requestBytesMax } from "../Broker.js"
 import { type Client, checkClientId, ConnectionClients, signatureOf } from "../Clients.js"
 import {
@@ -53,6 +54,7 @@ const pullCode = { plain: 11, lite: 361 } as const
 const membersChangedCode = 40
 const pause = { login: 1, output: 2, backlog: 8 } as const
 const pullsMax = 10_000
+const readsAtOnceMax = 8
 /** Reading stops while so much is unanswered. A request counts as at least `requestBytesMin`. */
 const backlogBytesMax = 32 * 1024 * 1024
 const requestBytesMin = 1024
@@ -87,6 +89,7 @@ export class RemotingConnection implements ConnectionHandler {
     this.session = {
       storeHost: hostBytes(connection.localAddress, connection.localPort),
       subscriptions: new WeakMap(),
+      inTurn: Effect.unsafeMakeSemaphore(readsAtOnceMax).withPermits(1),
       messageBytes: 1024
     }
   }

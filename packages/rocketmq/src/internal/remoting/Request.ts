@@ -27,6 +27,8 @@ export interface Session {
   readonly storeHost: Buffer
   /** From heartbeats, by client, then by `group/topic`. */
   readonly subscriptions: WeakMap<Client, Map<string, { readonly filter: string; readonly version: number }>>
+  /** Lets a few of its pulls read at once. */
+  inTurn<A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E>
   /** Of the latest message pulled. */
   messageBytes: number
 }

@@ -3,7 +3,7 @@
  */
 import { endsOnly, placeOf } from "@effectmq/messaging/consumers/ConsumerPorts"
 import { pollMsMax } from "@effectmq/messaging/consumers/Consumers"
-import { filterTurn, recordOf } from "@effectmq/messaging/consumers/LogRecord"
+import { filterTurn, recordOf, turnBytesMax } from "@effectmq/messaging/consumers/LogRecord"
 import { RecordRun, runBytes } from "@effectmq/messaging/consumers/RecordRuns"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
@@ -60,6 +60,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
   }
   const expectedBytes = Math.min(answerBytesMax, countMax * session.messageBytes)
   const reader = `${place.topicId} ${place.partition} ${group}`
+  let isHeldBack = false
 
   const answerFrom = (run: RecordRun): Outgoing => {
     const { endOffset, startOffset } = run.read
@@ -73,14 +74,14 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
       },
       body
     })
-    if (run.isOver) {
-      const nearest = Math.max(startOffset, Math.min(endOffset, from))
-      return answer(nearest === from ? responseCode.noMessage : responseCode.offsetMoved, nearest)
-    }
-    if (client.connection.saturated) {
+    if ((isHeldBack || client.connection.saturated) && from >= startOffset && from < endOffset) {
       // The client pulls again when it has read the answers before this one.
       broker.runs.keep(reader, run)
       return answer(responseCode.noMatch, from)
+    }
+    if (run.isOver) {
+      const nearest = Math.max(startOffset, Math.min(endOffset, from))
+      return answer(nearest === from ? responseCode.noMessage : responseCode.offsetMoved, nearest)
     }
     const { partition, topicId } = place
     const retryGroup = groupOfRetryTopic(topic.name)
@@ -88,11 +89,14 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
     const writer = new DeliveryWriter(delivery)
     const mayFilterOn = filterTurn(subscribed)
     const { cursor } = run
+    let turnBytes = 0
     for (let goesOn = true; goesOn && writer.count < countMax && writer.sizeBytes < answerBytesMax && run.next(); ) {
+      turnBytes += cursor.end - cursor.start
+      goesOn = turnBytes < turnBytesMax
       if (filter !== undefined || retryGroup !== undefined) {
         const record = recordOf(cursor)
         const message = identified(fromRecord(record), topicId, partition, cursor.offset)
-        goesOn = mayFilterOn(record)
+        goesOn &&= mayFilterOn(record)
         if (filter?.(message.properties) === false) continue
         broker.topics.checkRetry(client, "subscribe", topic, message)
       }
@@ -116,9 +120,18 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
     client.group(group)
     return answerFrom(new RecordRun(read, from))
   }
-  return broker.run(
-    () => broker.consumers.Read({ ...place, from, bytesMax, waitMs }),
-    (read) => done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
+  const fetch = session.inTurn(
+    Effect.suspend(() => {
+      isHeldBack = client.connection.saturated
+      return broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 })
+    })
+  )
+  const waitAndFetch = () =>
+    Effect.flatMap(broker.consumers.Read({ ...place, from, bytesMax: 0, waitMs }), (ends) =>
+      ends.endOffset > from ? fetch : Effect.succeed(ends)
+    )
+  return broker.run(waitMs > 0 ? waitAndFetch : () => fetch, (read) =>
+    done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
   )
 }
 
