@@ -78,7 +78,7 @@ it("is turned on for existing data, rotated, backed up and restored, and no stor
       /lock/.test(name) ? [] : [name, createHash("sha1").update(bytes).digest("hex")]
     )
   const untouched = digest()
-  await expect(broker.start()).rejects.toThrow(/are encrypted, and no master key is configured/)
+  await expect(broker.start()).rejects.toThrow(/is encrypted, and no master key is configured/)
   await expect(broker.start({ "encryption.keyFile": keyFileWith(first) })).rejects.toThrow(/does not hold the master key/)
   expect(digest()).toEqual(untouched)
 

@@ -119,9 +119,16 @@ describe("a virtual host over several shard groups", () => {
   it.each(everywhere)("in a queue of another node: %s", (_, rule) => obey(urls.get(second) as string, located("home", rule)))
 
   // Its queues are balanced, so two of three are on another node.
-  it.runIf(isFull).each(Object.entries({ ...amqp10.rules, ...transactionRules }))("by AMQP 1.0: %s", (_, rule) =>
-    amqp10.obey(Number(new URL(urls.get(second) as string).port), rule)
-  )
+  describe.runIf(isFull)("by AMQP 1.0", () => {
+    const key = "config/amqp.maxMessageBytes"
+    beforeAll(async () => expect((await cluster.call(second, "PUT", key, { value: 400_000 })).status).toBe(200))
+    afterAll(async () => {
+      for (const nodeId of cluster.nodeIds) await cluster.call(nodeId, "DELETE", key)
+    })
+    it.each(Object.entries({ ...amqp10.rules, ...transactionRules }))("%s", (_, rule) =>
+      amqp10.obey(Number(new URL(urls.get(second) as string).port), rule)
+    )
+  })
 
   it("routes by a transient binding on every node as soon as it is confirmed, and ends an exclusive queue with its client", async () => {
     const owner = await connection(second)
