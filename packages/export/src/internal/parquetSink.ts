@@ -4,6 +4,7 @@
 import type { ScalarType, Shape, ShapeField } from "@effectmq/registry/ParsedSchema"
 import { ByteWriter, ParquetWriter } from "hyparquet-writer"
 import type { Sink } from "./Columns.js"
+import { ParquetFooter } from "./ParquetFooter.js"
 
 type Element = ConstructorParameters<typeof ParquetWriter>[0]["schema"][number]
 
@@ -52,7 +53,8 @@ export const parquetSink = (columns: ReadonlyArray<ShapeField>): Sink => {
     { name: "root", num_children: columns.length },
     ...columns.flatMap(({ name, shape }) => elementsOf(name, shape))
   ]
-  const file = new ParquetWriter({ writer, schema, createdBy: "EffectMQ" })
+  const file = new ParquetWriter({ writer, schema })
+  const footer = new ParquetFooter(schema)
   const written = () => {
     const bytes = new Uint8Array(writer.getBuffer())
     writer.index = 0
@@ -67,11 +69,10 @@ export const parquetSink = (columns: ReadonlyArray<ShapeField>): Sink => {
         statistics: hasStatistics(shape)
       }))
       void file.write({ columnData, rowGroupSize: rows.length })
+      for (const group of file.row_groups.splice(0)) footer.add(group)
+      file.pendingIndexes.length = 0
       return written()
     },
-    end: () => {
-      void file.finish()
-      return written()
-    }
+    end: () => Buffer.concat([written(), footer.bytes()])
   }
 }
