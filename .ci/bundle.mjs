@@ -102,7 +102,8 @@ export const bundle = async () => {
     entryPoints: [
       { in: "services/cli/dist/main.js", out: "main" },
       { in: "services/server/dist/Testing.js", out: "testing" },
-      { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" }
+      { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" },
+      { in: "packages/registry/dist/internal/inspectorThread.js", out: "inspectorThread" }
     ],
     outdir: folder,
     bundle: true,

@@ -174,3 +174,25 @@ it("needs the admin token where there is one, and a port that a setting names", 
   const port = (taken.address() as AddressInfo).port
   await expect(startInProcess({ ...quiet, "registry.http.port": port })).rejects.toThrow("registry.http.port")
 })
+
+it("serves other requests while it compiles a large schema, or compares it with many versions", async () => {
+  const properties = (count: number, of: (at: number) => object) => ({
+    properties: Object.fromEntries(Array.from({ length: count }, (_, at) => [`p${at}`, of(at)]))
+  })
+  const json = (schema: object) => ({ schemaType: "JSON", schema: JSON.stringify(schema) })
+  /** On the event loop, the work would leave it idle only while requests travel. */
+  const isMostlyIdle = async (line: string, body: object, answer: object) => {
+    const before = performance.eventLoopUtilization()
+    expect(await call(line, body)).toMatchObject(answer)
+    expect(performance.eventLoopUtilization(before).utilization).toBeLessThan(0.5)
+  }
+  const wide = properties(6, () => properties(1000, () => ({ type: "string", maxLength: 5 })))
+  await isMostlyIdle("POST /subjects/wide/versions", json(wide), { version: 1 })
+
+  const union = (size: number) => ({
+    schema: JSON.stringify(Array.from({ length: size }, (_, at) => ({ type: "fixed", name: `F${at}`, size: 1 })))
+  })
+  for (let size = 1000; size < 1015; size++) await call("POST /subjects/long/versions", union(size))
+  await call("PUT /config/long", { compatibility: "BACKWARD_TRANSITIVE" })
+  await isMostlyIdle("POST /subjects/long/versions", union(1015), { version: 16 })
+})

@@ -9,10 +9,10 @@ import { type SchemaBinding, type SubjectConfig, schemaCounter } from "@effectmq
 import * as Effect from "effect/Effect"
 import { SubjectCatalog, type Registered } from "./internal/SubjectCatalog.js"
 import * as changes from "./internal/changes.js"
-import { decided } from "./internal/decided.js"
+import { decided, withRefusals } from "./internal/decided.js"
 import * as registration from "./internal/registration.js"
+import { isLive } from "./internal/storedSchemas.js"
 import { type RegistryError, refusal } from "./RegistryError.js"
-import { SchemaCodecs } from "./SchemaCodecs.js"
 
 export type SchemaInput = registration.SchemaInput
 export type Change<A> = Effect.Effect<A, RegistryError | MetadataError, Metadata | Controller>
@@ -20,14 +20,17 @@ export type Change<A> = Effect.Effect<A, RegistryError | MetadataError, Metadata
 /** One node's changes take turns, so only nodes race for a tenant's counter. */
 const turnsByNode = new WeakMap<MetadataService, Effect.Semaphore>()
 
-const change = <A>(tenant: string, decide: (catalog: SubjectCatalog, lastId: number) => registration.Decision<A>): Change<A> =>
+const changeBy = <A>(
+  tenant: string,
+  decide: (catalog: SubjectCatalog, lastId: number) => Effect.Effect<registration.Decision<A>, RegistryError>
+): Change<A> =>
   Effect.flatMap(Metadata, (metadata) => {
     const turns = turnsByNode.get(metadata) ?? Effect.unsafeMakeSemaphore(1)
     turnsByNode.set(metadata, turns)
     const update = Definitions.update(tenant, (image) =>
-      decided(() => {
+      Effect.gen(function* () {
         const { revision = 0, value: lastId = 0 } = Definitions.get(image, schemaCounter, tenant, "last") ?? {}
-        const { id = 0, result, steps } = decide(new SubjectCatalog(image, tenant), lastId)
+        const { id = 0, result, steps } = yield* decide(new SubjectCatalog(image, tenant), lastId)
         const counted = Definitions.put(schemaCounter, "last", Math.max(id, lastId), revision)
         return { result, steps: steps.length === 0 ? [] : [...steps, counted] }
       })
@@ -35,7 +38,8 @@ const change = <A>(tenant: string, decide: (catalog: SubjectCatalog, lastId: num
     return turns.withPermits(1)(update)
   })
 
-const parsedIn = (metadata: MetadataService, tenant: string) => (id: number) => SchemaCodecs.of(metadata).parsed(tenant, id)
+const change = <A>(tenant: string, decide: (catalog: SubjectCatalog) => registration.Decision<A>): Change<A> =>
+  changeBy(tenant, (catalog) => decided(() => decide(catalog)))
 
 /**
  * Answers the version that has the schema, and adds one if there is none. `beforeAdding` is asked only then, and may throw a `RegistryError`.
@@ -49,49 +53,52 @@ export const register = (
 ): Change<Registered & { readonly isNew: boolean }> =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
-    const look = (catalog: SubjectCatalog) => {
-      registration.checkSubject(subject)
-      const candidate = registration.candidateOf(catalog, subject, input)
-      const found = registration.lookUp(catalog, subject, candidate, false)
-      const isAsked =
-        found !== undefined && (input.id ?? found.id) === found.id && (input.version ?? found.version) === found.version
-      return { candidate, known: isAsked ? { ...found, isNew: false } : undefined }
-    }
+    const look = (catalog: SubjectCatalog) =>
+      Effect.gen(function* () {
+        registration.checkSubject(subject)
+        const candidate = yield* registration.candidateOf(catalog, subject, input)
+        const found = registration.lookUp(catalog, subject, candidate, false)
+        const isAsked =
+          found !== undefined && (input.id ?? found.id) === found.id && (input.version ?? found.version) === found.version
+        return { candidate, known: isAsked ? { ...found, isNew: false } : undefined }
+      }).pipe(withRefusals)
     const image = yield* Effect.orElseSucceed(metadata.sync, () => metadata.image())
-    const { known } = yield* decided(() => look(new SubjectCatalog(image, tenant)))
+    const { known } = yield* look(new SubjectCatalog(image, tenant))
     if (known !== undefined) return known
-    return yield* change(tenant, (catalog, lastId) => {
-      const { candidate, known } = look(catalog)
-      if (known !== undefined) return { result: known, steps: [] }
-      beforeAdding?.(catalog)
-      const decision = registration.register(catalog, subject, input, candidate, lastId, parsedIn(metadata, tenant))
-      return { ...decision, result: { ...decision.result, isNew: true } }
-    })
+    return yield* changeBy<Registered & { readonly isNew: boolean }>(tenant, (catalog, lastId) =>
+      Effect.gen(function* () {
+        const { candidate, known } = yield* look(catalog)
+        if (known !== undefined) return { result: known, steps: [] }
+        beforeAdding?.(catalog)
+        const decision = yield* registration.register(catalog, subject, input, candidate, lastId)
+        return { ...decision, result: { ...decision.result, isNew: true } }
+      }).pipe(withRefusals)
+    )
   })
 
 /** The version of the subject that has this schema, by this node's image. */
 export const find = (tenant: string, subject: string, input: SchemaInput, withDeleted = false) =>
   Effect.flatMap(Metadata, (metadata) =>
-    decided(() => {
+    Effect.gen(function* () {
       const catalog = new SubjectCatalog(metadata.image(), tenant)
       catalog.versions(subject, withDeleted)
-      const found = registration.lookUp(catalog, subject, registration.candidateOf(catalog, subject, input), withDeleted)
+      const found = registration.lookUp(catalog, subject, yield* registration.candidateOf(catalog, subject, input), withDeleted)
       if (found === undefined) throw refusal("SchemaNotFound", "Schema not found.")
       return found
-    })
+    }).pipe(withRefusals)
   )
 
 /** Why the schema could not be the subject's next version; with `version`, why it is incompatible with that one. Changes nothing. */
 export const check = (tenant: string, subject: string, input: SchemaInput, version?: string | number) =>
   Effect.flatMap(Metadata, (metadata) =>
-    decided(() => {
+    Effect.gen(function* () {
       const catalog = new SubjectCatalog(metadata.image(), tenant)
-      const candidate = registration.candidateOf(catalog, subject, input)
-      registration.verify(catalog, candidate)
-      const isFirst = version === "latest" && !SchemaCodecs.of(metadata).has(tenant, subject)
+      const candidate = yield* registration.candidateOf(catalog, subject, input)
+      yield* registration.verify(catalog, candidate)
+      const isFirst = version === "latest" && !catalog.allVersions(subject).some(isLive)
       const only = version === undefined || isFirst ? undefined : catalog.version(subject, version, false)
-      return registration.problemsOf(catalog, subject, candidate, parsedIn(metadata, tenant), only)
-    })
+      return yield* registration.problemsOf(catalog, subject, candidate, only)
+    }).pipe(withRefusals)
   )
 
 /** Answers the versions that were deleted: one, or without `version` all. A soft-deleted schema is still found by its id. */

@@ -1,7 +1,8 @@
 /** Schemas and payloads that are small for the work they ask for. Without its bound, each case takes minutes or gigabytes. */
 import type { SchemaType } from "@effectmq/schemas/metadata/Registry"
+import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
-import { type Candidate, problemsOf } from "../src/internal/registration.js"
+import { problemsOf } from "../src/internal/registration.js"
 import type { SubjectCatalog } from "../src/internal/SubjectCatalog.js"
 import { limits } from "../src/limits.js"
 import { parseSchema } from "../src/parseSchema.js"
@@ -162,17 +163,17 @@ describe("a comparison gives up", () => {
   it.each<readonly [string, unknown]>([
     ["long", record("R", [], { doc: "x".repeat(200_000) })],
     ["intricate", times(300, (at) => ({ type: "fixed", name: `F${at}`, size: 1 }))]
-  ])("at many %s versions, each of which is within the limits", (_, schema) => {
-    const parsed = register("AVRO", schema)
+  ])("at many %s versions, each of which is within the limits", async (_, schema) => {
+    const stored = { ...sourceOf("AVRO", schema), references: [], guid: "" }
     const check = (versions: number) => {
       const catalog = {
         config: () => ({ compatibility: "FULL_TRANSITIVE" }),
         allVersions: () => times(versions, (at) => ({ id: at + 1, version: at + 1 })),
-        schema: () => ({ ...sourceOf("AVRO", schema), references: [] })
+        schema: () => stored
       }
-      return problemsOf(catalog as unknown as SubjectCatalog, "subject", { parsed } as Candidate, () => parsed)
+      return Effect.runPromise(problemsOf(catalog as unknown as SubjectCatalog, "subject", { stored }))
     }
-    expect(() => check(300)).toThrow("too many versions to compare")
-    expect(check(10)).toEqual([])
+    await expect(check(300)).rejects.toThrow("too many versions to compare")
+    expect(await check(10)).toEqual([])
   })
 })

@@ -1,6 +1,6 @@
 /**
- * The decisions on a new schema: whether it is valid, known already, and compatible, and which id and version it gets. They throw
- * `RegistryError` or `InvalidSchema`.
+ * The decisions on a new schema: whether it is valid, known already, and compatible, and which id and version it gets. Those that are
+ * not effects throw `RegistryError` or `InvalidSchema`.
  */
 import { createHash } from "node:crypto"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -14,13 +14,15 @@ import {
   subjects
 } from "@effectmq/schemas/metadata/Registry"
 import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
+import * as Effect from "effect/Effect"
 import { limits } from "../limits.js"
-import { InvalidSchema, type ParsedSchema } from "../ParsedSchema.js"
-import { parseSchema } from "../parseSchema.js"
-import { refusal } from "../RegistryError.js"
+import { InvalidSchema } from "../ParsedSchema.js"
+import { type RegistryError, refusal } from "../RegistryError.js"
+import { withRefusals } from "./decided.js"
+import { type EarlierVersion, inspections, lengthOf, tooManyVersions } from "./inspect.js"
+import { inThread } from "./inThread.js"
 import type { SubjectCatalog, Registered } from "./SubjectCatalog.js"
 import { guidOfHex, idOfGuid, isLive, schemaOf, sourceOf } from "./storedSchemas.js"
-import { Comparison } from "./values.js"
 
 export interface SchemaInput {
   readonly type: SchemaType
@@ -37,7 +39,6 @@ export interface SchemaInput {
 
 export interface Candidate {
   readonly stored: StoredSchema
-  readonly parsed: ParsedSchema
 }
 
 /** What a change writes. `id` is one that the counter must not give out again. */
@@ -48,7 +49,9 @@ export interface Decision<A> {
 }
 
 const idMax = 2 ** 31 - 1
-const problemsMax = 20
+const runVersionsMax = 50
+/** Producers look their schemas up. One this short is parsed in milliseconds, and does not wait for the thread. */
+const shortLengthMax = 8 * 1024
 
 export const checkSubject = (subject: string): void => {
   if (subject.length === 0 || subject.length > limits.subjectLengthMax || /\p{Cc}/u.test(subject)) {
@@ -61,30 +64,39 @@ export const checkWritable = (catalog: SubjectCatalog, subject: string): void =>
     throw refusal("NotPermitted", `Subject ${subject} is in read-only mode.`)
 }
 
-export const candidateOf = (catalog: SubjectCatalog, subject: string, input: SchemaInput): Candidate => {
-  const { schema, type } = input
-  if (schema.length > limits.schemaLengthMax)
-    throw refusal("SchemaTooLarge", `A schema has at most ${limits.schemaLengthMax} characters.`)
-  const given = input.references ?? []
-  if (given.length > limits.dependenciesMax)
-    throw new InvalidSchema(`a schema refers to at most ${limits.dependenciesMax} others`)
-  const references = given.map((reference) => {
-    const found = catalog
-      .allVersions(reference.subject)
-      .findLast((one) => (reference.version === -1 ? isLive(one) : one.version === reference.version))
-    if (found !== undefined) return { name: reference.name, subject: reference.subject, version: found.version, id: found.id }
-    throw new InvalidSchema(
-      `the reference ${reference.name} is to version ${reference.version} of ${reference.subject}, which is not there`
-    )
-  })
-  const parsed = parseSchema(sourceOf(catalog.image, catalog.tenant, { type, schema, references }), true)
-  const text = (input.normalize ?? catalog.config(subject).normalize) === true ? parsed.normalText() : parsed.text
-  if (text.schema.length > limits.schemaLengthMax) throw refusal("SchemaTooLarge", "As text, the schema is too large.")
-  const [metadata, ruleSet] = [input.metadata, input.ruleSet].map((json) => (json === undefined ? undefined : stableJson(json)))
-  const identity = JSON.stringify([type, parsed.identity(), references.map((one) => stableJson(one)).sort(), metadata, ruleSet])
-  const guid = guidOfHex(createHash("sha256").update(identity).digest("hex").slice(0, 32))
-  return { parsed, stored: { type, ...text, references, guid, metadata, ruleSet } }
-}
+export const candidateOf = (
+  catalog: SubjectCatalog,
+  subject: string,
+  input: SchemaInput
+): Effect.Effect<Candidate, RegistryError> =>
+  Effect.gen(function* () {
+    const { schema, type } = input
+    if (schema.length > limits.schemaLengthMax)
+      throw refusal("SchemaTooLarge", `A schema has at most ${limits.schemaLengthMax} characters.`)
+    const given = input.references ?? []
+    if (given.length > limits.dependenciesMax)
+      throw new InvalidSchema(`a schema refers to at most ${limits.dependenciesMax} others`)
+    const references = given.map((reference) => {
+      const found = catalog
+        .allVersions(reference.subject)
+        .findLast((one) => (reference.version === -1 ? isLive(one) : one.version === reference.version))
+      if (found !== undefined) return { name: reference.name, subject: reference.subject, version: found.version, id: found.id }
+      throw new InvalidSchema(
+        `the reference ${reference.name} is to version ${reference.version} of ${reference.subject}, which is not there`
+      )
+    })
+    const source = sourceOf(catalog.image, catalog.tenant, { type, schema, references })
+    const isNormalized = (input.normalize ?? catalog.config(subject).normalize) === true
+    const isShort = lengthOf(source) <= shortLengthMax
+    const { identity: own, text } = isShort
+      ? inspections.describe(source, isNormalized)
+      : yield* inThread("describe", source, isNormalized)
+    if (text.schema.length > limits.schemaLengthMax) throw refusal("SchemaTooLarge", "As text, the schema is too large.")
+    const [metadata, ruleSet] = [input.metadata, input.ruleSet].map((json) => (json === undefined ? undefined : stableJson(json)))
+    const identity = JSON.stringify([type, own, references.map((one) => stableJson(one)).sort(), metadata, ruleSet])
+    const guid = guidOfHex(createHash("sha256").update(identity).digest("hex").slice(0, 32))
+    return { stored: { type, ...text, references, guid, metadata, ruleSet } }
+  }).pipe(withRefusals)
 
 export const lookUp = (
   catalog: SubjectCatalog,
@@ -97,45 +109,56 @@ export const lookUp = (
   return found && { subject, ...found }
 }
 
-/** Throws `InvalidSchema` where what would be stored could not be used. */
-export const verify = ({ image, tenant }: SubjectCatalog, { stored }: Candidate): void =>
-  parseSchema(sourceOf(image, tenant, stored), true).verify?.()
+/** Refuses it where what would be stored could not be used. */
+export const verify = ({ image, tenant }: SubjectCatalog, { stored }: Candidate): Effect.Effect<void, RegistryError> =>
+  withRefusals(Effect.suspend(() => inThread("verify", sourceOf(image, tenant, stored))))
+
+/** The versions with their sources, in runs that are compared in one call each. */
+function* runsOf(catalog: SubjectCatalog, versions: ReadonlyArray<SubjectVersion>): Generator<ReadonlyArray<EarlierVersion>> {
+  // Without their references, so that most checks that are too long are refused before any work.
+  let length = 0
+  for (const { id, version } of versions) {
+    length += catalog.schema(id).schema.length
+    if (length > limits.checkLengthMax) throw tooManyVersions(version)
+  }
+  let run: Array<EarlierVersion> = []
+  let runLength = 0
+  length = 0
+  for (const { id, version } of versions) {
+    const source = sourceOf(catalog.image, catalog.tenant, catalog.schema(id))
+    runLength += lengthOf(source)
+    if (length + runLength > limits.checkLengthMax) throw tooManyVersions(version)
+    if (run.push({ version, source }) < runVersionsMax && runLength < limits.schemaLengthMax) continue
+    yield run
+    length += runLength
+    run = []
+    runLength = 0
+  }
+  if (run.length > 0) yield run
+}
 
 /** By the subject's level. `only`: against this version, whatever the level says of others. */
 export const problemsOf = (
   catalog: SubjectCatalog,
   subject: string,
-  { parsed }: Candidate,
-  parsedOf: (id: number) => ParsedSchema,
+  { stored }: Candidate,
   only?: SubjectVersion
-): ReadonlyArray<string> => {
-  const { compatibility, compatibilityPolicy } = catalog.config(subject)
-  if (compatibility === "NONE") return []
-  const live = catalog.allVersions(subject).filter(isLive)
-  const earlier = only === undefined ? live.slice(compatibility.endsWith("TRANSITIVE") ? 0 : -1).reverse() : [only]
-  const isStrict = compatibilityPolicy === "STRICT"
-  const stepsBefore = Comparison.stepsTaken
-  let length = 0
-  for (const { id, version } of earlier) {
-    const source = sourceOf(catalog.image, catalog.tenant, catalog.schema(id))
-    length += source.dependencies.reduce((sum, { schema }) => sum + schema.length, source.schema.length)
-    if (length > limits.checkLengthMax || Comparison.stepsTaken - stepsBefore > limits.checkStepsMax) {
-      throw new InvalidSchema(
-        `too many versions to compare (stopped at version ${version}): delete old ones, or set a compatibility that is not transitive`
-      )
+): Effect.Effect<ReadonlyArray<string>, RegistryError> =>
+  Effect.gen(function* () {
+    const { compatibility, compatibilityPolicy } = catalog.config(subject)
+    if (compatibility === "NONE") return []
+    const live = catalog.allVersions(subject).filter(isLive)
+    const versions = only === undefined ? live.slice(compatibility.endsWith("TRANSITIVE") ? 0 : -1).reverse() : [only]
+    const source = sourceOf(catalog.image, catalog.tenant, stored)
+    const isStrict = compatibilityPolicy === "STRICT"
+    let stepsBefore = 0
+    for (const earlier of runsOf(catalog, versions)) {
+      const { problems, steps } = yield* inThread("compare", source, { earlier, compatibility, isStrict, stepsBefore })
+      if (problems.length > 0) return problems
+      stepsBefore = steps
     }
-    const old = parsedOf(id)
-    if (old.type !== parsed.type) return [`version ${version} is of type ${old.type}, not ${parsed.type}`]
-    const backward = compatibility.startsWith("FORWARD") ? [] : parsed.problemsReading(old, isStrict)
-    const forward = compatibility.startsWith("BACKWARD") ? [] : old.problemsReading(parsed, isStrict)
-    const problems = [
-      ...backward.map((problem) => `the new schema cannot read version ${version}: ${problem}`),
-      ...forward.map((problem) => `version ${version} cannot read the new schema: ${problem}`)
-    ]
-    if (problems.length > 0) return problems.slice(0, problemsMax)
-  }
-  return []
-}
+    return []
+  }).pipe(withRefusals)
 
 const checkNumber = (what: string, value: number): number => {
   if (!Number.isInteger(value) || value < 1 || value > idMax) throw new InvalidSchema(`${what} is a number from 1 to ${idMax}`)
@@ -148,45 +171,45 @@ export const register = (
   subject: string,
   input: SchemaInput,
   candidate: Candidate,
-  lastId: number,
-  parsedOf: (id: number) => ParsedSchema
-): Decision<Registered> => {
-  const { image, tenant } = catalog
-  const { stored } = candidate
-  const versions = catalog.allVersions(subject)
-  const isImport = catalog.config(subject).mode === "IMPORT"
-  checkWritable(catalog, subject)
-  if (isImport !== (input.id !== undefined)) {
-    throw refusal(
-      "NotPermitted",
-      `Subject ${subject} is ${isImport ? "in import mode: a schema needs its id" : "not in import mode"}.`
-    )
-  }
-  const next = (versions.at(-1)?.version ?? 0) + 1
-  const version = checkNumber("a version", input.version ?? next)
-  if (!isImport && version !== next) throw new InvalidSchema(`the next version is ${next}, not ${version}`)
-  if (versions.some((one) => one.version === version))
-    throw refusal("NotPermitted", `Subject ${subject} has a version ${version}.`)
-  if (versions.length >= limits.versionsPerSubjectMax) {
-    throw refusal("NotPermitted", `A subject has at most ${limits.versionsPerSubjectMax} versions: delete some permanently.`)
-  }
-  verify(catalog, candidate)
-  const problems = isImport ? [] : problemsOf(catalog, subject, candidate, parsedOf)
-  if (problems.length > 0) {
-    const level = catalog.config(subject).compatibility
-    throw refusal("IncompatibleSchema", `The schema is incompatible with subject ${subject} (${level}): ${problems.join("; ")}`)
-  }
+  lastId: number
+): Effect.Effect<Decision<Registered>, RegistryError> =>
+  Effect.gen(function* () {
+    const { image, tenant } = catalog
+    const { stored } = candidate
+    const versions = catalog.allVersions(subject)
+    const isImport = catalog.config(subject).mode === "IMPORT"
+    checkWritable(catalog, subject)
+    if (isImport !== (input.id !== undefined)) {
+      throw refusal(
+        "NotPermitted",
+        `Subject ${subject} is ${isImport ? "in import mode: a schema needs its id" : "not in import mode"}.`
+      )
+    }
+    const next = (versions.at(-1)?.version ?? 0) + 1
+    const version = checkNumber("a version", input.version ?? next)
+    if (!isImport && version !== next) throw new InvalidSchema(`the next version is ${next}, not ${version}`)
+    if (versions.some((one) => one.version === version))
+      throw refusal("NotPermitted", `Subject ${subject} has a version ${version}.`)
+    if (versions.length >= limits.versionsPerSubjectMax) {
+      throw refusal("NotPermitted", `A subject has at most ${limits.versionsPerSubjectMax} versions: delete some permanently.`)
+    }
+    yield* verify(catalog, candidate)
+    const problems = isImport ? [] : yield* problemsOf(catalog, subject, candidate)
+    if (problems.length > 0) {
+      const level = catalog.config(subject).compatibility
+      throw refusal("IncompatibleSchema", `The schema is incompatible with subject ${subject} (${level}): ${problems.join("; ")}`)
+    }
 
-  const knownId = idOfGuid(image, tenant, stored.guid)
-  const id = checkNumber("an id", input.id ?? knownId ?? lastId + 1)
-  const existing = schemaOf(image, tenant, id)
-  if (existing !== undefined && existing.guid !== stored.guid) throw refusal("NotPermitted", `Another schema has the id ${id}.`)
-  const steps = [
-    Definitions.put(subjects, subject, {
-      versions: [...versions, { version, id }].sort((left, right) => left.version - right.version)
-    }),
-    ...(existing === undefined ? [Definitions.put(storedSchemas, String(id), stored)] : []),
-    ...(knownId === undefined ? [Definitions.put(schemaIds, stored.guid, id)] : [])
-  ]
-  return { result: { subject, version, id }, steps, id }
-}
+    const knownId = idOfGuid(image, tenant, stored.guid)
+    const id = checkNumber("an id", input.id ?? knownId ?? lastId + 1)
+    const existing = schemaOf(image, tenant, id)
+    if (existing !== undefined && existing.guid !== stored.guid) throw refusal("NotPermitted", `Another schema has the id ${id}.`)
+    const steps = [
+      Definitions.put(subjects, subject, {
+        versions: [...versions, { version, id }].sort((left, right) => left.version - right.version)
+      }),
+      ...(existing === undefined ? [Definitions.put(storedSchemas, String(id), stored)] : []),
+      ...(knownId === undefined ? [Definitions.put(schemaIds, stored.guid, id)] : [])
+    ]
+    return { result: { subject, version, id }, steps, id }
+  }).pipe(withRefusals)

@@ -1,0 +1,68 @@
+/**
+ * Runs an inspection in the process's one thread for them: the libraries take up to a second for a schema within the limits, and cannot
+ * yield. The thread starts with the first call and ends a while after the last. If it dies, its call fails and the next gets a new one.
+ *
+ * Calls take turns. One that is interrupted while it waits costs nothing.
+ */
+import { Worker } from "node:worker_threads"
+import * as Effect from "effect/Effect"
+import { InvalidSchema } from "../ParsedSchema.js"
+import type { RegistryError } from "../RegistryError.js"
+import { decided } from "./decided.js"
+import type { InspectionAnswer, Inspections } from "./inspect.js"
+
+const idleMs = 30_000
+
+/** Node cannot run the sources, so from there it takes the built file. */
+const script = new URL(
+  import.meta.url.endsWith(".ts") ? "../../dist/internal/inspectorThread.js" : "./inspectorThread.js",
+  import.meta.url
+)
+
+const turns = Effect.unsafeMakeSemaphore(1)
+let current: Worker | undefined
+let idle: NodeJS.Timeout | undefined
+let answered: ((answer: InspectionAnswer) => void) | undefined
+
+const start = (): Worker => {
+  // The stack is that of the main thread, which compiles what passes here.
+  const worker = new Worker(script, { execArgv: [], resourceLimits: { maxOldGenerationSizeMb: 1024, stackSizeMb: 1 } })
+  const ended = (why: unknown) => {
+    if (current !== worker) return
+    current = undefined
+    answered?.({ defect: `the thread that inspects schemas has ended: ${why}` })
+  }
+  return worker
+    .on("message", (answer: InspectionAnswer) => answered?.(answer))
+    .on("error", ended)
+    .on("exit", ended)
+}
+
+const ask = (call: unknown) =>
+  new Promise<InspectionAnswer>((resolve) => {
+    clearTimeout(idle)
+    current ??= start()
+    const worker = current
+    worker.ref()
+    answered = (answer) => {
+      answered = undefined
+      worker.unref()
+      idle = setTimeout(() => {
+        current = undefined
+        void worker.terminate()
+      }, idleMs).unref()
+      resolve(answer)
+    }
+    worker.postMessage(call)
+  })
+
+export const inThread = <Name extends keyof Inspections>(
+  name: Name,
+  ...given: Parameters<Inspections[Name]>
+): Effect.Effect<ReturnType<Inspections[Name]>, RegistryError> =>
+  Effect.flatMap(turns.withPermits(1)(Effect.uninterruptible(Effect.promise(() => ask([name, given])))), (answer) =>
+    decided(() => {
+      if ("result" in answer) return answer.result as ReturnType<Inspections[Name]>
+      throw "invalid" in answer ? new InvalidSchema(answer.invalid) : new Error(answer.defect)
+    })
+  )

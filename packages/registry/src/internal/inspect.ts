@@ -1,0 +1,83 @@
+/**
+ * The costly work on a new schema, as calls and answers of plain data, so that `inspectorThread` can do it. Throws `InvalidSchema`.
+ */
+import { createHash } from "node:crypto"
+import type { Compatibility } from "@effectmq/schemas/metadata/Registry"
+import { limits } from "../limits.js"
+import { InvalidSchema, type ParsedSchema, type SchemaSource, type SchemaText } from "../ParsedSchema.js"
+import { parseSchema } from "../parseSchema.js"
+import { Comparison } from "./values.js"
+
+export interface EarlierVersion {
+  readonly version: number
+  readonly source: SchemaSource
+}
+
+interface Comparing {
+  readonly earlier: ReadonlyArray<EarlierVersion>
+  readonly compatibility: Compatibility
+  readonly isStrict: boolean
+  /** Of the same check, in the calls before. */
+  readonly stepsBefore: number
+}
+
+const problemsMax = 20
+/** Characters of the schemas that stay parsed for the next comparison; each counts as at least 1,000. */
+const keptLengthMax = 3 * 1024 * 1024
+
+export const lengthOf = ({ dependencies, schema }: SchemaSource): number =>
+  dependencies.reduce((sum, one) => sum + one.schema.length, schema.length)
+
+export const tooManyVersions = (version: number): InvalidSchema =>
+  new InvalidSchema(
+    `too many versions to compare (stopped at version ${version}): delete old ones, or set a compatibility that is not transitive`
+  )
+
+const keptByHash = new Map<string, { readonly parsed: ParsedSchema; readonly length: number }>()
+let keptLength = 0
+
+const parsedOf = (source: SchemaSource): ParsedSchema => {
+  const hash = createHash("sha256").update(JSON.stringify(source)).digest("base64")
+  const kept = keptByHash.get(hash) ?? { parsed: parseSchema(source), length: Math.max(lengthOf(source), 1000) }
+  if (!keptByHash.delete(hash)) keptLength += kept.length
+  keptByHash.set(hash, kept)
+  for (const [oldest, { length }] of keptByHash) {
+    if (keptLength <= keptLengthMax) break
+    keptByHash.delete(oldest)
+    keptLength -= length
+  }
+  return kept.parsed
+}
+
+export const inspections = {
+  describe: (source: SchemaSource, isNormalized: boolean): { readonly text: SchemaText; readonly identity: string } => {
+    const parsed = parseSchema(source, true)
+    return { text: isNormalized ? parsed.normalText() : parsed.text, identity: parsed.identity() }
+  },
+
+  verify: (source: SchemaSource): void => void parseSchema(source, true).verify?.(),
+
+  /** The problems with the first version that has any. */
+  compare: (source: SchemaSource, { compatibility, earlier, isStrict, stepsBefore }: Comparing) => {
+    const parsed = parsedOf(source)
+    const from = Comparison.stepsTaken - stepsBefore
+    const answer = (problems: ReadonlyArray<string>) => ({ problems, steps: Comparison.stepsTaken - from })
+    for (const { source: written, version } of earlier) {
+      if (Comparison.stepsTaken - from > limits.checkStepsMax) throw tooManyVersions(version)
+      if (written.type !== parsed.type) return answer([`version ${version} is of type ${written.type}, not ${parsed.type}`])
+      const old = parsedOf(written)
+      const backward = compatibility.startsWith("FORWARD") ? [] : parsed.problemsReading(old, isStrict)
+      const forward = compatibility.startsWith("BACKWARD") ? [] : old.problemsReading(parsed, isStrict)
+      const problems = [
+        ...backward.map((problem) => `the new schema cannot read version ${version}: ${problem}`),
+        ...forward.map((problem) => `version ${version} cannot read the new schema: ${problem}`)
+      ]
+      if (problems.length > 0) return answer(problems.slice(0, problemsMax))
+    }
+    return answer([])
+  }
+}
+
+export type Inspections = typeof inspections
+
+export type InspectionAnswer = { readonly result: unknown } | { readonly invalid: string } | { readonly defect: string }
