@@ -148,9 +148,9 @@ it("a position goes with a reassigned partition", async () => {
   expect(taken.map(({ body }) => body)).toEqual(["before", "after"])
 })
 
-it.runIf(isFull)(
-  "Parquet has each record of a topic in memory once: a drain copies the log, and a failover empties it",
-  async () => {
+it.runIf(isFull).each(["delete", "compact"])(
+  "Parquet has each record of a topic in memory once: a drain or a reassignment copies the log, and a failover empties it (%s)",
+  async (cleanup) => {
     const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
     onTestFinished(() => cluster.remove())
     const isReplicated = async () => {
@@ -159,8 +159,9 @@ it.runIf(isFull)(
     }
     await until(isReplicated, "all groups have three replicas", 90_000)
     const folder = join(cluster.node(1).dataDir, "history")
-    const { put } = adminOf(cluster.node(1))
-    await put("topics/passing", { engine: "memory", mqttFilter: "passing/#", partitions: 1 })
+    const { put, records, status } = adminOf(cluster.node(1))
+    const settings = { "delete.retention.ms": "0", "min.cleanable.dirty.ratio": "0" }
+    await put("topics/passing", { engine: "memory", mqttFilter: "passing/#", partitions: 1, cleanup, settings })
     await put("connectors/passing", { type: "parquet", topic: "passing", folder, flushSeconds: 1 })
     const filesWith = (text: string) =>
       existsSync(folder)
@@ -169,7 +170,7 @@ it.runIf(isFull)(
           )
         : []
     const writes = async (nodeId: number, text: string) => {
-      await (await mqttAt(cluster.node(nodeId).port)).send("passing/a", text)
+      await (await mqttAt(cluster.node(nodeId).port)).send(`passing/${text.length}`, text)
       await until(() => filesWith(text).length > 0, `a file has ${text}`, 60_000)
       await adminOf(cluster.node(nodeId)).status("connectors/passing", ({ lag }) => lag === 0)
     }
@@ -185,8 +186,18 @@ it.runIf(isFull)(
       return (await ownerBy(asked)) as number
     }
 
-    const texts = ["Alpha", "Bravo", "Charlie"]
+    /** Compaction removes the log's last batch. */
+    const losesEnd = async () => {
+      const producer = await producerAt(cluster.node(1).kafkaPort)
+      await producer.send({ topic: "passing", messages: [{ key: "gone", value: null }] })
+      await producer.disconnect()
+      await until(async () => !(await records("passing")).includes(""), "the tombstone is removed", 60_000)
+      await status("connectors/passing", ({ lag }) => lag === 0)
+    }
+
+    const texts = ["Alpha", "Foxtrot", "November", "Tamarisks"]
     await writes(1, texts[0])
+    if (cleanup === "compact") await losesEnd()
     const first = (await ownerBy(1)) as number
     // A node that stops hands its groups over.
     expect(await cluster.node(first).stop()).toBe(0)
@@ -194,12 +205,21 @@ it.runIf(isFull)(
     await writes(second, texts[1])
     await cluster.node(first).start()
     await until(isReplicated, "all groups have three replicas", 90_000)
-    const last = (await ownerBy(first)) as number
+    if (cleanup === "compact") await losesEnd()
+    const third = (await ownerBy(first)) as number
+    const kafka = kafkaAt(cluster.node(third).kafkaPort).admin()
+    const partitionAssignment = [{ partition: 0, replicas: [(third % 3) + 1] }]
+    await kafka.alterPartitionReassignments({ topics: [{ topic: "passing", partitionAssignment }] })
+    await kafka.disconnect()
+    const last = await movesFrom(third, third)
+    await writes(last, texts[2])
     await cluster.node(last).kill9()
-    await writes(await movesFrom(last, (last % 3) + 1), texts[2])
+    await cluster.node(last).start()
+    await until(async () => (await ownerBy(last)) !== undefined, "the partition has a leader", 60_000)
+    await writes(last, texts[3])
     const names = texts.map(filesWith)
-    expect(names.map(({ length }) => length)).toEqual([1, 1, 1])
-    const [one, two, three] = names.map(([name]) => name.split("-").at(-3))
-    expect([one === two, two === three]).toEqual([true, false])
+    expect(names.map(({ length }) => length)).toEqual([1, 1, 1, 1])
+    const ids = names.map(([name]) => name.split("-").at(-3))
+    expect(ids.map((id) => ids.indexOf(id))).toEqual([0, 0, 0, 3])
   }
 )

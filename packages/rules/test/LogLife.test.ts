@@ -3,6 +3,7 @@ import { systemTime } from "@effectmq/messaging/Time"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { LogLife } from "../src/internal/LogLife.js"
@@ -34,6 +35,43 @@ it("a copy of a log in memory has its life, also once it has grown", async () =>
 
 it("a log that was emptied has another, however far it has been filled again", async () =>
   expect(await livesOf("memory", ["ab"], ["xy"], ["abcd"], [""], ["a"], ["xyz", 2])).toEqual([0, 1, 2, 3, 4, 5]))
+
+it("a compacted log has its life for as long as the witness, whatever became of its last batch", () =>
+  Effect.gen(function* () {
+    const memory = yield* MemoryEngine.make({ tombstoneRetentionMs: 0 })
+    const open = (topic: string) => memory.open({ tenant: "default", topic, partition: 0 }, { ...options, cleanup: "compact" })
+    const positionsIn = (topic: string) => Effect.flatMap(open(topic), (shard) => StreamPositions.open(shard, systemTime))
+    const [positions, witness] = [yield* positionsIn("positions"), yield* positionsIn("witness")]
+    const topic = { topicId: 1, createdAtMs: 5, engine: "memory", cleanup: "compact" } as Topic
+    const lifeOf = (shard: Shard, by = witness) =>
+      Effect.map(
+        LogLife.open(shard, () => topic, positions, by),
+        ({ id }) => id
+      )
+    const append = (shard: Shard, key: string, value?: string) => {
+      const builder = new RecordBatchBuilder()
+      builder.append(1, key, value === undefined ? undefined : Buffer.from(value))
+      return Effect.async<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
+    }
+    const log = yield* open("log")
+    for (const key of "ab") yield* append(log, key, "first")
+    const id = yield* lifeOf(log)
+    yield* append(log, "b")
+    for (let pass = 0; pass < 2; pass++) {
+      yield* memory.clean
+      expect(yield* lifeOf(log)).toBe(id)
+    }
+    yield* append(log, "c", "last")
+    expect(yield* lifeOf(log)).toBe(id)
+
+    const part = yield* open("part")
+    yield* append(part, "a", "first")
+    const ofPart = yield* lifeOf(part)
+    expect(ofPart).not.toBe(id)
+    const refilled = yield* open("refilled")
+    for (const key of "xy") yield* append(refilled, key, "other")
+    expect(yield* lifeOf(refilled, yield* positionsIn("emptied"))).not.toBe(ofPart)
+  }).pipe(Effect.scoped, Effect.runPromise))
 
 it("positions and lives go with their topic, but not those of a topic that this node has yet to hear of", () =>
   Effect.gen(function* () {

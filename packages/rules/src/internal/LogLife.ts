@@ -5,16 +5,22 @@
  * Beside the readers' positions stand the id of the life and an anchor: the end of the log and the checksum of the batch there. A log
  * that has the anchored batch is the same log. Any other gets a new id and is read from its start. That is exact also where retention took
  * the batch, because no reader has been given a record beyond the anchor.
+ *
+ * Compaction rewrites or removes the anchored batch and leaves older ones. So the id is also kept in a shard of the engine `memory`, the
+ * witness, which is copied and emptied together with the log. A compacted log is the same while the witness has its id.
  */
 import { randomInt } from "node:crypto"
 import type { StreamPositions } from "@effectmq/messaging/StreamPositions"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
-import type { Shard } from "@effectmq/storage/Shard"
+import { compacts, type Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { type Outage, outageOf } from "./Connector.js"
 
-const keys = { id: "life", offset: "life/offset", checksum: "life/checksum" }
+/** The key of a life's id, among the positions and in the witness. */
+export const lifeKey = "life"
+
+const keys = { id: lifeKey, offset: "life/offset", checksum: "life/checksum" }
 
 interface Anchor {
   readonly offset: number
@@ -43,18 +49,28 @@ export class LogLife {
     readonly id: number,
     private readonly shard: Shard,
     private readonly topic: () => Topic,
-    private readonly positions: StreamPositions
+    private readonly positions: StreamPositions,
+    private readonly witness: StreamPositions | undefined
   ) {}
 
-  /** Once for each shard, before any of it is read. */
-  static open(shard: Shard, topic: () => Topic, positions: StreamPositions): Effect.Effect<LogLife, Outage> {
+  /** Once for each shard, before any of it is read. `witness`: of a log in memory. */
+  static open(
+    shard: Shard,
+    topic: () => Topic,
+    positions: StreamPositions,
+    witness?: StreamPositions
+  ): Effect.Effect<LogLife, Outage> {
     return Effect.gen(function* () {
       const stored = (key: string) => positions.get(topic().topicId, shard.id.partition, key)
       const offset = stored(keys.offset)
       const anchor = offset === undefined ? undefined : yield* anchorAt(shard, offset)
-      const isSame = offset === undefined ? topic().engine !== "memory" : anchor?.checksum === stored(keys.checksum)
-      const id = isSame ? (stored(keys.id) ?? firstLifeOf(topic())) : randomInt(2 ** 47, 2 ** 48)
-      const life = new LogLife(id, shard, topic, positions)
+      const isAnchored = offset === undefined ? topic().engine !== "memory" : anchor?.checksum === stored(keys.checksum)
+      const witnessed = witness?.get(topic().topicId, shard.id.partition, keys.id)
+      // A copy that broke off may have the witness and only a part of the log.
+      const isWhole = shard.committedOffset() >= (offset ?? 0)
+      const isWitnessed = compacts(topic().cleanup) && isWhole && witnessed === (stored(keys.id) ?? firstLifeOf(topic()))
+      const id = isAnchored || isWitnessed ? (stored(keys.id) ?? firstLifeOf(topic())) : randomInt(2 ** 47, 2 ** 48)
+      const life = new LogLife(id, shard, topic, positions, witness)
       yield* life.observe()
       life.save()
       return life
@@ -79,5 +95,6 @@ export class LogLife {
     set(keys.id, id === firstLifeOf(topic) ? undefined : id)
     set(keys.offset, anchor?.offset)
     set(keys.checksum, anchor?.checksum)
+    this.witness?.set(topic.topicId, shard.id.partition, id, keys.id)
   }
 }

@@ -27,15 +27,18 @@ export interface GroupPositions {
   readonly savers: Set<() => void>
   /** All readers of a shard share one. */
   readonly lives: WeakMap<Shard, LogLife>
+  /** See `LogLife`. It is opened for the first log in memory. */
+  readonly witness: Effect.Effect<StreamPositions, Outage>
   readonly opening: Effect.Semaphore
 }
 
 const saveEveryMs = 1000
 
-const lifeOf = ({ lives, opening, positions }: GroupPositions, shard: Shard, topic: () => Topic) =>
+const lifeOf = ({ lives, opening, positions, witness }: GroupPositions, shard: Shard, topic: () => Topic) =>
   opening.withPermits(1)(
     Effect.gen(function* () {
-      const life = lives.get(shard) ?? (yield* LogLife.open(shard, topic, positions))
+      const inMemory = topic().engine === "memory" ? yield* witness : undefined
+      const life = lives.get(shard) ?? (yield* LogLife.open(shard, topic, positions, inMemory))
       lives.set(shard, life)
       return life
     })

@@ -27,7 +27,7 @@ import { type Connector, type Outage, outageOf } from "./Connector.js"
 import { FilterTaker } from "./FilterTaker.js"
 import { followPartition } from "./followPartition.js"
 import type { Job } from "./Job.js"
-import type { LogLife } from "./LogLife.js"
+import { type LogLife, lifeKey } from "./LogLife.js"
 import type { RunningRule } from "./RunningRule.js"
 
 export interface Placement {
@@ -52,6 +52,7 @@ export interface WorkList {
 }
 
 const positionsTopic = "__effectmq_positions"
+const witnessTopic = "__effectmq_lives"
 
 const bindRules = (works: WorkList) =>
   Effect.gen(function* () {
@@ -102,16 +103,10 @@ const shareOf = (image: Image, groupId: number, { feed, job, topics }: Work): Sh
   return { partitions, isHome: feed !== undefined && isHome() }
 }
 
-const openPositions = Effect.gen(function* () {
-  const { all } = yield* ShardEngines
-  const engine = all.find(({ name }) => name === "file") ?? all[0]
-  const id = { tenant: defaultTenant, topic: positionsTopic, partition: 0 }
-  return yield* StreamPositions.open(yield* engine.open(id, { durability: "fsync", cleanup: "compact" }), systemTime)
-}).pipe(Effect.mapError(outageOf))
-
-const runShares = (group: ActiveGroup, works: WorkList) =>
+/** Positions in a shard of the group, which is opened when they are first needed. */
+const lazyPositions = (topic: string, engineName: string) =>
   Effect.gen(function* () {
-    const metadata = yield* Metadata
+    const [metadata, { all }] = [yield* Metadata, yield* ShardEngines]
     const opening = yield* Effect.makeSemaphore(1)
     let positions: StreamPositions | undefined
     // A topic's id is the sequence of the event that created it, and this node's image may be behind the one that wrote the positions.
@@ -119,32 +114,55 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
       const { topicsByName, version } = metadata.image()
       positions?.keepOnly(new Set(Array.from(topicsByName.values(), ({ topicId }) => topicId)), version)
     }
-    const open = Effect.map(openPositions, (opened) => {
+    const open = Effect.gen(function* () {
+      if (positions !== undefined) return positions
+      const engine = all.find(({ name }) => name === engineName) ?? all[0]
+      const shard = yield* engine.open(
+        { tenant: defaultTenant, topic, partition: 0 },
+        { durability: "fsync", cleanup: "compact" }
+      )
+      const opened = yield* StreamPositions.open(shard, systemTime)
       positions = opened
       forgetDeleted()
       return opened
     })
-    const stored = opening.withPermits(1)(Effect.suspend(() => (positions === undefined ? open : Effect.succeed(positions))))
     yield* Effect.addFinalizer(() => Effect.sync(() => positions?.flush()))
+    return {
+      open: opening.withPermits(1)(Effect.mapError(open, outageOf)),
+      forgetDeleted,
+      forget: (reader: string) => positions?.forget(reader)
+    }
+  })
+
+const runShares = (group: ActiveGroup, works: WorkList) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const opening = yield* Effect.makeSemaphore(1)
+    const positions = yield* lazyPositions(positionsTopic, "file")
+    const witness = yield* lazyPositions(witnessTopic, "memory")
 
     const savers = new Set<() => void>()
     const lives = new WeakMap<Shard, LogLife>()
-    const opened = Effect.provideService(stored, ShardEngines, yield* ShardEngines)
     const isRead = ({ name, tenant }: Topic) =>
       [...works.byKey.values()].some(({ job, topics }) => job.tenant === tenant && topics.includes(name))
     group.carry?.("readers", {
       save: (topic, partition) =>
-        isRead(topic)
-          ? Effect.map(opened, (kept) => {
-              for (const save of savers) save()
-              return Buffer.from(JSON.stringify([...kept.byReader(topic.topicId, partition)]))
-            })
-          : Effect.succeed(undefined),
+        Effect.gen(function* () {
+          if (!isRead(topic)) return undefined
+          const kept = yield* positions.open
+          for (const save of savers) save()
+          const carried = kept.byReader(topic.topicId, partition)
+          const life = topic.engine === "memory" ? (yield* witness.open).get(topic.topicId, partition, lifeKey) : undefined
+          if (life !== undefined) carried.set(witnessTopic, life)
+          return Buffer.from(JSON.stringify([...carried]))
+        }),
       load: (topic, partition, state) =>
         Effect.gen(function* () {
           if (state === undefined && !isRead(topic)) return
-          const kept = yield* opened
+          const kept = yield* positions.open
           const carried = new Map<string, number>(state === undefined ? [] : JSON.parse(Buffer.from(state).toString()))
+          if (topic.engine === "memory") (yield* witness.open).set(topic.topicId, partition, carried.get(witnessTopic), lifeKey)
+          carried.delete(witnessTopic)
           const readers = new Set([...kept.byReader(topic.topicId, partition).keys(), ...carried.keys()])
           const writes = [...readers].map((reader) => kept.store(topic.topicId, partition, carried.get(reader), reader))
           yield* Effect.all(writes, { concurrency: "unbounded", discard: true })
@@ -160,7 +178,10 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
           yield* Effect.addFinalizer(() => Effect.sync(() => (isLeft = true)))
           yield* started
           const { feed, sink } = yield* work.open({ groupId: group.groupId, isHome, isLeft: () => isLeft })
-          const kept = partitions.length === 0 ? undefined : { positions: yield* stored, savers, lives, opening }
+          const kept =
+            partitions.length === 0
+              ? undefined
+              : { positions: yield* positions.open, savers, lives, witness: witness.open, opening }
           working()
           const readers = sink && kept ? partitions.map(([topic, at]) => followPartition(job, sink, topic, at, kept)) : []
           const feeds = feed !== undefined && isHome && job.settings.isPaused !== true ? [job.retried(feed)] : []
@@ -186,11 +207,11 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         running.set(key, { work, signature, fiber: yield* Effect.fork(run(work, share)) })
       }
       // Only now: a reader that ends saves its position.
-      if (wasTopicDeleted) forgetDeleted()
+      if (wasTopicDeleted) for (const kept of [positions, witness]) kept.forgetDeleted()
       const used = new Set([...running.values()].map(({ work }) => work.job.settings.run))
       for (const ended of endedRuns.splice(0)) {
         if (used.has(ended)) endedRuns.push(ended)
-        else positions?.forget(ended)
+        else positions.forget(ended)
       }
     })
 
