@@ -1,15 +1,18 @@
 /**
- * What clients cannot do to rules and connectors: forge a chain, use a connector's topics, get past a dead-letter topic's rights or schema,
+ * What clients cannot do to rules and connectors: forge or repeat a chain, use a connector's topics, get past a dead-letter topic's rights or schema,
  * or see a secret.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
-import { adminOf, amqpAt, reaches, webhookServer } from "../support/Pipelines.js"
+import { CompressionTypes } from "kafkajs"
+import rhea from "rhea"
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { adminOf, amqpAt, mqttAt, reaches, webhookServer } from "../support/Pipelines.js"
 import { until } from "../support/Until.js"
 import { startInProcess } from "./broker.js"
+import { openRhea } from "./amqp10/Rhea.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 
 let broker: Awaited<ReturnType<typeof startInProcess>>
@@ -73,6 +76,80 @@ describe("the header effectmq-rules", () => {
     for (const name of ["live", "stored"]) {
       expect(await admin.status(`rules/${name}`, ({ failed, sent }) => failed + sent === 13)).toMatchObject({ failed: 0 })
     }
+  })
+
+  it("does not make a rule skip a message that repeats its output exactly, whichever way it comes", async () => {
+    await admin.put("topics/again", { mqttFilter: "again/#" })
+    await admin.put("amqp/queues/again")
+    const sources = { filter: "again/#", topic: "$topics/again", queue: "$queues/again" }
+    const outputs = await clients.subscribe("repeated/#")
+    for (const [name, source] of Object.entries(sources)) {
+      const actions = [{ to: "mqtt", topic: `repeated/${name}`, payload: "${payload}" }]
+      await admin.put(`rules/${name}`, { sql: `SELECT * FROM "${source}"`, actions })
+    }
+    const clientId = "$rule/filter"
+    const [mqtt, amqp, kafka] = [await clients.mqtt({ clientId }), await clients.amqp(clientId), await clients.producer(clientId)]
+    await mqtt.publishAsync("again/a", "same", { qos: 1 })
+    await confirmed(amqp, "", "again", "same")
+    await reaches(outputs, 3)
+    const sender = await openRhea({ port: broker.amqpPort, username: "guest", password: "guest" })
+    onTestFinished(() => sender.close())
+    for (const { properties } of outputs.slice(0, 3)) {
+      const chain = String(properties?.userProperties?.["effectmq-rules"])
+      const headers = { "effectmq-rules": chain }
+      await mqtt.publishAsync("again/a", "same", { qos: 1, properties: { userProperties: headers } })
+      const will = { topic: "again/a", payload: Buffer.from("same"), qos: 1, properties: { userProperties: headers } } as const
+      const dying = await clients.mqtt({ will })
+      dying.stream.destroy()
+      await confirmed(amqp, "amq.topic", "again.a", "same", { headers, persistent: true })
+      const messages = [headers, { "user.effectmq-rules": chain }].map((headers) => ({ key: "a", value: "same", headers }))
+      await kafka.send({ topic: "again", messages, compression: CompressionTypes.GZIP })
+      await confirmed(amqp, "", "again", "same", { headers })
+      await sender.send("/queues/again", {
+        body: rhea.message.data_section(Buffer.from("same")),
+        application_properties: headers
+      })
+      await admin.call("POST", "amqp/publish", {
+        exchange: "",
+        routingKey: "again",
+        payload: btoa("same"),
+        properties: { headers }
+      })
+    }
+    for (const [name, count] of Object.entries({ filter: 16, topic: 16, queue: 10 })) {
+      expect(await admin.status(`rules/${name}`, ({ failed, sent }) => failed + sent === count), name).toMatchObject({
+        failed: 0
+      })
+    }
+  })
+
+  it("stops a loop through bridges to another broker, which has rules of its own", async () => {
+    const other = await startInProcess({ "auth.allowAnonymous": true })
+    onTestFinished(() => other.stop())
+    await adminOf({ adminUrl: `http://127.0.0.1:${other.adminPort}` }).put("rules/own", {
+      sql: 'SELECT * FROM "own"',
+      actions: []
+    })
+    const url = `mqtt://127.0.0.1:${other.port}`
+    await admin.put("connectors/there", { type: "mqtt", url, filter: "far" })
+    await admin.put("connectors/back", { type: "mqtt", url, subscribe: ["far"], localPrefix: "back/" })
+    await admin.put("rules/bridged", {
+      sql: 'SELECT * FROM "back/far"',
+      actions: [{ to: "mqtt", topic: "far", payload: "${payload}" }]
+    })
+    // Retained, since the bridge may subscribe later.
+    await (await mqttAt(other.port)).client.publishAsync("far", "x", { qos: 1, retain: true })
+    expect(await admin.status("rules/bridged", ({ failed }) => failed === 1)).toMatchObject({ sent: 1 })
+    for (const name of ["there", "back"]) await admin.call("DELETE", `connectors/${name}`)
+  })
+
+  it("stops a loop through a queue's dead-letter exchange", async () => {
+    const amqp = await clients.amqp()
+    await amqp.assertQueue("expired")
+    await amqp.assertQueue("expiring", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "expired" })
+    await admin.put("rules/expired", { sql: 'SELECT * FROM "$queues/expired"', actions: [{ to: "queue", queue: "expiring" }] })
+    await confirmed(amqp, "", "expired", "x")
+    expect(await admin.status("rules/expired", ({ failed }) => failed === 1)).toMatchObject({ sent: 1 })
   })
 
   it("still stops a loop in which an interceptor changes the payload", async () => {

@@ -22,6 +22,8 @@ export interface MessageSource {
   readonly user: string | undefined
   /** The broker itself passes on a message that has entered before. Only interceptors with `guardsDestinations` see it. */
   readonly isForwarded?: boolean | undefined
+  /** It comes by no connection, so the broker has chosen `clientId`. Only `appliesTo` is told. */
+  readonly isFromBroker?: boolean | undefined
 }
 
 export interface MessageChange {
@@ -80,6 +82,8 @@ export interface Interceptor {
   readonly order?: number
   /** It also sees forwarded messages, once for each exchange and topic that they are about to enter. It must not change those. */
   readonly guardsDestinations?: boolean
+  /** It only looks for headers whose name contains this. Protocols may let other messages skip it, and then do not decode them. */
+  readonly onlyWithHeader?: string
   /** While all answer false, messages skip the pipeline. Asked for every message. Absent: true. */
   isActive?(): boolean
   /** Asked for each batch before anything is decoded. Absent: it sees all. */

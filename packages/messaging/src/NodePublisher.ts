@@ -68,9 +68,8 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
   )
   if (pipeline.isActive && sender.skipsInterceptors !== true) {
     const draft = new TopicDraft(message, { judge, sizeBytesMax: payloadBytesMax })
-    const refused = pipeline.intercept({ tenant, protocol: "mqtt", cause: "publish", destination: topic, clientId, user }, [
-      draft
-    ])
+    const source = { tenant, protocol: "mqtt", cause: "publish", destination: topic, clientId, user, isFromBroker: true } as const
+    const refused = pipeline.intercept(source, [draft])
     if (refused !== undefined) return settleRefusal(refused, done)
     message = draft.result()
   }

@@ -41,6 +41,15 @@ const wants = (one: Interceptor.Interceptor, source: Interceptor.MessageSource):
   one.isActive?.() !== false &&
   one.appliesTo?.(source) !== false
 
+/** Bytes that contain the names of a message's headers, or its user properties. undefined: it has none. */
+export type RawHeaders = Buffer | ReadonlyArray<readonly [name: string, value: string]> | undefined
+
+const mayHave = (headers: RawHeaders, wanted: string | undefined): boolean => {
+  if (wanted === undefined) return true
+  if (headers === undefined) return false
+  return Buffer.isBuffer(headers) ? headers.includes(wanted) : headers.some(([name]) => name.includes(wanted))
+}
+
 const isStopped = ({ refusal }: Draft): boolean => refusal !== undefined
 const isRefused = ({ refusal }: Draft): boolean => refusal !== undefined && refusal.divert === undefined
 
@@ -59,10 +68,22 @@ export class Pipeline {
     return this.spans.isOn
   }
 
-  /** Whether any interceptor wants to see such a batch. One that cannot say fails in `intercept`. */
-  applies(source: Interceptor.MessageSource): boolean {
+  /** `isActive` for one message, without the interceptors that look for a header that it lacks. */
+  isActiveFor(headers: RawHeaders): boolean {
+    const { interceptors } = this
+    for (let at = 0; at < interceptors.length; at++) {
+      const one = interceptors[at]
+      if (mayHave(headers, one.onlyWithHeader) && one.isActive?.() !== false) return true
+    }
+    return this.spans.isOn
+  }
+
+  /** Whether any interceptor wants to see such a batch, or these encoded records. One that cannot say fails in `intercept`. */
+  applies(source: Interceptor.MessageSource, records?: Buffer): boolean {
     try {
-      return this.interceptors.some((one) => wants(one, source))
+      return this.interceptors.some(
+        (one) => wants(one, source) && (records === undefined || mayHave(records, one.onlyWithHeader))
+      )
     } catch {
       return true
     }

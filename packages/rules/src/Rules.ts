@@ -25,7 +25,7 @@ import * as Runtime from "effect/Runtime"
 import * as Scope from "effect/Scope"
 import { resourcesOf } from "./internal/admin/resources.js"
 import { createOwnTopic, createTopic } from "./internal/admin/topics.js"
-import { resignChains } from "./internal/chains.js"
+import { guardChains } from "./internal/chains.js"
 import type { LoadedEngine } from "./internal/Engine.js"
 import { NodeRules } from "./internal/NodeRules.js"
 import { Tallies } from "./internal/Tallies.js"
@@ -93,8 +93,11 @@ const make = Effect.gen(function* () {
 
 export const layer = Layer.scoped(NodeRules, make)
 
-/** Goes directly above interceptors that may change payloads: without it, a loop of rules whose outputs they change is not stopped. */
-export const chains: Layer.Layer<never, never, Metadata> = Layer.unwrapEffect(Effect.map(Metadata, resignChains))
+/**
+ * Goes below `Messaging`, directly above the other interceptors. Without it a client can pass a rule by repeating its output, and a loop of
+ * rules whose outputs an interceptor changes is not stopped.
+ */
+export const chains: Layer.Layer<never, never, Metadata> = Layer.unwrapEffect(Effect.map(Metadata, guardChains))
 
 /** A node without protocols passes such requests on to a broker. */
 export const admin = Layer.effect(

@@ -49,5 +49,5 @@ export const passOwn = (publish: OwnPublish): PassedMessage | undefined => {
     mayUseKey: (key: string) => mayUseKey(publish, key),
     bodyBytesMax: context.options.messageSizeMax
   }
-  return passMessage(context.pipeline, message, { tenant, cause, clientId, user }, guard)
+  return passMessage(context.pipeline, message, { tenant, cause, clientId, user, isFromBroker: true }, guard)
 }

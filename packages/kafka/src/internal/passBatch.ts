@@ -201,7 +201,7 @@ export const passBatch = (
   const { isOn, sampleRatio } = pipeline.spans
   const hasParents = isOn && records.includes(traceparentName)
   const nextSampled = gapOf(isOn ? sampleRatio : 0)
-  const applies = pipeline.applies(source)
+  const applies = pipeline.applies(source, records)
   if (!applies && !hasParents && nextSampled >= batchRecordCount(batch)) return undefined
   // A new checksum would hide the damage.
   if (validateBatch(batch) !== undefined) return damaged

@@ -50,7 +50,8 @@ export class TopicWriters {
     const record = new RecordDraft(topic, given, mayPublish)
     let refusal = record.check()
     if (refusal === undefined && pipeline.isActive && sender.skipsInterceptors !== true) {
-      refusal = pipeline.intercept({ tenant, protocol: "kafka", cause, destination: name, clientId, user }, [record])
+      const source = { tenant, protocol: "kafka", cause, destination: name, clientId, user, isFromBroker: true } as const
+      refusal = pipeline.intercept(source, [record])
     }
     if (refusal !== undefined) return settleRefusal(refusal, done)
     const partition = record.key === undefined ? this.turn % topic.partitions : keyPartition(record.key, topic.partitions)

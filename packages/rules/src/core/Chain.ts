@@ -2,7 +2,8 @@
  * The rules that a message has come through, as the header `effectmq-rules` carries them: `mark,mark;signature`.
  *
  * Clients can write any header, so a chain counts only with a valid signature. It covers the marks and the payload, and its key is the `run`
- * of the last rule, which never leaves the broker. Any other message begins a new chain.
+ * of the last rule, which never leaves the broker. Any other message begins a new chain. A reader of an output could repeat header and
+ * payload, so the header is also removed from what clients publish: see `internal/chains.ts`.
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto"
 
@@ -26,15 +27,20 @@ export const signChain = (chain: Chain, run: string, payload: Uint8Array = empty
   return marks + createHmac("sha256", run).update(marks).update(payload).digest("base64url").slice(0, 22)
 }
 
+const marksOf = (header: string): Chain => header.split(";", 1)[0].split(",")
+
+/** The mark of the rule that the header claims to be signed by. */
+export const signerOf = (header: string): string => (marksOf(header).at(-1) as string).replace(rejected, "")
+
 /** undefined where no rule of today has signed this header for this payload. */
 export const verifyChain = (
   header: string,
   payload: Uint8Array | undefined,
   runOf: (mark: string) => string | undefined
 ): { readonly chain: Chain; readonly run: string } | undefined => {
-  const chain = header.split(";", 1)[0].split(",")
-  const run = runOf(chain[chain.length - 1].replace(rejected, ""))
+  const run = runOf(signerOf(header))
   if (run === undefined) return undefined
+  const chain = marksOf(header)
   const [given, wanted] = [Buffer.from(header), Buffer.from(signChain(chain, run, payload))]
   return given.length === wanted.length && timingSafeEqual(given, wanted) ? { chain, run } : undefined
 }

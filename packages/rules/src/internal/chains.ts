@@ -1,35 +1,80 @@
 /**
- * Verifies chains against a tenant's rules, and keeps them valid where an interceptor changes the payload.
+ * Verifies chains against a tenant's rules, keeps clients from repeating them, and keeps them valid where an interceptor changes the payload.
  */
 import * as Interceptor from "@effectmq/messaging/Interceptor"
+import { headerBytes } from "@effectmq/messaging/MessageHeaders"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { rules } from "@effectmq/schemas/metadata/Rule"
+import { userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { chainHeader, markOf, signChain, verifyChain } from "../core/Chain.js"
+import { chainHeader, markOf, signChain, signerOf, verifyChain } from "../core/Chain.js"
 
 /** By the set of a tenant's rules, which is another object when one changes. */
 const runsBySet = new WeakMap<object, ReadonlyMap<string, string>>()
 
-export const verifiedChain = (image: Image, tenant: string, header: string | undefined, payload: Buffer | undefined) => {
-  if (header === undefined) return undefined
+const runsByMark = (image: Image, tenant: string): ReadonlyMap<string, string> => {
   const set = image.definitions.setOf(rules.kind, tenant)
   const runs =
     runsBySet.get(set) ?? new Map(Definitions.list(image, rules, tenant).map(({ value }) => [markOf(value.run), value.run]))
   runsBySet.set(set, runs)
-  return verifyChain(header, payload, (mark) => runs.get(mark))
+  return runs
 }
 
-/** One interceptor before all others verifies the chain, and one after them signs it for the new payload. */
-export const resignChains = (metadata: MetadataService): Layer.Layer<never> => {
+export const verifiedChain = (image: Image, tenant: string, header: string | undefined, payload: Buffer | undefined) =>
+  header === undefined ? undefined : verifyChain(header, payload, (mark) => runsByMark(image, tenant).get(mark))
+
+/** Rules, connectors and dead letters continue a chain. A client may choose the id of a rule, and the admin API publishes for its caller. */
+const mayContinue = ({ cause, clientId, isFromBroker }: Interceptor.MessageSource): boolean =>
+  cause === "dead-letter" || (isFromBroker === true && (clientId.startsWith("$rule/") || clientId.startsWith("$connector/")))
+
+/**
+ * Removes this tenant's chains from what clients publish. Those of another broker stay: its bridge is a client here, and may take the
+ * message back.
+ */
+const removeFromClients = (metadata: MetadataService) =>
+  Effect.gen(function* () {
+    const tenants = new Set<string>()
+    const stop = Definitions.follow(metadata, rules, (changes, image) => {
+      for (const { tenant } of changes) {
+        if (Definitions.count(image, rules, tenant) > 0) tenants.add(tenant)
+        else tenants.delete(tenant)
+      }
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stop))
+    const interceptor: Interceptor.Interceptor = {
+      name: "rule-chains-remove",
+      order: -Number.MAX_SAFE_INTEGER,
+      onlyWithHeader: chainHeader,
+      isActive: () => tenants.size > 0,
+      appliesTo: (source) => tenants.has(source.tenant) && !mayContinue(source),
+      intercept: ({ messages, tenant }) => {
+        for (const message of messages) {
+          for (const { name, value } of message.headers) {
+            // A Kafka record's `user.effectmq-rules` loses its prefix on the way to the shared topics.
+            if (userHeaderFromStored(name) !== chainHeader) continue
+            const isOurs = runsByMark(metadata.image(), tenant).has(signerOf(headerBytes(value).toString()))
+            if (isOurs) message.change({ headers: { [name]: undefined } })
+          }
+        }
+      },
+      explain: () => []
+    }
+    return interceptor
+  })
+
+/** Where there are other interceptors, one before them verifies the chain, and one after them signs it for the new payload. */
+export const guardChains = (metadata: MetadataService): Layer.Layer<never> => {
   const verified = new WeakMap<Interceptor.MessageView, NonNullable<ReturnType<typeof verifiedChain>>>()
-  const hasRules = ({ tenant }: Interceptor.MessageSource) => Definitions.count(metadata.image(), rules, tenant) > 0
+  const mayHaveChain = (source: Interceptor.MessageSource) =>
+    mayContinue(source) && Definitions.count(metadata.image(), rules, source.tenant) > 0
   const around = (others: ReadonlyArray<Interceptor.Interceptor>) => {
     const wanted = {
+      onlyWithHeader: chainHeader,
       isActive: () => others.some((one) => one.isActive?.() !== false),
-      appliesTo: hasRules
+      appliesTo: mayHaveChain
     }
     return Layer.merge(
       Interceptor.layer({
@@ -59,5 +104,8 @@ export const resignChains = (metadata: MetadataService): Layer.Layer<never> => {
       })
     )
   }
-  return Layer.unwrapEffect(Effect.map(Interceptor.all, (others) => (others.length === 0 ? Layer.empty : around(others))))
+  return Layer.merge(
+    Interceptor.layerEffect(removeFromClients(metadata)),
+    Layer.unwrapEffect(Effect.map(Interceptor.all, (others) => (others.length === 0 ? Layer.empty : around(others))))
+  )
 }

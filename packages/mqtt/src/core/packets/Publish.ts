@@ -168,7 +168,7 @@ const send = (
   )
   if (target === topic && dueMs === undefined) message.cache = receivedFrame(publish, machine.version)
   const { pipeline } = context
-  if (pipeline?.isActive === true) pass(machine, pipeline, message, token)
+  if (pipeline?.isActiveFor(publish.properties?.userProperties) === true) pass(machine, pipeline, message, token)
   else if (!route(machine, message, qos === 0 ? undefined : machine.answers, token)) {
     refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
   }

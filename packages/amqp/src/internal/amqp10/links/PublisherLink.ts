@@ -106,7 +106,8 @@ export class PublisherLink extends IncomingLink implements Publisher {
     counters.published++
     counters.publishedBytes += message.bodySize
     const publisher = tag === settledTag ? undefined : this
-    const passed = pipeline?.isActive === true ? pass(client, pipeline, exchange, message) : undefined
+    const isPassed = pipeline?.isActive === true && pipeline.isActiveFor(bytes.subarray(start, end))
+    const passed = isPassed ? pass(client, pipeline, exchange, message) : undefined
     if (passed?.refusal !== undefined) {
       const { code, divert: store, reason } = passed.refusal
       if (store === undefined)
