@@ -160,7 +160,7 @@ it.runIf(isFull).each(["delete", "compact"])(
     await until(isReplicated, "all groups have three replicas", 90_000)
     const folder = join(cluster.node(1).dataDir, "history")
     const { put, records, status } = adminOf(cluster.node(1))
-    const settings = { "delete.retention.ms": "0", "min.cleanable.dirty.ratio": "0" }
+    const settings = ["delete.retention.ms", "min.cleanable.dirty.ratio"].map((key) => ({ key, value: "0" }))
     await put("topics/passing", { engine: "memory", mqttFilter: "passing/#", partitions: 1, cleanup, settings })
     await put("connectors/passing", { type: "parquet", topic: "passing", folder, flushSeconds: 1 })
     const filesWith = (text: string) =>

@@ -49,7 +49,7 @@ export const adminOf = (broker: Pick<BrokerProcess, "adminUrl">) => {
             "GET",
             `topics/${topic}/records?partition=${partition}&from=${from}&limit=1000`
           )
-          for (const { payloadBase64 } of records) payloads.push(Buffer.from(payloadBase64, "base64").toString())
+          for (const { payloadBase64 } of records) payloads.push(Buffer.from(payloadBase64 ?? "", "base64").toString())
           from = nextOffset > from ? nextOffset : endOffset
         }
       }
