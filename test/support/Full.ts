@@ -31,6 +31,7 @@ export const longest = [
   "test/chaos/replicatedTopics.test.ts",
   "test/chaos/roles.test.ts",
   "test/chaos/rules.test.ts",
+  "test/chaos/schemaDeadLetters.test.ts",
   "test/chaos/shareGroups.test.ts",
   "test/clients/dashboardDetails.test.ts",
   "test/clients/dashboardRocketMq.test.ts",
