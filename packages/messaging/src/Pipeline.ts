@@ -28,10 +28,12 @@ export interface Passage {
   readonly trace: PublishTrace | undefined
 }
 
+const passed: Passage = { refusal: undefined, trace: undefined }
 const failed: Refusal = { code: "failed", reason: "an interceptor failed" }
 
 const call = (interceptor: Interceptor.Interceptor, batch: Interceptor.MessageBatch): void => {
   const result: unknown = interceptor.intercept(batch)
+  if (result === undefined) return
   if (result instanceof Promise) result.catch(() => undefined)
   if (result instanceof Promise || Effect.isEffect(result)) throw new Error("intercept must be synchronous")
 }
@@ -99,7 +101,7 @@ export class Pipeline {
       return { refusal, trace: undefined }
     }
     if (trace !== undefined && parent === undefined) this.inject(draft, trace)
-    return { refusal, trace }
+    return trace === undefined ? passed : { refusal, trace }
   }
 
   /**

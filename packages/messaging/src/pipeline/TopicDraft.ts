@@ -17,6 +17,8 @@ export interface TopicGuard {
   readonly sizeBytesMax: number
 }
 
+const noHeaders: ReadonlyArray<RecordHeader> = []
+
 const propertyByHeader = new Map<string, keyof MessageProperties>([
   [headerName.contentType, "contentType"],
   [headerName.replyTo, "responseTopic"],
@@ -62,7 +64,7 @@ export class TopicDraft extends Draft {
 
   protected readHeaders(): ReadonlyArray<RecordHeader> {
     const { properties } = this.message
-    return properties === undefined ? [] : headersOfProperties(properties)
+    return properties === undefined ? noHeaders : headersOfProperties(properties)
   }
 
   get topic(): string {

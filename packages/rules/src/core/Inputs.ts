@@ -94,9 +94,10 @@ export abstract class PayloadInput implements Input {
   }
 
   protected checked(bytes: Buffer, start: number, end: number): string {
+    // Node has a shorter way for the default encoding.
     return end - start > jsonBytesMax
       ? fail(`the payload has more than ${jsonBytesMax} bytes`)
-      : bytes.toString("utf8", start, end)
+      : bytes.toString(undefined, start, end)
   }
 
   private named(nameOf: (stored: string) => string | undefined): Fields {

@@ -32,11 +32,10 @@ const mayContinue = ({ cause, clientId, isFromBroker }: Interceptor.MessageSourc
 
 /**
  * Removes this tenant's chains from what clients publish. Those of another broker stay: its bridge is a client here, and may take the
- * message back.
+ * message back. It keeps in `tenants` those that have rules.
  */
-const removeFromClients = (metadata: MetadataService) =>
+const removeFromClients = (metadata: MetadataService, tenants: Set<string>) =>
   Effect.gen(function* () {
-    const tenants = new Set<string>()
     const stop = Definitions.follow(metadata, rules, (changes, image) => {
       for (const { tenant } of changes) {
         if (Definitions.count(image, rules, tenant) > 0) tenants.add(tenant)
@@ -68,12 +67,13 @@ const removeFromClients = (metadata: MetadataService) =>
 /** Where there are other interceptors, one before them verifies the chain, and one after them signs it for the new payload. */
 export const guardChains = (metadata: MetadataService): Layer.Layer<never> => {
   const verified = new WeakMap<Interceptor.MessageView, NonNullable<ReturnType<typeof verifiedChain>>>()
-  const mayHaveChain = (source: Interceptor.MessageSource) =>
-    mayContinue(source) && Definitions.count(metadata.image(), rules, source.tenant) > 0
+  const tenants = new Set<string>()
+  const mayHaveChain = (source: Interceptor.MessageSource) => mayContinue(source) && tenants.has(source.tenant)
+  const isActive = (one: Interceptor.Interceptor) => one.isActive?.() !== false
   const around = (others: ReadonlyArray<Interceptor.Interceptor>) => {
     const wanted = {
       onlyWithHeader: chainHeader,
-      isActive: () => others.some((one) => one.isActive?.() !== false),
+      isActive: () => tenants.size > 0 && others.some(isActive),
       appliesTo: mayHaveChain
     }
     return Layer.merge(
@@ -105,7 +105,7 @@ export const guardChains = (metadata: MetadataService): Layer.Layer<never> => {
     )
   }
   return Layer.merge(
-    Interceptor.layerEffect(removeFromClients(metadata)),
+    Interceptor.layerEffect(removeFromClients(metadata, tenants)),
     Layer.unwrapEffect(Effect.map(Interceptor.all, (others) => (others.length === 0 ? Layer.empty : around(others))))
   )
 }

@@ -223,14 +223,16 @@ const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, to
     return refuseLater(machine, qos, token, codeByRefusal[refusal.code])
   }
   const message = draft.result()
-  const routeOrRefuse = (acknowledger: Acknowledger | undefined) => {
-    if (route(machine, message, acknowledger, token)) return
-    trace?.end("quota")
-    refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
-  }
   const answers = qos === 0 ? undefined : machine.answers
-  if (trace === undefined) routeOrRefuse(answers)
-  else trace.around(message, answers, routeOrRefuse)
+  if (trace === undefined) {
+    if (!route(machine, message, answers, token)) refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+    return
+  }
+  trace.around(message, answers, (acknowledger) => {
+    if (route(machine, message, acknowledger, token)) return
+    trace.end("quota")
+    refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+  })
 }
 
 const notStored = new StorageError({ reason: "io", message: "a diverted message was not stored" })

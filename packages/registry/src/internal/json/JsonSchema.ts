@@ -13,6 +13,15 @@ import { jsonProblems } from "./jsonProblems.js"
 
 const scalars: Readonly<Record<string, ScalarType>> = { boolean: "boolean", integer: "int64", number: "double", string: "string" }
 
+/** Valid JSON needs two characters for each level, and a search for brackets is much faster than a walk over all bytes. */
+const mayBeTooDeep = (text: string): boolean => {
+  if (text.length <= 2 * limits.payloadDepthMax) return false
+  let left: number = limits.payloadDepthMax
+  for (let at = text.indexOf("{"); at >= 0 && left >= 0; at = text.indexOf("{", at + 1)) left--
+  for (let at = text.indexOf("["); at >= 0 && left >= 0; at = text.indexOf("[", at + 1)) left--
+  return left < 0
+}
+
 const shapeOf = (schema: unknown, builder: ShapeBuilder, isBranch = false): Shape => {
   // In the encoder's thread, where the size of the schema is bound enough.
   const node = joined(nodeOf(schema), () => {})
@@ -65,9 +74,9 @@ export class JsonSchema implements ParsedSchema {
 
   decode(payload: Buffer, start: number): unknown {
     const size = payload.length - start
-    // Valid JSON needs two bytes for each level.
-    if (size > 2 * limits.payloadDepthMax && isDeeper(payload, start, limits.payloadDepthMax)) throw tooDeep()
-    const text = payload.toString("utf8", start)
+    // Node has a shorter way for the default encoding.
+    const text = payload.toString(undefined, start)
+    if (mayBeTooDeep(text) && isDeeper(payload, start, limits.payloadDepthMax)) throw tooDeep()
     if (text.includes("\ufffd") && !isUtf8(payload.subarray(start))) throw new PayloadError("the payload is not UTF-8")
     let value: unknown
     try {
