@@ -337,3 +337,26 @@ it("a rule stays within its tenant and its user's rights", async () => {
     "mqtt secret/out: not authorized to publish to secret/out"
   ])
 })
+
+it("the commands for schemas and connectors do what the manual says", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-commands-"))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const [loose, strict] = [{ type: "object" }, { type: "object", required: ["celsius"] }].map((schema, at) => {
+    writeFileSync(join(folder, `${at}.json`), JSON.stringify(schema))
+    return join(folder, `${at}.json`)
+  })
+  const says = async (code: number, text: string, ...words: Array<string>) => {
+    const { code: given, stderr, stdout } = await broker.command(...words)
+    expect([given, stdout + stderr], words.join(" ")).toEqual([code, expect.stringContaining(text)])
+  }
+  await says(0, "told", "schema", "register", "told", loose)
+  await says(1, "/celsius: the reader requires it", "schema", "check", "told", strict)
+  await says(0, "told", "schema", "bind", "told", "--filter", "told/#", "--count")
+  const { host, taken } = await webhookServer()
+  await says(0, "told", "connector", "webhook", "told", `http://${host}/in`, "--filter", "told/#", "--header", "x-token=SECRET")
+  await (await mqttAt(broker.port)).send("told/a", [])
+  await reaches(taken, 1)
+  expect(taken[0]).toMatchObject({ url: "/in", body: "[]", headers: { "x-token": "SECRET" } })
+  await says(0, "must be object", "schema", "bindings")
+  await says(0, "told", "connector", "list")
+})
