@@ -89,7 +89,8 @@ describe("clients on three nodes", () => {
     const served = () => subscribers.every(({ client }) => ledger.isServed(client.received))
     await until(served, "all is delivered", 60_000).catch(() => undefined)
     // The clients of a shard group that changes its node are disconnected, and asked to retry until it is served.
-    const isOfFailover = (fault: string) => /(disconnected by the broker with 139|refused with 136)$/.test(fault)
+    // A DISCONNECT has no code for "server unavailable", and carries 128 instead.
+    const isOfFailover = (fault: string) => /(disconnected by the broker with (128|139)|refused with 136)$/.test(fault)
     expect([
       ...subscribers.flatMap(({ name, client, qos }) => ledger.faults(name, client.received, qos)),
       ...new Set(clients.flatMap((client) => client.faults.filter((fault) => !isOfFailover(fault))))

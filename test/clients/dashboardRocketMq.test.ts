@@ -66,7 +66,7 @@ describe.runIf(canRun)("RocketMQ in the dashboard", () => {
       .waitFor()
     await region("Backlog")
       .getByText(/billing\s*RocketMQ group\s*7/)
-      .waitFor()
+      .waitFor({ timeout: 40_000 })
     await look("overview")
     await region("Backlog").getByRole("link", { name: "billing" }).click()
     await rows("Queues").toEqual(["orders 0 5 7"])

@@ -38,6 +38,10 @@ export class Coordinator implements Calls<GroupCall> {
     return new Set([...this.cursors.groups(), ...this.reportsByGroup.keys()])
   }
 
+  hasPositionIn(group: string, topic: string): boolean {
+    return this.cursors.of(group).some((cursor) => cursor.topic === topic && stateOf(cursor).end >= 0)
+  }
+
   Report({ group, members, nodeId }: CallOf<"Report">) {
     if (!this.reportsByGroup.has(group) && this.reportsByGroup.size >= groupsMax) return noRoom
     this.replaceReport(group, nodeId, members)

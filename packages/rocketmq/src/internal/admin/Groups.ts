@@ -36,10 +36,10 @@ export const viewOf = ({ consumers, rules }: Broker, tenant: string, group: stri
     return view
   })
 
-/** Of the groups that this node coordinates; without `tenant`, of all tenants. */
-export const localViews = (broker: Broker, tenant?: string): Effect.Effect<ReadonlyArray<RocketMqGroupView>> =>
+/** Of the groups that this node coordinates, in all tenants. */
+export const localViews = (broker: Broker): Effect.Effect<ReadonlyArray<RocketMqGroupView>> =>
   Effect.suspend(() => {
-    const homes = broker.consumers.homes().filter((home) => home.tenant === (tenant ?? home.tenant))
+    const homes = broker.consumers.homes()
     const views = homes.flatMap((home) => Array.from(home.coordinator.groups(), (group) => viewOf(broker, home.tenant, group)))
     return Effect.allSuccesses(views, { concurrency })
   })
@@ -48,13 +48,10 @@ export const localViews = (broker: Broker, tenant?: string): Effect.Effect<Reado
 export const localPage = (broker: Broker, tenant: string, wanted: PageWanted & { readonly topic?: string | undefined }) =>
   Effect.gen(function* () {
     const homes = broker.consumers.homes().filter((home) => home.tenant === tenant)
-    const all = homes.flatMap(({ coordinator }) => [...coordinator.groups()])
-    const readsTopic = (group: string) =>
-      Effect.match(broker.consumers.Describe({ tenant, group }), {
-        onFailure: () => false,
-        onSuccess: ({ cursors }) => cursors.some(({ topic }) => topic === wanted.topic)
-      })
-    const matching = wanted.topic === undefined ? all : yield* Effect.filter(all, readsTopic)
+    const { topic } = wanted
+    const matching = homes.flatMap(({ coordinator }) =>
+      [...coordinator.groups()].filter((group) => topic === undefined || coordinator.hasPositionIn(group, topic))
+    )
     const page = (yield* namesOf(matching, (group) => group, wanted)).toSorted()
     return yield* Effect.allSuccesses(
       page.map((group) => viewOf(broker, tenant, group)),

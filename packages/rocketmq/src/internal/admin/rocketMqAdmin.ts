@@ -80,8 +80,8 @@ export const rocketMqAdmin = (broker: Broker) =>
       },
       clients: (tenant) => broker.clients.connected(tenant),
       backlog: (tenant, add) =>
-        Effect.map(localViews(broker, tenant), (views) => {
-          for (const { group, lag } of views) add("rocketmq-group", group, lag)
+        Effect.sync(() => {
+          for (const { labels, value } of lags) if (labels.tenant === tenant) add("rocketmq-group", labels.group, value)
         }),
       storedTopic: (name) =>
         Either.try({
