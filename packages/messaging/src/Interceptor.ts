@@ -82,7 +82,10 @@ export interface Interceptor {
   readonly order?: number
   /** It also sees forwarded messages, once for each exchange and topic that they are about to enter. It must not change those. */
   readonly guardsDestinations?: boolean
-  /** It only looks for headers whose name contains this. Protocols may let other messages skip it, and then do not decode them. */
+  /**
+   * It only looks for headers whose name contains this. Protocols may let other messages skip it, and then do not decode them. It does not
+   * see an AMQP message again for each key in CC and BCC, so it must not guard keys.
+   */
   readonly onlyWithHeader?: string
   /** While all answer false, messages skip the pipeline. Asked for every message. Absent: true. */
   isActive?(): boolean

@@ -57,6 +57,7 @@ const isRefused = ({ refusal }: Draft): boolean => refusal !== undefined && refu
 
 export class Pipeline {
   private readonly lines = new ClientLines(() => performance.now())
+  private forKeys: Pipeline | undefined = undefined
 
   constructor(
     private readonly interceptors: Interceptors,
@@ -68,6 +69,16 @@ export class Pipeline {
     const { interceptors } = this
     for (let at = 0; at < interceptors.length; at++) if (interceptors[at].isActive?.() !== false) return true
     return this.spans.isOn
+  }
+
+  /** For a message that has passed, under its further keys: without the interceptors that only look for a header. */
+  get forOtherKeys(): Pipeline {
+    this.forKeys ??= new Pipeline(
+      this.interceptors.filter(({ onlyWithHeader }) => onlyWithHeader === undefined),
+      this.spans,
+      this.log
+    )
+    return this.forKeys
   }
 
   /** `isActive` for one message, without the interceptors that look for a header that it lacks. */

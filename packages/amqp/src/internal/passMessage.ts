@@ -11,6 +11,7 @@ import type { Router } from "../exchanges/Router.js"
 import type { Topology } from "../exchanges/Route.js"
 import type { DeadLetter, Publisher } from "../queue/Queue.js"
 import { AmqpDraft, type AmqpGuard, CopyDraft } from "./AmqpDraft.js"
+import { as091 } from "./Formats.js"
 import { work, workUnits } from "./Work.js"
 
 export interface PassedMessage {
@@ -51,9 +52,11 @@ const refusalOfCopies = (
 ): Refusal | undefined => {
   if (keys.length === 0) return undefined
   const original = new AmqpDraft(message, guard)
+  // A byte of headers costs more than one of the body: each look-up walks them all.
+  const unitsPerKey = workUnits.method + (message.bodySize >> 10) + (as091(message).properties.length >> 6)
   for (const key of new Set(keys)) {
     if (key === message.routingKey) continue
-    work.units += workUnits.method + (message.bodySize >> 10)
+    work.units += unitsPerKey
     const refusal = pipeline.intercept(source, [new CopyDraft(original, key, guard)])
     if (refusal !== undefined) return refusal
   }
@@ -76,8 +79,9 @@ export const passMessage = (
   })
   if (refusal !== undefined) return { message, refusal, trace }
   const result = draft.result()
-  const ofCopy = pipeline.applies(source)
-    ? refusalOfCopies(pipeline, source, message, moreKeys ?? copyKeysOf(result), guard)
+  const { forOtherKeys } = pipeline
+  const ofCopy = forOtherKeys.applies(source)
+    ? refusalOfCopies(forOtherKeys, source, message, moreKeys ?? copyKeysOf(result), guard)
     : undefined
   if (ofCopy === undefined) return { message: result, refusal, trace }
   trace?.end(ofCopy.code)

@@ -1,0 +1,40 @@
+import type { Interceptor } from "@effectmq/messaging/Interceptor"
+import { Pipeline } from "@effectmq/messaging/Pipeline"
+import type { SpansService } from "@effectmq/metrics/Spans"
+import { expect, it } from "vitest"
+import { framedMessage } from "../src/AmqpMessage.js"
+import { writeProperties } from "../src/codec/ContentHeader.js"
+import { type Field, text } from "../src/codec/FieldTable.js"
+import { passMessage } from "../src/internal/passMessage.js"
+import { work } from "../src/internal/Work.js"
+
+const keys = Array.from({ length: 100 }, (_, at) => text(`key${at}`))
+
+/** Answers the work that was charged. */
+const pass = (interceptors: ReadonlyArray<Interceptor>, value: string): number => {
+  const headers = new Map<string, Field>([
+    ["CC", { type: "A", value: keys }],
+    ["wanted", text(value)]
+  ])
+  const facts = { persistent: false, priority: -1, expirationMs: -1, publishedAtMs: 0 }
+  const message = framedMessage("", "key", writeProperties({ headers }), Buffer.from("x"), facts)
+  const pipeline = new Pipeline(interceptors, { isOn: false } as SpansService, () => {})
+  const guard = { rewritten: (topic: string) => topic, mayUseKey: () => true, bodyBytesMax: 1 }
+  const before = work.units
+  const { refusal } = passMessage(pipeline, message, { tenant: "t", cause: "publish", clientId: "c", user: undefined }, guard)
+  expect(refusal).toBeUndefined()
+  return work.units - before
+}
+
+it("an interceptor that only looks for a header is not asked again for the keys in CC", () => {
+  const calls = { header: 0, all: 0 }
+  const header: Interceptor = { name: "header", onlyWithHeader: "wanted", intercept: () => void calls.header++ }
+  pass([header], "x")
+  pass([header, { name: "all", intercept: () => void calls.all++ }], "x")
+  expect(calls).toEqual({ header: 2, all: 1 + keys.length })
+})
+
+it("each key in CC is charged for the size of the properties", () => {
+  const all: Interceptor = { name: "all", intercept: () => undefined }
+  expect(pass([all], ",".repeat(100_000)) - pass([all], "")).toBeGreaterThan(1000 * keys.length)
+})
