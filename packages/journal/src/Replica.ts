@@ -53,6 +53,8 @@ export class Replica {
   readonly volatile: ShardSet
   /** The only epoch in which the volatile shards are valid. */
   volatileEpoch = -1
+  /** Where the volatile shards end once the copy that the owner began is whole. */
+  private volatileEnds: ReadonlyArray<ShardState<ShardOptions>> = []
   tail = new EntryTail(noCopy.applied)
   synced = 0
   committed = 0
@@ -168,6 +170,29 @@ export class Replica {
         throw error
       })
     )
+  }
+
+  /** The owner of `epoch` copies its volatile shards for the next one. Answers where each ends here. */
+  beginVolatileCopy(
+    writer: ReplicaWriter,
+    epoch: number,
+    wanted: ReadonlyArray<ShardState<ShardOptions>>
+  ): Promise<ReadonlyArray<number>> {
+    return this.exclusively(writer, async () => {
+      this.volatileEpoch = epoch + 1
+      this.volatileEnds = wanted
+      await this.volatile.clear()
+      return this.volatile.prepareCopy(wanted, 0)
+    })
+  }
+
+  /** This node owns the group in `epoch`. A copy that broke off is dropped: one shard may vouch for another, which is cut short. */
+  async ownVolatile(epoch: number): Promise<void> {
+    // A shard that is not held was removed during the copy.
+    const isCutShort = this.volatileEnds.some(({ end, key }) => (this.volatile.held.get(key)?.shard.endOffset() ?? end) < end)
+    if (this.volatileEpoch < epoch || isCutShort) await this.volatile.clear()
+    this.volatileEnds = []
+    this.volatileEpoch = epoch + 1
   }
 
   /** The shards are as the owner's were at `applied`, at the time `atMs`. */

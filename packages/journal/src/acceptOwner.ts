@@ -68,11 +68,7 @@ class RemoteOwner implements ReplicaWriter {
         this.isFollowing = true
         return this.progressed()
       case "volatile":
-        return replica.exclusively(this, async () => {
-          replica.volatileEpoch = this.epoch + 1
-          await replica.volatile.clear()
-          link.send({ is: "have", ends: await replica.volatile.prepareCopy(message.shards, 0) })
-        })
+        return link.send({ is: "have", ends: await replica.beginVolatileCopy(this, this.epoch, message.shards) })
       default:
         throw new Error(`the owner sent "${message.is}" out of turn`)
     }

@@ -54,3 +54,33 @@ it("refuses the owner of an older epoch", () =>
     await replica.admit({ ...writer, epoch: 2 })
     await expect(replica.admit(writer)).rejects.toThrow("older")
   }))
+
+it.each([
+  { copy: "broke off", appended: ["lives", "log"], removed: [], kept: [] },
+  { copy: "is whole", appended: ["lives", "log", "log"], removed: [], kept: ["lives", "log"] },
+  { copy: "lacks a shard that was removed meanwhile", appended: ["lives"], removed: ["log"], kept: ["lives"] }
+])("the next owner has the volatile shards $kept of a copy that $copy", ({ appended, kept, removed }) =>
+  Effect.flatMap(ShardEngine, (engine) =>
+    Effect.promise(async () => {
+      const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [engine], run, warn: expect.fail })
+      await replica.found(1)
+      await replica.admit(writer)
+      const keyOf = (topic: string) => `memory/t/${topic}/0`
+      const options = { durability: "os", cleanup: "delete" } as const
+      const wanted = ["lives", "log"].map((topic, at) => ({ key: keyOf(topic), born: 0, options, end: at + 1 }))
+      await replica.beginVolatileCopy(writer, writer.epoch, wanted)
+      const store = (operation: Operation) => replica.storeCopied(writer, replica.volatile, encodeEntry(0, 0, [operation]))
+      for (const key of appended.map(keyOf)) {
+        const builder = new RecordBatchBuilder()
+        builder.append(1, "key", Buffer.from("value"))
+        const payload = builder.finish()
+        payload.writeBigInt64BE(BigInt(replica.volatile.held.get(key)?.shard.endOffset() ?? 0))
+        await store({ kind: "append", key, payload })
+      }
+      for (const key of removed.map(keyOf)) await store({ kind: "remove", key, payload: Buffer.from("null") })
+      await replica.ownVolatile(writer.epoch + 1)
+      expect([...replica.volatile.held.keys()]).toEqual(kept.map(keyOf))
+      await replica.close()
+    })
+  ).pipe(Effect.provide(MemoryEngine.layer()), run)
+)

@@ -114,8 +114,7 @@ export class Tenure {
     const { first, replica } = this
     if (first.replicas.length === 1) yield* attempt(() => replica.dissolve())
     if (!isDirect(first) && !(yield* this.recover())) return
-    if (replica.volatileEpoch < first.epoch) yield* attempt(() => replica.volatile.clear())
-    replica.volatileEpoch = first.epoch + 1
+    yield* attempt(() => replica.ownVolatile(first.epoch))
     while (yield* this.step()) yield* this.wakeup.sleep(lookMs)
     yield* this.deactivate()
   }).pipe(Effect.ensuring(Effect.suspend(() => this.close())))

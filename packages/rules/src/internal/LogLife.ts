@@ -66,7 +66,7 @@ export class LogLife {
       const anchor = offset === undefined ? undefined : yield* anchorAt(shard, offset)
       const isAnchored = offset === undefined ? topic().engine !== "memory" : anchor?.checksum === stored(keys.checksum)
       const witnessed = witness?.get(topic().topicId, shard.id.partition, keys.id)
-      // A copy that broke off may have the witness and only a part of the log.
+      // A replica drops a copy that broke off. Still, a log that ends before the anchor is not the same.
       const isWhole = shard.committedOffset() >= (offset ?? 0)
       const isWitnessed = compacts(topic().cleanup) && isWhole && witnessed === (stored(keys.id) ?? firstLifeOf(topic()))
       const id = isAnchored || isWitnessed ? (stored(keys.id) ?? firstLifeOf(topic())) : randomInt(2 ** 47, 2 ** 48)
