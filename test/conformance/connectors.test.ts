@@ -139,8 +139,61 @@ describe("the header effectmq-rules", () => {
     })
     // Retained, since the bridge may subscribe later.
     await (await mqttAt(other.port)).client.publishAsync("far", "x", { qos: 1, retain: true })
-    expect(await admin.status("rules/bridged", ({ failed }) => failed === 1)).toMatchObject({ sent: 1 })
+    expect(await admin.status("connectors/there", ({ failed }) => failed === 1)).toMatchObject({ deadLetters: 1, sent: 8 })
+    expect(await admin.status("rules/bridged", ({ sent }) => sent === 9)).toMatchObject({ failed: 0 })
     for (const name of ["there", "back"]) await admin.call("DELETE", `connectors/${name}`)
+  })
+
+  it.each(["from", "to"])("stops a loop that doubles through a shovel whose end `%s` leads back here", async (end) => {
+    const [a, b, name] = [`${end}-a`, `${end}-b`, `self-${end}`]
+    for (const queue of [a, b]) await admin.put(`amqp/queues/${queue}`)
+    const action = { to: "queue", queue: b, payload: "${payload}" }
+    await admin.put(`rules/${name}`, { sql: `SELECT * FROM "$queues/${a}"`, actions: [action, action] })
+    const url = `amqp://127.0.0.1:${broker.amqpPort}`
+    const ends = end === "from" ? { from: { url, queue: b }, to: { queue: a } } : { from: { queue: b }, to: { url, queue: a } }
+    await admin.put(`connectors/${name}`, { type: "shovel", ...ends })
+    await confirmed(await clients.amqp(), "", a, "x", { headers: { "effectmq-rules": "~5" } })
+    expect(await admin.status(`connectors/${name}`, ({ failed }) => failed === 16)).toMatchObject({ deadLetters: 16, sent: 14 })
+    expect(await admin.status(`rules/${name}`, ({ sent }) => sent === 30)).toMatchObject({ failed: 0 })
+    expect(log).toContain("loop detected: the message has returned")
+    await admin.call("DELETE", `connectors/${name}`)
+  })
+
+  it("stops a loop through a bridge that leads back here", async () => {
+    await admin.put("connectors/self", {
+      type: "mqtt",
+      url: `mqtt://127.0.0.1:${broker.port}`,
+      filter: "self",
+      remotePrefix: "in/"
+    })
+    await admin.put("rules/self", {
+      sql: 'SELECT * FROM "in/self"',
+      actions: [{ to: "mqtt", topic: "self", payload: "${payload}" }]
+    })
+    await (await clients.mqtt()).publishAsync("in/self", "x", { qos: 1 })
+    expect(await admin.status("connectors/self", ({ failed }) => failed === 1)).toMatchObject({ deadLetters: 1, sent: 8 })
+    await admin.call("DELETE", "connectors/self")
+  })
+
+  it("stops a loop through a shovel between local queues in its first round", async () => {
+    for (const queue of ["near-a", "near-b"]) await admin.put(`amqp/queues/${queue}`)
+    await admin.put("rules/near", { sql: 'SELECT * FROM "$queues/near-a"', actions: [{ to: "queue", queue: "near-b" }] })
+    await admin.put("connectors/near", { type: "shovel", from: { queue: "near-b" }, to: { queue: "near-a" } })
+    await confirmed(await clients.amqp(), "", "near-a", "x")
+    expect(await admin.status("rules/near", ({ failed }) => failed === 1)).toMatchObject({ sent: 1 })
+    await admin.call("DELETE", "connectors/near")
+  })
+
+  it("refuses a forged count of returns, or gives the message to the rule", async () => {
+    await admin.put("amqp/queues/forged")
+    await admin.put("rules/forged", { sql: 'SELECT * FROM "$queues/forged"', actions: [{ to: "mqtt", topic: "forged" }] })
+    const amqp = await clients.amqp()
+    const accepted = []
+    for (const count of ["~8", "~999,a;b", "~7", "~-1", "~1e9", "~"]) {
+      accepted.push(await confirmed(amqp, "", "forged", "x", { headers: { "effectmq-rules": count } }))
+    }
+    expect(accepted).toEqual([false, false, true, true, true, true])
+    expect(await admin.status("rules/forged", ({ failed, sent }) => failed + sent === 4)).toMatchObject({ failed: 0 })
   })
 
   it("stops a loop through a queue's dead-letter exchange", async () => {

@@ -3,7 +3,10 @@
  *
  * Clients can write any header, so a chain counts only with a valid signature. It covers the marks and the payload, and its key is the `run`
  * of the last rule, which never leaves the broker. Any other message begins a new chain. A reader of an output could repeat header and
- * payload, so the header is also removed from what clients publish: see `internal/chains.ts`.
+ * payload, so the chain is also removed from what clients publish: see `internal/chains.ts`.
+ *
+ * In its place stays the count of such returns, `~3`, which rules put before their marks: `~3,mark;signature`. It needs no signature,
+ * because no rule skips a message for it. At its limit the publish is refused.
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto"
 
@@ -14,12 +17,32 @@ export type Chain = ReadonlyArray<string>
 /** After the mark of a rule that made a dead letter of the message. */
 const rejected = "!"
 const empty = new Uint8Array(0)
+/** Before the count of returns. */
+const returned = "~"
+const returnsPattern = /^~(\d{1,3})(?:,|$)/
+const returnsMax = 8
+
+export const tooManyReturns = `loop detected: the message has returned to the rules ${returnsMax} times`
 
 export const markOf = (run: string): string => createHash("sha256").update(`mark ${run}`).digest("hex").slice(0, 12)
 
 export const rejectionBy = (mark: string): string => mark + rejected
 
-export const isRejection = (mark: string): boolean => mark.endsWith(rejected)
+/** Neither a rejection nor the count of returns. */
+export const isOutputMark = (mark: string): boolean => !mark.endsWith(rejected) && !mark.startsWith(returned)
+
+const returnsOf = (header: string): number => Number(returnsPattern.exec(header)?.[1] ?? 0)
+
+export const isOutOfReturns = (header: string): boolean => returnsOf(header) >= returnsMax
+
+/** The header that replaces a chain which comes back from outside. */
+export const afterReturn = (header: string): string => returned + (returnsOf(header) + 1)
+
+/** For a message without a valid chain. It keeps only the count of returns. */
+export const newChain = (header = ""): Chain => {
+  const returns = returnsOf(header)
+  return returns === 0 ? [] : [returned + returns]
+}
 
 /** The value of the header. `run`: of the chain's last rule. */
 export const signChain = (chain: Chain, run: string, payload: Uint8Array = empty): string => {
@@ -30,7 +53,11 @@ export const signChain = (chain: Chain, run: string, payload: Uint8Array = empty
 const marksOf = (header: string): Chain => header.split(";", 1)[0].split(",")
 
 /** The mark of the rule that the header claims to be signed by. */
-export const signerOf = (header: string): string => (marksOf(header).at(-1) as string).replace(rejected, "")
+export const signerOf = (header: string): string => {
+  const semicolon = header.indexOf(";")
+  const end = semicolon < 0 ? header.length : semicolon
+  return header.slice(header.lastIndexOf(",", end) + 1, end).replace(rejected, "")
+}
 
 /** undefined where no rule of today has signed this header for this payload. */
 export const verifyChain = (

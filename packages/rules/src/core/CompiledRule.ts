@@ -5,7 +5,7 @@
  */
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import { Action, type Outgoing, sizeOf } from "./Action.js"
-import { type Chain, isRejection, markOf, signChain } from "./Chain.js"
+import { type Chain, isOutputMark, markOf, signChain } from "./Chain.js"
 import type { Frame } from "./Frame.js"
 import { Query } from "./Query.js"
 import { type Fields, fail, limits, RuleError } from "./Values.js"
@@ -31,7 +31,7 @@ export class CompiledRule {
   /** `before`: the verified chain that the message came with. @throws RuleError */
   render(frame: Frame, outputs: ReadonlyArray<Fields>, before: Chain): ReadonlyArray<Outgoing> {
     if (before.includes(this.mark)) fail("loop detected: the message comes from this rule")
-    if (before.filter((mark) => !isRejection(mark)).length >= chainMax) {
+    if (before.filter(isOutputMark).length >= chainMax) {
       fail(`loop detected: the message has passed through ${chainMax} rules`)
     }
     const sign = (payload: Buffer) => signChain([...before, this.mark], this.rule.run, payload)

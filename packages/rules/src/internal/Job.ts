@@ -11,7 +11,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AuthenticatorService } from "@effectmq/security/Authenticator"
 import type { AuthorizerService, Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
-import type { Chain } from "../core/Chain.js"
+import { type Chain, newChain } from "../core/Chain.js"
 import type { Environment } from "../core/Frame.js"
 import type { Tally } from "../core/Tally.js"
 import { verifiedChain } from "./chains.js"
@@ -88,7 +88,7 @@ export class Job {
   }
 
   chainOf(header: string | undefined, payload: Buffer | undefined): Chain {
-    return verifiedChain(this.host.metadata.image(), this.tenant, header, payload)?.chain ?? []
+    return verifiedChain(this.host.metadata.image(), this.tenant, header, payload)?.chain ?? newChain(header)
   }
 
   /** Keeps an error, and logs one every few seconds. */

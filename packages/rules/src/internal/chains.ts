@@ -6,11 +6,21 @@ import { headerBytes } from "@effectmq/messaging/MessageHeaders"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { connectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { chainHeader, markOf, signChain, signerOf, verifyChain } from "../core/Chain.js"
+import {
+  afterReturn,
+  chainHeader,
+  isOutOfReturns,
+  markOf,
+  signChain,
+  signerOf,
+  tooManyReturns,
+  verifyChain
+} from "../core/Chain.js"
 
 /** By the set of a tenant's rules, which is another object when one changes. */
 const runsBySet = new WeakMap<object, ReadonlyMap<string, string>>()
@@ -26,13 +36,29 @@ const runsByMark = (image: Image, tenant: string): ReadonlyMap<string, string> =
 export const verifiedChain = (image: Image, tenant: string, header: string | undefined, payload: Buffer | undefined) =>
   header === undefined ? undefined : verifyChain(header, payload, (mark) => runsByMark(image, tenant).get(mark))
 
-/** Rules, connectors and dead letters continue a chain. A client may choose the id of a rule, and the admin API publishes for its caller. */
-const mayContinue = ({ cause, clientId, isFromBroker }: Interceptor.MessageSource): boolean =>
-  cause === "dead-letter" || (isFromBroker === true && (clientId.startsWith("$rule/") || clientId.startsWith("$connector/")))
+const connectorPrefix = "$connector/"
 
 /**
- * Removes this tenant's chains from what clients publish. Those of another broker stay: its bridge is a client here, and may take the
- * message back. It keeps in `tenants` those that have rules.
+ * Rules, dead letters and shovels with a local source continue a chain. A client may choose the id of a rule, the admin API publishes for
+ * its caller, and other connectors for the clients of another broker.
+ */
+const mayContinue = (image: Image, { cause, clientId, isFromBroker, tenant }: Interceptor.MessageSource): boolean => {
+  if (cause === "dead-letter") return true
+  if (isFromBroker !== true) return false
+  if (!clientId.startsWith(connectorPrefix)) return clientId.startsWith("$rule/")
+  const options = Definitions.get(image, connectors, tenant, clientId.slice(connectorPrefix.length))?.value.options
+  return options?.type === "shovel" && options.from?.url === undefined
+}
+
+/** A Kafka record's `user.effectmq-rules` loses its prefix on the way to the shared topics. */
+const chainHeadersOf = ({ headers }: Interceptor.MessageView) =>
+  headers
+    .filter(({ name }) => userHeaderFromStored(name) === chainHeader)
+    .map(({ name, value }) => ({ name, text: headerBytes(value).toString() }))
+
+/**
+ * Replaces this tenant's chains in what clients publish by the count of returns, and refuses a message at that count's limit. Chains of
+ * another broker stay: its bridge is a client here, and may take the message back. It keeps in `tenants` those that have rules.
  */
 const removeFromClients = (metadata: MetadataService, tenants: Set<string>) =>
   Effect.gen(function* () {
@@ -48,18 +74,20 @@ const removeFromClients = (metadata: MetadataService, tenants: Set<string>) =>
       order: -Number.MAX_SAFE_INTEGER,
       onlyWithHeader: chainHeader,
       isActive: () => tenants.size > 0,
-      appliesTo: (source) => tenants.has(source.tenant) && !mayContinue(source),
+      appliesTo: (source) => tenants.has(source.tenant) && !mayContinue(metadata.image(), source),
       intercept: ({ messages, tenant }) => {
         for (const message of messages) {
-          for (const { name, value } of message.headers) {
-            // A Kafka record's `user.effectmq-rules` loses its prefix on the way to the shared topics.
-            if (userHeaderFromStored(name) !== chainHeader) continue
-            const isOurs = runsByMark(metadata.image(), tenant).has(signerOf(headerBytes(value).toString()))
-            if (isOurs) message.change({ headers: { [name]: undefined } })
+          for (const { name, text } of chainHeadersOf(message)) {
+            if (isOutOfReturns(text)) message.refuse("invalid", tooManyReturns)
+            else if (runsByMark(metadata.image(), tenant).has(signerOf(text)))
+              message.change({ headers: { [name]: afterReturn(text) } })
           }
         }
       },
-      explain: () => []
+      explain: (_, message) =>
+        chainHeadersOf(message).some(({ text }) => isOutOfReturns(text))
+          ? [{ name: "rule chains", verdict: "stops", reason: tooManyReturns }]
+          : []
     }
     return interceptor
   })
@@ -68,7 +96,7 @@ const removeFromClients = (metadata: MetadataService, tenants: Set<string>) =>
 export const guardChains = (metadata: MetadataService): Layer.Layer<never> => {
   const verified = new WeakMap<Interceptor.MessageView, NonNullable<ReturnType<typeof verifiedChain>>>()
   const tenants = new Set<string>()
-  const mayHaveChain = (source: Interceptor.MessageSource) => mayContinue(source) && tenants.has(source.tenant)
+  const mayHaveChain = (source: Interceptor.MessageSource) => tenants.has(source.tenant) && mayContinue(metadata.image(), source)
   const isActive = (one: Interceptor.Interceptor) => one.isActive?.() !== false
   const around = (others: ReadonlyArray<Interceptor.Interceptor>) => {
     const wanted = {

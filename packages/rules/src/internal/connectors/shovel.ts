@@ -10,6 +10,7 @@ import { userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import { keyOfTopic } from "@effectmq/schemas/RoutingKey"
 import { type ConfirmChannel, connect, type Options } from "amqplib"
 import * as Effect from "effect/Effect"
+import { chainHeader, isOutOfReturns, tooManyReturns } from "../../core/Chain.js"
 import { attempt, type Connector, type LogRecord, Outage, type Rejection } from "../Connector.js"
 import { consumeQueue } from "../consumeQueue.js"
 import type { Job } from "../Job.js"
@@ -57,6 +58,10 @@ const addressOf = ({ exchange, queue, routingKey }: ShovelEnd, parcel: Parcel) =
     ? { exchange: exchange ?? parcel.exchange, routingKey: routingKey ?? parcel.routingKey }
     : { exchange: "", routingKey: queue }
 
+/** A nack has no reason, but EffectMQ refuses such a message every time. amqplib tells a nack from a closed channel only by its text. */
+const isRefusedAsLoop = (error: unknown, { headers }: AmqpProperties): boolean =>
+  error instanceof Error && error.message === "message nacked" && isOutOfReturns(String(Reflect.get(headers ?? {}, chainHeader)))
+
 const toRemote = (url: string, to: ShovelEnd) =>
   Effect.map(
     Link.make(dial(url, to.queue)),
@@ -73,8 +78,11 @@ const toRemote = (url: string, to: ShovelEnd) =>
               if (channel.listenerCount("return") === 0) {
                 channel.on("return", () => channel.emit("error", new Outage(`the other broker has no queue ${to.queue}`)))
               }
-              const confirmed = (error: unknown) =>
-                error ? setImmediate(reject, new Outage("the other broker did not confirm a message")) : resolve(undefined)
+              const confirmed = (error: unknown) => {
+                if (!error) resolve(undefined)
+                else if (isRefusedAsLoop(error, properties)) resolve(tooManyReturns)
+                else setImmediate(reject, new Outage("the other broker did not confirm a message"))
+              }
               try {
                 channel.publish(exchange, routingKey, parcel.content.payload ?? empty, options, confirmed)
               } catch (error) {
