@@ -96,7 +96,10 @@ describe.runIf(SmallDisk.isPermitted("full disk of one node of a cluster"))("a f
     const open = async (clientId: string) => {
       const client = new SessionClient({ port: nodes.node(full).port, clientId })
       clients.push(client)
-      await until(() => client.connected, `${clientId} is connected`)
+      await until(
+        () => client.connected,
+        () => `${clientId} is connected: ${[...new Set(client.faults)]}`
+      )
       return client
     }
     const reader = await open("reader")
