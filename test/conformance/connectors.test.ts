@@ -139,7 +139,7 @@ describe("the header effectmq-rules", () => {
     })
     // Retained, since the bridge may subscribe later.
     await (await mqttAt(other.port)).client.publishAsync("far", "x", { qos: 1, retain: true })
-    expect(await admin.status("connectors/there", ({ failed }) => failed === 1)).toMatchObject({ deadLetters: 1, sent: 8 })
+    expect(await admin.status("connectors/back", ({ failed }) => failed === 1)).toMatchObject({ deadLetters: 1, sent: 9 })
     expect(await admin.status("rules/bridged", ({ sent }) => sent === 9)).toMatchObject({ failed: 0 })
     for (const name of ["there", "back"]) await admin.call("DELETE", `connectors/${name}`)
   })
@@ -184,7 +184,7 @@ describe("the header effectmq-rules", () => {
     await admin.call("DELETE", "connectors/near")
   })
 
-  it("refuses a forged count of returns, or gives the message to the rule", async () => {
+  it("gives a message with a forged count of returns to the rule", async () => {
     await admin.put("amqp/queues/forged")
     await admin.put("rules/forged", { sql: 'SELECT * FROM "$queues/forged"', actions: [{ to: "mqtt", topic: "forged" }] })
     const amqp = await clients.amqp()
@@ -192,8 +192,8 @@ describe("the header effectmq-rules", () => {
     for (const count of ["~8", "~999,a;b", "~7", "~-1", "~1e9", "~"]) {
       accepted.push(await confirmed(amqp, "", "forged", "x", { headers: { "effectmq-rules": count } }))
     }
-    expect(accepted).toEqual([false, false, true, true, true, true])
-    expect(await admin.status("rules/forged", ({ failed, sent }) => failed + sent === 4)).toMatchObject({ failed: 0 })
+    expect(accepted).toEqual([true, true, true, true, true, true])
+    expect(await admin.status("rules/forged", ({ failed, sent }) => failed + sent === 6)).toMatchObject({ failed: 0 })
   })
 
   it("stops a loop through a queue's dead-letter exchange", async () => {
@@ -313,7 +313,7 @@ describe("rights", () => {
     await reaches(taken, 2)
     expect(taken.map(({ body }) => body)).toEqual(["by the rule", "allowed"])
     for (const path of ["rules/spy", "rules/feeds", "connectors/fed"]) await admin.call("DELETE", path)
-    await expect(produce("connector.fed.dead")).rejects.toThrow(refused)
+    for (const topic of ["connector.fed.dead", ".DLQ.readers"]) await expect(produce(topic)).rejects.toThrow(refused)
   })
 
   it("and schemas hold for dead letters, and a message waits while its dead letter is refused", async () => {

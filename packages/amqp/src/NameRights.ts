@@ -39,9 +39,9 @@ export const nameRights = (permissions: Permissions, rewritten: (topic: string) 
     writeOwnStream: (topic) =>
       holdsCopies(topic) ? permissions.publish(topic, false) : !deniesTopic(permissions, "publish", topic),
     readOwnStream: (topic) => (holdsCopies(topic) ? permissions.subscribe(topic) : !deniesTopic(permissions, "subscribe", topic)),
-    seeOwnStream: (queue) =>
+    seeOwnStream: (queue, isNew) =>
       holdsCopies(queue)
-        ? permissions.publish(queue, false)
+        ? (!isNew && (permissions.quietly ?? permissions).subscribe(queue)) || permissions.publish(queue, false)
         : !deniesTopic(permissions.quietly ?? permissions, "publish", streamTopicOf(queue)) ||
           !deniesTopic(permissions, "subscribe", streamTopicOf(queue)),
     seeStream: ({ mqttFilter, name }) =>

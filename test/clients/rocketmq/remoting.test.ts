@@ -288,6 +288,19 @@ describe("RocketMQ's remoting protocol", () => {
     const amqp = await connect(`amqp://guest:secret@127.0.0.1:${world.amqpPort}/mint`)
     const channel = (await amqp.createChannel()).on("error", () => undefined)
     await expect(channel.assertQueue(".DLQ.early", { arguments: { "x-queue-type": "stream" } })).rejects.toThrow("ACCESS_REFUSED")
+    const asStream = { arguments: { "x-queue-type": "stream" } }
+    const owner = await connect(`amqp://clerk:secret@127.0.0.1:${world.amqpPort}/mint`)
+    await (await owner.createChannel()).assertQueue(".DLQ.early", asStream)
+    await owner.close()
+    const visit = async () => (await amqp.createChannel()).on("error", () => undefined).checkQueue(".DLQ.early")
+    await expect(visit()).rejects.toThrow("ACCESS_REFUSED")
+    await api("POST", "acl/rules?tenant=mint", {
+      effect: "allow",
+      action: "subscribe",
+      who: { user: "guest" },
+      filter: ".DLQ.early"
+    })
+    expect(await visit()).toMatchObject({ queue: ".DLQ.early" })
     await amqp.close()
     await addRule("allow", "guest", ".DLQ.pay")
     expect((await guest.pull("g", "%DLQ%pay", 0)).messages).toHaveLength(1)

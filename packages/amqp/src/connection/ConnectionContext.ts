@@ -36,7 +36,7 @@ export interface NameRights extends PublisherRights {
   /** Of a topic that was created for its stream: false if a rule denies it in particular. */
   readOwnStream?(topic: string): boolean
   /** May it read or write the topic that a stream of this name creates? */
-  seeOwnStream?(queue: string): boolean
+  seeOwnStream?(queue: string, isNew?: boolean): boolean
   /** May it read or write the topic? */
   seeStream?(topic: ForeignTopic): boolean
 }

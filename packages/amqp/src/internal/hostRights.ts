@@ -32,8 +32,10 @@ export const refusalToConsume = ({ connection, rights }: HostClient, queue: Queu
 
 const checkTopic = ({ connection, host, rights }: HostClient, definition: QueueDefinition): void => {
   const topic = host.foreignTopic(definition)
-  if (topic === undefined && typeOf(definition) === "stream" && rights.seeOwnStream?.(definition.name) === false)
-    throw connection.refused("read", `topic '${definition.name}'`)
+  const { name } = definition
+  const isOwnStream = topic === undefined && typeOf(definition) === "stream"
+  if (isOwnStream && rights.seeOwnStream?.(name, host.topology.queue(name) === undefined) === false)
+    throw connection.refused("read", `topic '${name}'`)
   if (topic !== undefined && rights.seeStream?.(topic) === false) throw connection.refused("read", `topic '${topic.name}'`)
 }
 

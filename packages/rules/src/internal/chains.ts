@@ -69,6 +69,7 @@ const removeFromClients = (metadata: MetadataService, tenants: Set<string>) =>
       }
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
+    const isOurs = (tenant: string, header: string) => runsByMark(metadata.image(), tenant).has(signerOf(header))
     const interceptor: Interceptor.Interceptor = {
       name: "rule-chains-remove",
       order: -Number.MAX_SAFE_INTEGER,
@@ -78,14 +79,14 @@ const removeFromClients = (metadata: MetadataService, tenants: Set<string>) =>
       intercept: ({ messages, tenant }) => {
         for (const message of messages) {
           for (const { name, text } of chainHeadersOf(message)) {
+            if (!isOurs(tenant, text)) continue
             if (isOutOfReturns(text)) message.refuse("invalid", tooManyReturns)
-            else if (runsByMark(metadata.image(), tenant).has(signerOf(text)))
-              message.change({ headers: { [name]: afterReturn(text) } })
+            else message.change({ headers: { [name]: afterReturn(text) } })
           }
         }
       },
-      explain: (_, message) =>
-        chainHeadersOf(message).some(({ text }) => isOutOfReturns(text))
+      explain: ({ tenant }, message) =>
+        chainHeadersOf(message).some(({ text }) => isOurs(tenant, text) && isOutOfReturns(text))
           ? [{ name: "rule chains", verdict: "stops", reason: tooManyReturns }]
           : []
     }

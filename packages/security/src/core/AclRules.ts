@@ -165,7 +165,9 @@ const append = <V>(lists: Map<string, Array<V>>, key: string, value: V): void =>
 
 const deniesSomeTopic = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe"): boolean =>
   rules.some(({ rule }) => {
-    const isForAction = (rule.action === action || rule.action === "all") && rule.retain === undefined
+    // Who may write such a topic may create it with a short retention, so a denial of reading counts for writing too.
+    const isForAction =
+      (rule.action === action || rule.action === "all" || rule.action === "subscribe") && rule.retain === undefined
     if (rule.effect !== "deny" || !isForAction) return false
     // A rule for a queue's name closes the topic of that stream.
     return rule.names === undefined ? !rule.filter.startsWith("$") : rule.keys === undefined && !isCatchAllDenial(rule)

@@ -3,17 +3,27 @@
  */
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { connectorSetting, connectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 
 export const mayBeConnectorTopic = (name: string): boolean => name.startsWith(ownTopicPrefix) || holdsCopies(name)
 
-/** Also before the topic is created, and after its connector is deleted. While there are connectors, so is a topic that may hold copies of theirs. */
+const isMarked = (topic: Topic | undefined): boolean => topic?.settings?.some(({ key }) => key === connectorSetting) === true
+
+/** By the table of topics, which is another object when one changes. */
+const markedTenantsByTopics = new WeakMap<object, ReadonlySet<string>>()
+
+const hasMarkedTopic = ({ topicsByName }: Image, tenant: string): boolean => {
+  const tenants =
+    markedTenantsByTopics.get(topicsByName) ?? new Set([...topicsByName.values()].filter(isMarked).map((topic) => topic.tenant))
+  markedTenantsByTopics.set(topicsByName, tenants)
+  return tenants.has(tenant)
+}
+
+/** Also before the topic is created, and after its connector is deleted. While there is one, so is a topic that may hold its copies. */
 export const isConnectorTopic = (image: Image, tenant: string, name: string): boolean => {
   if (!mayBeConnectorTopic(name)) return false
   const { byName } = image.definitions.setOf(connectors.kind, tenant)
-  if (holdsCopies(name)) return byName.size > 0
-  return (
-    byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) ||
-    topicOf(image, tenant, name)?.settings?.some(({ key }) => key === connectorSetting) === true
-  )
+  if (holdsCopies(name)) return byName.size > 0 || hasMarkedTopic(image, tenant)
+  return byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) || isMarked(topicOf(image, tenant, name))
 }

@@ -126,13 +126,12 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
       return broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 })
     })
   )
+  // Also a pull that does not wait asks for the ends first, so that a queue that is offline takes no turn from the others.
   const waitAndFetch = () =>
     Effect.flatMap(broker.consumers.Read({ ...place, from, bytesMax: 0, waitMs }), (ends) =>
       ends.endOffset > from ? fetch : Effect.succeed(ends)
     )
-  return broker.run(waitMs > 0 ? waitAndFetch : () => fetch, (read) =>
-    done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
-  )
+  return broker.run(waitAndFetch, (read) => done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read))))
 }
 
 export const commitOffset: Handler = (request) => {
