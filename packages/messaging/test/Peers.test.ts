@@ -47,6 +47,19 @@ describe("subscribers on other nodes", () => {
     await eventually(() => expect(cluster.node(1).acknowledged).toEqual([token, late]))
   })
 
+  it("get a message of QoS 2 that waited for their node while a persistent session joined their filter", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    const early = cluster.subscriber(2, "early").subscribe("t")
+    await cluster.routed(2)
+    cluster.links.cut(1, 2)
+    const token = cluster.publish(1, "t", "waited", { qos: 2, origin: "q:1:1:1:publisher" })
+    const { log } = cluster.space(1)
+    await eventually(() => expect(Math.max(...log.ends())).toBe(1))
+    cluster.subscriber(2, "late", true).subscribe("t").follow()
+    cluster.links.heal()
+    await eventually(() => expect([early.received, cluster.node(1).acknowledged]).toEqual([["waited"], [token]]))
+  })
+
   it("with a persistent session get what was published while their node was away, also after a restart of the other", async () => {
     cluster = await PeerCluster.start(1, 2)
     const before = cluster.subscriber(2, "session", true).subscribe("s/#").follow()
