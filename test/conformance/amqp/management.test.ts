@@ -221,9 +221,14 @@ it("gives way on its usual port, and not on one that is set", async () => {
   )
   const broker = await BrokerProcess.prepare({ settings: { "amqp.tcp.port": 0, "kafka.tcp.enabled": false } })
   try {
-    await broker.start()
-    await until(() => /RabbitMQ's HTTP API cannot listen.*starts without it/.test(broker.output), "the warning")
-    await broker.stop()
+    // The broker of another suite may have had the port, and let go of it meanwhile.
+    const warns = async () => {
+      if (!holders[0].listening) holders[0].listen(15_672, "127.0.0.1")
+      await broker.start()
+      await broker.stop()
+      return /RabbitMQ's HTTP API cannot listen.*starts without it/.test(broker.output)
+    }
+    await until(warns, "the warning")
     await expect(broker.start({ "amqp.http.port": port })).rejects.toThrow(/amqp\.http\.port/)
   } finally {
     for (const holder of holders) holder.close()
