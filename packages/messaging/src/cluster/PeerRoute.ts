@@ -92,7 +92,9 @@ export class PeerRoute implements PeerMatches {
     const { message, source, offset } = entry
     for (const match of this.matches) {
       const since = isOnce(message) ? match.since : match.storedSince
-      if (message.qos > 0 && since !== undefined && offset >= (since[source] ?? 0)) match.peer.readAgain(entry)
+      const isWanted = message.qos > 0 && since !== undefined && offset >= (since[source] ?? 0)
+      // Persistent sessions may have come or gone since it took this way, and it is still due to the other clients there.
+      if (isWanted || match.peer.isAwaited(entry)) match.peer.readAgain(entry)
     }
     for (const { key, nodes } of this.groups) {
       const chosen = nodes.find(({ peer }) => peer.node.nodeId === message.shared?.[key])

@@ -97,6 +97,18 @@ export class PeerSpace implements FeedReader<undefined>, LogHolder {
     if (entry.message.sizeBytes <= messageBytesMax) this.feed.offer(entry, undefined)
   }
 
+  /** Whether its publisher waits for the other node to have it. */
+  isAwaited({ offset, source }: LogEntry): boolean {
+    const waiting = this.sources[source]?.waiting ?? []
+    let [low, high] = [0, waiting.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if ((waiting[middle] as OpenPublish).offset < offset) low = middle + 1
+      else high = middle
+    }
+    return waiting[low]?.offset === offset
+  }
+
   get readsAgain(): boolean {
     return this.feed.isAboard
   }

@@ -229,11 +229,9 @@ export class TenantPeers implements SpacePeers {
     if (before?.kinds === kinds || (before === undefined && kinds === 0)) return
     const wasStored = ((before?.kinds ?? 0) & storedKind) !== 0
     const isStored = (kinds & storedKind) !== 0
-    const storedSince = !isStored ? undefined : wasStored ? (before?.storedSince ?? before?.since) : ends
-    // A persistent session that joins a filter must not cut off what waits in the log for the clients that had it before.
-    const from = (kinds === storedKind ? undefined : before?.since) ?? storedSince ?? since
-    this.table.set(nodeId, filter, kinds === 0 ? undefined : { kinds, since: from, storedSince })
-    if (isStored !== wasStored) this.store.setFilter(nodeId, filter, storedSince)
+    const from = isStored && !wasStored ? ends : (before?.since ?? since)
+    this.table.set(nodeId, filter, kinds === 0 ? undefined : { kinds, since: from })
+    if (isStored !== wasStored) this.store.setFilter(nodeId, filter, isStored ? from : undefined)
     this.space.routes.changed(filterOfGroup(filter) ?? filter)
     // Of two clients that took it at the same time, that of the lower node keeps it.
     if (kinds !== 0 && nodeId < this.nodeId && filter.startsWith(exclusivePrefix)) {
@@ -247,9 +245,9 @@ export class TenantPeers implements SpacePeers {
       return node === undefined ? [] : [{ peer: this.spaceOf(node), since, storedSince }]
     })
     const groups = this.table.groups(topic).map(({ key, interestByNode }) => {
-      const nodes = [...interestByNode].flatMap(([nodeId, { kinds, since, storedSince: from = since }]) => {
+      const nodes = [...interestByNode].flatMap(([nodeId, { kinds, since }]) => {
         const node = this.peers.node(nodeId)
-        const storedSince = (kinds & storedKind) === 0 ? undefined : from
+        const storedSince = (kinds & storedKind) === 0 ? undefined : since
         return node === undefined ? [] : [{ peer: this.spaceOf(node), members: membersOf(kinds), since, storedSince }]
       })
       const turns = this.turnsByGroup.get(interestByNode) ?? { next: 0 }

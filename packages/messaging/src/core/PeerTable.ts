@@ -9,8 +9,6 @@ export interface Interest {
   readonly kinds: number
   /** End of every source of this node's log when the other told of it: what stands before is not for it. */
   readonly since: ReadonlyArray<number>
-  /** The same for its persistent sessions, where they came later than others. */
-  readonly storedSince?: ReadonlyArray<number> | undefined
 }
 
 /** Of one node, all its filters that match a topic made one. */
@@ -105,10 +103,10 @@ export class PeerTable {
     if (this.filtersByNode.size === 0) return undefined
     const found = new Map<number, NodeInterest>()
     this.nodesByFilter.match(topic, (nodes) => {
-      for (const [nodeId, { kinds, since, storedSince: ownStoredSince = since }] of nodes) {
+      for (const [nodeId, { kinds, since }] of nodes) {
         const before = found.get(nodeId)
         const isStored = (kinds & storedKind) !== 0
-        const storedSince = isStored ? earliest(before?.storedSince, ownStoredSince) : before?.storedSince
+        const storedSince = isStored ? earliest(before?.storedSince, since) : before?.storedSince
         found.set(nodeId, { nodeId, storedSince, since: earliest(before?.since, since) })
       }
     })
