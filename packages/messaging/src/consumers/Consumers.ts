@@ -35,6 +35,7 @@ import { Cursors } from "./Cursors.js"
 import { HeldRecords } from "./HeldRecords.js"
 import type { PartitionWriters } from "./PartitionWriters.js"
 import { partitionReads } from "./partitionReads.js"
+import { makeTurns, type Turns } from "./Turns.js"
 
 /** One tenant in one shard group. */
 export interface ConsumerHome {
@@ -65,7 +66,7 @@ const activate = (parts: Omit<ConsumerPorts, "run">) =>
     const ports: ConsumerPorts = { ...parts, run: yield* FiberSet.makeRuntime<never>() }
     const engine = engines.engine(engines.all.some(({ name }) => name === "file") ? "file" : "memory")
     const homesByTenant = new Map<string, ConsumerHome>()
-    const opening = yield* Effect.makeSemaphore(1)
+    const opening = makeTurns(1)
 
     const openAnew = (tenant: string) =>
       Effect.gen(function* () {
@@ -78,7 +79,7 @@ const activate = (parts: Omit<ConsumerPorts, "run">) =>
         const home = { tenant, coordinator, held }
         homesByTenant.set(tenant, home)
         return home
-      }).pipe(Effect.mapError(unavailable), opening.withPermits(1), Effect.uninterruptible)
+      }).pipe(Effect.mapError(unavailable), opening, Effect.uninterruptible)
 
     const maintain = Effect.sync(() => {
       for (const { coordinator } of homesByTenant.values()) coordinator.maintain()
@@ -172,15 +173,15 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
     const byId = ({ id, tenant }: { readonly id: string; readonly tenant: string }) => byGroup({ tenant, group: id })
 
     const read = routed("Read", byPartition)
-    const turnsByShardGroup = new Map<number | undefined, Effect.Semaphore>()
+    const turnsByShardGroup = new Map<number | undefined, Turns>()
     /** Another node's answers wait in its memory until they are sent, so few reads are under way. One that waits should ask for no bytes. */
     const Read = (call: CallOf<"Read">): Effect.Effect<AnswerOf<"Read">, ConsumerRefused> =>
       Effect.suspend(() => {
         const shardGroupId = byPartition(call)
         if (call.bytesMax === 0 || callsAt(shardGroupId) === calls) return read(call)
-        const turns = turnsByShardGroup.get(shardGroupId) ?? Effect.unsafeMakeSemaphore(remoteReadsMax)
+        const turns = turnsByShardGroup.get(shardGroupId) ?? makeTurns(remoteReadsMax)
         turnsByShardGroup.set(shardGroupId, turns)
-        return turns.withPermits(1)(read(call))
+        return turns(read(call))
       })
     const { calls, homes } = yield* serve({ rules, metadata, writers, Read })
     callsAt = yield* shardGroupCalls({

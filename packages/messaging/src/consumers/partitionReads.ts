@@ -12,6 +12,7 @@ import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import { systemTime } from "../Time.js"
 import { type Calls, refused, unavailable } from "./ConsumerPorts.js"
+import { makeTurns } from "./Turns.js"
 
 const readsAtOnceMax = 64
 
@@ -35,7 +36,7 @@ export const partitionReads = Effect.gen(function* () {
   const metadata = yield* Metadata
   const groups = yield* register(() => ShardEngines)
   const readersByShard = new WeakMap<Shard, CommittedReader>()
-  const inTurn = (yield* Effect.makeSemaphore(readsAtOnceMax)).withPermits(1)
+  const inTurn = makeTurns(readsAtOnceMax)
 
   const open = ({ partition, tenant, topic: name, topicId }: Omit<CallOf<"OffsetAt">, "timeMs">) =>
     Effect.suspend((): Effect.Effect<Shard, ConsumerRefused> => {

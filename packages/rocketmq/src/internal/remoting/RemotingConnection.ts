@@ -6,10 +6,10 @@
  * - A request counts against the memory budget from its first byte until it is answered.
  * - Only a pull ends with its connection: clients send their last offsets one way, and close.
  */
+import { makeTurns } from "@effectmq/messaging/consumers/Turns"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"
-import * as Effect from "effect/Effect"
 import { type Broker, requestBytesMax } from "../Broker.js"
 import { type Client, checkClientId, ConnectionClients, signatureOf } from "../Clients.js"
 import {
@@ -89,7 +89,7 @@ export class RemotingConnection implements ConnectionHandler {
     this.session = {
       storeHost: hostBytes(connection.localAddress, connection.localPort),
       subscriptions: new WeakMap(),
-      inTurn: Effect.unsafeMakeSemaphore(readsAtOnceMax).withPermits(1),
+      inTurn: makeTurns(readsAtOnceMax),
       messageBytes: 1024
     }
   }

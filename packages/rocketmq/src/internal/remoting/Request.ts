@@ -1,6 +1,7 @@
 /**
  * A request of the remoting protocol as its handler sees it.
  */
+import type { Turns } from "@effectmq/messaging/consumers/Turns"
 import type * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 import type { Client } from "../Clients.js"
@@ -28,7 +29,7 @@ export interface Session {
   /** From heartbeats, by client, then by `group/topic`. */
   readonly subscriptions: WeakMap<Client, Map<string, { readonly filter: string; readonly version: number }>>
   /** Lets a few of its pulls read at once. */
-  inTurn<A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E>
+  readonly inTurn: Turns
   /** Of the latest message pulled. */
   messageBytes: number
 }
