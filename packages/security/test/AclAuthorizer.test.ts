@@ -44,6 +44,11 @@ describe("AclAuthorizer", () => {
     ["a rule for everything but $SYS", [rule("deny", "all", "$SYS/#"), rule("allow", "all", "#")], true],
     ["a rule for everything but a stream", [{ ...rule("deny", "all", "#"), names: "^pay$" }, rule("allow", "all", "#")], false],
     ["a rule for everything but reading a topic", [rule("deny", "subscribe", "pay"), rule("allow", "all", "#")], false],
+    [
+      "a rule for writing before a denial of reading",
+      [rule("allow", "publish", "#"), rule("deny", "subscribe", "pay"), rule("allow", "subscribe", "#")],
+      false
+    ],
     ["a rule for one level", [rule("allow", "all", "+")], false],
     ["a rule for the client's id", [rule("allow", "all", "%c/#")], false],
     ["its own rule", [rule("deny", "all", "pay"), rule("allow", "all", "#"), rule("allow", "all", ".DLQ.g")], true],

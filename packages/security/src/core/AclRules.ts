@@ -184,7 +184,9 @@ const isTooWide = (rules: ReadonlyArray<SubjectRule>, rule: AclRule, action: "pu
     0,
     rules.findIndex((one) => one.rule === rule)
   )
-  return rule.filter !== (rule.prefix === true ? "" : "#") || deniesSomeTopic(earlier, action)
+  if (rule.filter !== (rule.prefix === true ? "" : "#") || deniesSomeTopic(earlier, action)) return true
+  // A rule for writing says nothing of the denials of reading behind it.
+  return action === "publish" && !judgeSubscribe(rules, topic, true).allowed
 }
 
 /** May the subject of these rules publish to the topic? */
