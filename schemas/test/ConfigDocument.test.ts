@@ -3,8 +3,8 @@ import { expect, it } from "vitest"
 import { documentation } from "../src/config/Document.js"
 import { keyNames } from "../src/config/Settings.js"
 
-it("docs/operations/configuration.md is what the table of keys says", async () => {
-  const page = await readFile(new URL("../../docs/operations/configuration.md", import.meta.url), "utf8")
+it("docs/reference/configuration.md is what the table of keys says", async () => {
+  const page = await readFile(new URL("../../docs/reference/configuration.md", import.meta.url), "utf8")
   expect(page).toBe(documentation())
 })
 

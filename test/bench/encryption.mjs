@@ -74,7 +74,12 @@ export const benchEncryption = async ({ chosen = Object.keys(cases), runs, secon
   say(`\n${table(rows)}`)
   if (write) {
     const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${machine}`
-    writePage(fileURLToPath(new URL("../../docs/benchmarks-features.md", import.meta.url)), rows, about, "encryption")
+    writePage(
+      fileURLToPath(new URL("../../docs/contributing/benchmarks-features.md", import.meta.url)),
+      rows,
+      about,
+      "encryption"
+    )
   }
   return 0
 }

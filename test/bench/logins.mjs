@@ -105,7 +105,7 @@ export const benchLogins = async ({ chosen = Object.keys(cases), runs, write, sa
   ]
   say(lines.join("\n"))
   if (write) {
-    const page = new URL("../../docs/benchmarks-features.md", import.meta.url)
+    const page = new URL("../../docs/contributing/benchmarks-features.md", import.meta.url)
     const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}, ${runCount === 1 ? "one run" : `medians of ${runCount} runs`}, load ${loadavg()[0].toFixed(1)}; ${machine}.\n\n`
     const between = /(?<=<!-- logins: begin -->)[\s\S]*(?=<!-- logins: end -->)/
     writeFileSync(

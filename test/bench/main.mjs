@@ -7,7 +7,7 @@
  *   --runs 5         runs per case and peer; the median counts
  *   --seconds 3      measured seconds of a run, after a warm-up of one (latency: eight)
  *   --before DIR     measure the build in another clone too, and say what has changed
- *   --write          put the rows into docs/benchmarks-features.md
+ *   --write          put the rows into docs/contributing/benchmarks-features.md
  *   --profiles DIR   write a profile of each run of EffectMQ there, which Chromium's developer tools open; the figures are lower then
  *
  * `npm run bench -- amqp` with the same options, the peers being effectmq, rabbitmq and bare: queues, see amqp/main.mjs.

@@ -1,10 +1,10 @@
 /**
- * Figures as text: the table on the terminal, and the rows of docs/benchmarks-features.md, where a row is replaced by a newer one of the
+ * Figures as text: the table on the terminal, and the rows of docs/contributing/benchmarks-features.md, where a row is replaced by a newer one of the
  * same case.
  */
 import { readFileSync, writeFileSync } from "node:fs"
 
-export const featuresPage = new URL("../../docs/benchmarks-features.md", import.meta.url)
+export const featuresPage = new URL("../../docs/contributing/benchmarks-features.md", import.meta.url)
 export const today = () => new Date().toISOString().slice(0, 10)
 
 const beginOf = (section) => `<!-- ${section}: begin -->`

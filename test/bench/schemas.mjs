@@ -16,7 +16,7 @@ import { cpuSeconds, freePort, peakResidentBytes } from "./processes.mjs"
 import { RawClient } from "./RawClient.mjs"
 import { median, number, table, writePage } from "./report.mjs"
 
-const page = fileURLToPath(new URL("../../docs/benchmarks-features.md", import.meta.url))
+const page = fileURLToPath(new URL("../../docs/contributing/benchmarks-features.md", import.meta.url))
 const { Ajv } = createRequire(new URL("../../packages/registry/package.json", import.meta.url))("ajv")
 
 const [text, real] = [{ type: "string" }, { type: "number" }]

@@ -1,5 +1,5 @@
 /**
- * The procedures of docs/operations/disaster-recovery.md, with the commands of that page.
+ * The procedures of docs/how-to/disaster-recovery.md, with the commands of that page.
  */
 import { readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -11,7 +11,7 @@ import { filesBelow, keyFileWith, marker, newMasterKey, revealing } from "../sup
 import { Runbook } from "../support/Runbook.js"
 import { until } from "../support/Until.js"
 
-const page = "docs/operations/disaster-recovery.md"
+const page = "docs/how-to/disaster-recovery.md"
 const partitions = [0, 1, 2, 3, 4, 5]
 const waitMsMax = 90_000
 

@@ -8,7 +8,7 @@ import { Runbook } from "../support/Runbook.js"
 import { until } from "../support/Until.js"
 
 it("encryption is turned on node by node, and from then on a new node needs the master key", { timeout: 600_000 }, async () => {
-  const nodes = new Runbook("docs/operations/encryption.md")
+  const nodes = new Runbook("docs/how-to/encryption.md")
   const [right, wrong, none] = [keyFileWith(newMasterKey()), keyFileWith(newMasterKey()), undefined]
   const launch = (nodeId: number, keyFile: string | undefined) => {
     nodes.configure(nodeId, { "encryption.keyFile": keyFile })

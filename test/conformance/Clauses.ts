@@ -1,5 +1,5 @@
 /**
- * The table of docs/protocols/mqtt.md and the titles of the tests, read so that they can be held against each other.
+ * The table of docs/contributing/mqtt-conformance.md and the titles of the tests, read so that they can be held against each other.
  *
  * In a title, `[MQTT3-x.y.z-n]` is the statement MQTT-x.y.z-n of 3.1.1 and `[MQTT5-x.y.z-n]` that of 5.0: both specifications
  * use the same numbers for different things.
@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url"
 
 const root = fileURLToPath(new URL("../../", import.meta.url))
 
-export const page = "docs/protocols/mqtt.md"
+export const page = "docs/contributing/mqtt-conformance.md"
 
 export interface Row {
   /** For instance `MQTT5-3.1.0-1`. */

@@ -1,5 +1,5 @@
 /**
- * The table of docs/protocols/between-protocols.md, for every pair of protocols.
+ * The table of docs/concepts/between-protocols.md, for every pair of protocols.
  */
 import type { ConfirmChannel, Message } from "amqplib"
 import type { IPublishPacket } from "mqtt"

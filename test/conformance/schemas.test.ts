@@ -199,7 +199,7 @@ describe("a typed topic", () => {
 
   it("runs the manual's example, and holds other publishers to its type", async () => {
     const text = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
-    expect(text("docs/data/schemas.md")).toContain(
+    expect(text("docs/reference/schemas.md")).toContain(
       text("services/server/test/composing.typedTopic.ts").replace(/^.*\n/, "").replace('"@effectmq/', '"effectmq/')
     )
     expect(Option.getOrThrow(await run(firstOrder)).value).toEqual({ customer: "ann", cents: 1200, at: expect.any(Date) })

@@ -1,5 +1,5 @@
 /**
- * Tenants: clients of one see nothing of another. No specification asks for them; see docs/protocols/mqtt-extensions.md.
+ * Tenants: clients of one see nothing of another. No specification asks for them; see docs/reference/protocols/mqtt-extensions.md.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { type Broker, isStandIn, startBroker } from "./broker.js"

@@ -8,7 +8,7 @@ import { basename, join } from "node:path"
 import { root } from "./Project.js"
 
 export interface DocBlock {
-  /** Such as `docs-client-12`, for the block at line 12 of docs/client.md. */
+  /** Such as `docs-how-to-client-12`, for the block at line 12 of docs/how-to/client.md. */
   readonly name: string
   readonly code: string
 }

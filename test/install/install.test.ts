@@ -1,5 +1,5 @@
 /**
- * What the README and docs/operations/install.md promise to somebody who has no clone: npm installs the broker and the libraries into an
+ * What the README and docs/how-to/install.md promise to somebody who has no clone: npm installs the broker and the libraries into an
  * empty project, without a compiler, and they run there.
  */
 import { execFile } from "node:child_process"
@@ -54,7 +54,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
 
   it.runIf(isFull)("the packages of the single libraries run the client too", async () => {
     await project.install(...readdirSync(tarballs).map((file) => join(tarballs, file)), "effect@3.22.4")
-    const code = docBlocks().find(({ name }) => name.startsWith("docs-client"))?.code ?? ""
+    const code = docBlocks().find(({ name }) => name.startsWith("docs-how-to-client"))?.code ?? ""
     project.write("orders.mjs", code.replaceAll('"effectmq/', '"@effectmq/'))
     expect(await Tool.run(execPath, [join(project.folder, "orders.mjs")])).toContain("ann owes 1200")
   })
@@ -71,7 +71,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     async () => {
       const place = project.folder
       const inside = (text: string) => text.replace(/(?<![\w.:])\/(opt|data)\b/g, `${place}/$1`)
-      const instructions = readFileSync(join(root, "docs", "operations", "Dockerfile"), "utf8")
+      const instructions = readFileSync(join(root, "docs", "how-to", "Dockerfile"), "utf8")
         .split("\n")
         .filter((line) => /^[A-Z]/.test(line))
         .map((line) => /^(\w+) (.*)$/.exec(line)?.slice(1) as [string, string])
@@ -116,8 +116,8 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     expect(files).toContain("package/dist/dashboard/index.html")
   })
 
-  it("the tarball brings the broker of docs/testing.md for tests of node:test, with its types", async () => {
-    const page = readFileSync(join(root, "docs", "testing.md"), "utf8")
+  it("the tarball brings the broker of docs/how-to/testing.md for tests of node:test, with its types", async () => {
+    const page = readFileSync(join(root, "docs", "how-to", "testing.md"), "utf8")
     const setUp = /```js\n(import \{ after, before, test \}[\s\S]*?)```/.exec(page)?.[1]
     const imported = /import \{ startTestBroker \} from .*/.exec(page)?.[0]
     await project.install("--save-dev", tarball("effectmq"), "mqtt@5")
@@ -148,7 +148,7 @@ test("a lamp says that it is on", async () => {
     "the commands of the unit for systemd start the broker, have it read its settings again, and stop it",
     async () => {
       await project.install(tarball("effectmq"))
-      const file = join(root, "docs", "operations", "effectmq.service")
+      const file = join(root, "docs", "how-to", "effectmq.service")
       if (hasTool("systemd-analyze")) await Tool.run("systemd-analyze", ["verify", file])
       const unit = readFileSync(file, "utf8")
       const start = /^ExecStart=(.*)$/m.exec(unit)?.[1]?.replace("/var/lib", project.folder).split(" ") ?? []

@@ -1,5 +1,5 @@
 /**
- * Applications with unchanged client libraries in a simulated cluster: see docs/simulation.md.
+ * Applications with unchanged client libraries in a simulated cluster: see docs/tutorials/simulation.md.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"

@@ -1,5 +1,5 @@
 /**
- * The examples of docs/simulation.md and docs/architecture/simulation.md are the files named here; they compile, run, and their properties hold.
+ * The examples of docs/tutorials/simulation.md and docs/architecture/simulation.md are the files named here; they compile, run, and their properties hold.
  */
 import { readFile } from "node:fs/promises"
 import { describe, expect, it } from "vitest"
@@ -7,11 +7,11 @@ import { sized } from "../support/Full.js"
 import { check } from "./property.example.js"
 import { simulate } from "./simulating.example.js"
 
-describe("the example of docs/simulation.md", () => {
+describe("the example of docs/tutorials/simulation.md", () => {
   it.each([
     ["simulating.example.ts", "architecture/simulation.md"],
-    ["server.example.ts", "simulation.md"],
-    ["property.example.ts", "simulation.md"]
+    ["server.example.ts", "tutorials/simulation.md"],
+    ["property.example.ts", "tutorials/simulation.md"]
   ])("is %s", async (file, pagePath) => {
     const [page, example = ""] = await Promise.all(
       [`../../docs/${pagePath}`, file].map(async (path) =>

@@ -1,5 +1,5 @@
 /**
- * The tutorials of docs/simulation.md, as a reader follows them: the test finds the bug, its command repeats the failure, and the fix passes.
+ * The tutorials of docs/tutorials/simulation.md, as a reader follows them: the test finds the bug, its command repeats the failure, and the fix passes.
  */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -10,7 +10,7 @@ import { isFull } from "../support/Full.js"
 import { Tool } from "../support/Tool.js"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
-const page = readFileSync(join(root, "docs", "simulation.md"), "utf8")
+const page = readFileSync(join(root, "docs", "tutorials", "simulation.md"), "utf8")
 
 /** The program of a tutorial before and after its fix, and the first line of the output that the page shows. */
 const tutorial = (title: string) => {

@@ -1,5 +1,5 @@
 /**
- * The typed client: topics over Kafka, work queues and endpoints over AMQP 0.9.1. See docs/client.md.
+ * The typed client: topics over Kafka, work queues and endpoints over AMQP 0.9.1. See docs/how-to/client.md.
  */
 import { jsonSchemaOf } from "@effectmq/schemas/record/jsonSchemaOf"
 import * as Context from "effect/Context"

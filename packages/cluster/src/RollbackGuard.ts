@@ -2,7 +2,7 @@
  * Keeps a node whose whole data directory was replaced by an older copy from helping others to forget what it had acknowledged.
  *
  * Such a directory is consistent in itself, so only other nodes can tell. Each node counts generations on its disk and reports them, and the
- * others store what they have seen. See docs/operations/damaged-files.md.
+ * others store what they have seen. See docs/how-to/damaged-files.md.
  *
  * Invariants
  * - A node opens no link to another before the two have compared generations, unless the other is of a release that has none.

@@ -66,8 +66,8 @@ describe("tables", () => {
     }
   })
 
-  it("stand in docs/protocols/kafka.md, with their versions", () => {
-    const page = readFileSync(new URL("../../../docs/protocols/kafka.md", import.meta.url), "utf8")
+  it("stand in docs/reference/protocols/kafka.md, with their versions", () => {
+    const page = readFileSync(new URL("../../../docs/reference/protocols/kafka.md", import.meta.url), "utf8")
     const rows = apis.map(({ table: { name, versions } }) => `| ${name} | ${[...new Set(versions)].join(" to ")} |`)
     expect(rows.filter((row) => !page.includes(row))).toEqual([])
   })

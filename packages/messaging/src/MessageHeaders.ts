@@ -1,6 +1,6 @@
 /**
  * A message's properties as headers of the vocabulary in `@effectmq/schemas/record/Headers`, and back. Each protocol maps to these
- * headers, never to another protocol. The table is in docs/protocols/between-protocols.md.
+ * headers, never to another protocol. The table is in docs/concepts/between-protocols.md.
  */
 import { isUtf8 } from "node:buffer"
 import { headerName, userHeaderFromStored, userHeaderToStored } from "@effectmq/schemas/record/Headers"

@@ -1,5 +1,5 @@
 /**
- * A stored topic whose messages an Effect `Schema` describes, for code that runs inside a composition. docs/data/schemas.md has an example.
+ * A stored topic whose messages an Effect `Schema` describes, for code that runs inside a composition. docs/reference/schemas.md has an example.
  *
  * Opening it registers the encoded side as the JSON Schema of `<name>-value`, creates the topic, and binds the two, so that clients of
  * every protocol are held to the same type.

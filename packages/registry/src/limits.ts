@@ -1,5 +1,5 @@
 /**
- * What the registry takes. docs/data/schemas.md lists them.
+ * What the registry takes. docs/reference/schemas.md lists them.
  */
 export const limits = {
   /** Characters of one schema. */

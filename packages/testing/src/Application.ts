@@ -1,5 +1,5 @@
 /**
- * Your own programs inside a cluster simulation: their processes, their durable state, and what must be true of them. See docs/simulation.md.
+ * Your own programs inside a cluster simulation: their processes, their durable state, and what must be true of them. See docs/tutorials/simulation.md.
  */
 import type { Effect } from "effect/Effect"
 import type { Scope } from "effect/Scope"

@@ -6,7 +6,7 @@ import { flag, integer } from "./Key.js"
 export const auditKeys = {
   "audit.enabled": flag({
     fallback: false,
-    doc: "Whether logins, denials and changes go to the [audit topic](audit.md). Set it on all nodes."
+    doc: "Whether logins, denials and changes go to the [audit topic](../how-to/audit.md). Set it on all nodes."
   }),
   "audit.retentionDays": integer({ fallback: 365, min: 1, max: 36_500, unit: "days", doc: "How long records are kept." }),
   "audit.retentionBytes": integer({

@@ -1,5 +1,5 @@
 /**
- * The page docs/operations/configuration.md, made from the table of keys.
+ * The page docs/reference/configuration.md, made from the table of keys.
  */
 import { atStartReason } from "./AtStart.js"
 import { protocolTitles } from "./ListenerKeys.js"

@@ -14,7 +14,7 @@ const vaultUrl: Key<string | undefined> = {
 
 export const encryptionKeys = {
   "encryption.keyFile": optionalText({
-    doc: "File of master keys, one on each line. It turns [encryption at rest](encryption.md) on. Beside Vault it only unwraps."
+    doc: "File of master keys, one on each line. It turns [encryption at rest](../how-to/encryption.md) on. Beside Vault it only unwraps."
   }),
   "encryption.vault.url": vaultUrl,
   "encryption.vault.key": text({ fallback: "effectmq", doc: "Name of the transit key." }),

@@ -7,7 +7,7 @@ const oneMebibyte = 1024 * 1024
 
 export const s3Keys = {
   "storage.s3.bucket": optionalText({
-    doc: "Bucket for topics of engine s3; it must exist. Unset: the engine is off. See [Topics in S3](s3.md)."
+    doc: "Bucket for topics of engine s3; it must exist. Unset: the engine is off. See [Topics in S3](../how-to/s3.md)."
   }),
   "storage.s3.endpoint": optionalText({
     doc: "Address of the S3 server, for instance `https://s3.eu-central-1.amazonaws.com` or `http://minio:9000`."

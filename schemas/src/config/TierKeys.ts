@@ -8,7 +8,7 @@ const oneMebibyte = 1024 * 1024
 export const tierKeys = {
   "storage.tier.store": oneOf(["none", "s3", "hdfs"], {
     fallback: "none",
-    doc: "Where topics of engine file move old data: the bucket of `storage.s3.*`, or HDFS. See [Storage engines](storage.md)."
+    doc: "Where topics of engine file move old data: the bucket of `storage.s3.*`, or HDFS. See [Storage engines](../concepts/storage.md)."
   }),
   "storage.tier.allTopics": flag({
     fallback: true,

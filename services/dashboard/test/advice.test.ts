@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs"
 import { expect, it } from "vitest"
 import { adviceFor } from "../page/node/advice.js"
 
-const manual = readFileSync(new URL("../../../docs/protocols/mqtt-extensions.md", import.meta.url), "utf8")
+const manual = readFileSync(new URL("../../../docs/reference/protocols/mqtt-extensions.md", import.meta.url), "utf8")
 
 it("there is advice for every alarm of the manual", () => {
   const [, table = ""] = manual.split("\n## Alarms\n")

@@ -1,5 +1,5 @@
 /**
- * What a node uses of the machine under it. It is this host, unless a simulation provides another: see docs/simulation.md.
+ * What a node uses of the machine under it. It is this host, unless a simulation provides another: see docs/tutorials/simulation.md.
  */
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectionLimits } from "@effectmq/network/ConnectionLimits"

@@ -66,7 +66,7 @@ export interface ServerOptions<
   Storing = Engine,
   Intercepting = Part<never>
 > {
-  /** The keys of docs/operations/configuration.md. */
+  /** The keys of docs/reference/configuration.md. */
   readonly settings?: Partial<Settings>
   /** Default: all. */
   readonly protocols?: ReadonlyArray<Server.ServerProtocol>

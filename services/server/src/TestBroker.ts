@@ -1,7 +1,7 @@
 /**
  * A broker inside a test's own process: in memory, on a port that is free, gone without a trace.
  *
- * `startTestBroker()` is for plain JavaScript and any test runner, `TestBroker.layer()` for Effect. See docs/testing.md.
+ * `startTestBroker()` is for plain JavaScript and any test runner, `TestBroker.layer()` for Effect. See docs/how-to/testing.md.
  */
 import * as Client from "@effectmq/client/Client"
 import type { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"

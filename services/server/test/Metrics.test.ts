@@ -14,7 +14,7 @@ import * as Server from "../src/Server.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 
 const root = fileURLToPath(new URL("../../../", import.meta.url))
-const page = readFileSync(`${root}docs/operations/metrics.md`, "utf8")
+const page = readFileSync(`${root}docs/reference/metrics.md`, "utf8")
 
 interface Panel {
   readonly id: number
@@ -23,7 +23,7 @@ interface Panel {
   readonly targets?: ReadonlyArray<{ readonly expr: string; readonly legendFormat?: string }>
 }
 
-const panels: ReadonlyArray<Panel> = JSON.parse(readFileSync(`${root}docs/operations/grafana-dashboard.json`, "utf8")).panels
+const panels: ReadonlyArray<Panel> = JSON.parse(readFileSync(`${root}docs/reference/grafana-dashboard.json`, "utf8")).panels
 const targets = panels.flatMap((panel) => panel.targets ?? [])
 const expressions = targets.map((target) => target.expr)
 

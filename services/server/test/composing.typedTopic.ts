@@ -1,4 +1,4 @@
-/** The example of docs/data/schemas.md. */
+/** The example of docs/reference/schemas.md. */
 import * as TypedTopic from "@effectmq/registry/TypedTopic"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

@@ -9,7 +9,7 @@ import { peers } from "./peers.mjs"
 import { benchVersion10 } from "./version10.mjs"
 
 const allCases = [...Object.keys(cases), "amqp-1.0"]
-const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 
 /** The part of its rate that a publisher keeps while its queue is drained; NaN in other cases. */
 const keptOf = (runs) => median(runs.map(({ fillRate, publishRate }) => publishRate / fillRate))

@@ -9,7 +9,7 @@ import { cpuSeconds, freePort, sleep } from "../processes.mjs"
 import { median, number, table, writePage } from "../report.mjs"
 import { startRabbit } from "./peers.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const queueCount = 10_000
 const channelCount = 16
 

@@ -8,7 +8,7 @@ import { cases } from "./cases.mjs"
 import { generate } from "./measure.mjs"
 import { peers } from "./peers.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const load10 = fileURLToPath(new URL("load10.mjs", import.meta.url))
 
 const contenders = [

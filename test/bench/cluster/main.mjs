@@ -109,7 +109,7 @@ const benchForwarding = async ({ chosen, asked, runs, seconds, write, say, machi
     .map((broker) => `${brokers[broker].name} ${brokers[broker].version()}`)
     .join(", ")
   const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${versions}; ${machine}`
-  if (write) writePage(here("../../../docs/benchmarks-features.md"), rows, about, "cluster results")
+  if (write) writePage(here("../../../docs/contributing/benchmarks-features.md"), rows, about, "cluster results")
   return failures === 0 ? 0 : 1
 }
 

@@ -280,6 +280,6 @@ export const benchReplication = async ({ chosen = replicationCases, asked, runs,
   if (rows.length === 0) return 1
   say(`\n${table(rows)}`)
   const about = `${new Date().toISOString().slice(0, 10)}; ${machine}`
-  if (write) writePage(here("../../../docs/benchmarks-features.md"), rows, about, "replication results")
+  if (write) writePage(here("../../../docs/contributing/benchmarks-features.md"), rows, about, "replication results")
   return rows.length === chosen.length ? 0 : 1
 }

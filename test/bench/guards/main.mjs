@@ -56,7 +56,7 @@ export const benchGuards = async ({ chosen = Object.keys(cases), write, say, mac
     say(lines.at(-1))
   }
   if (write) {
-    const page = new URL("../../../docs/benchmarks-features.md", import.meta.url)
+    const page = new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)
     const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}; ${machine}.\n\n`
     const between = /(?<=<!-- guards results: begin -->)[\s\S]*(?=<!-- guards results: end -->)/
     writeFileSync(

@@ -135,7 +135,12 @@ export const benchKafkaLimit = async ({ chosen = Object.keys(cases), runs, secon
   say(`\n${table(rows)}`)
   if (write) {
     const about = `${new Date().toISOString().slice(0, 10)}, medians of ${runs} runs of ${seconds} s; ${machine}`
-    writePage(fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url)), rows, about, "kafka-limit")
+    writePage(
+      fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)),
+      rows,
+      about,
+      "kafka-limit"
+    )
   }
   return 0
 }

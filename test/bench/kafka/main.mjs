@@ -11,7 +11,7 @@ import { brokers, folderUntilExit } from "./brokers.mjs"
 import { cases } from "./cases.mjs"
 import { startDriver } from "./driver.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const warmUpRuns = 2
 const memory = { title: "peak resident memory over all cases", unit: "MiB", must: 0.5, isLower: true }
 

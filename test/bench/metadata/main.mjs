@@ -324,7 +324,12 @@ export const benchMetadata = async ({ chosen, runs, seconds, write, say, machine
   say(`\n${table(rows)}`)
   if (write) {
     const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; etcd ${etcd ?? "not there"}; ${machine}`
-    writePage(fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url)), rows, about, "metadata")
+    writePage(
+      fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)),
+      rows,
+      about,
+      "metadata"
+    )
   }
   return failures === 0 ? 0 : 1
 }

@@ -9,7 +9,7 @@ import { cpuMicroseconds } from "../processes.mjs"
 import { RawClient } from "../RawClient.mjs"
 import { median, number, table, writePage } from "../report.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url))
+const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const chunkMessages = 1000
 const filter = "payload.celsius > 80 AND payload.humidity < 20 AND payload.status = 'ok'"
 

@@ -8,7 +8,7 @@
  *   --slow 8         for a busy machine: the brokers' clocks and timers run this many times slower, except in the case `idle`
  *   --set key=value  a setting for all brokers (repeatable)
  *   --profiles DIR   write a profile of each measurement and process there
- *   --write          replace the tables in docs/benchmarks-features.md
+ *   --write          replace the tables in docs/contributing/benchmarks-features.md
  */
 import { mkdirSync } from "node:fs"
 import { number, table, writeSection } from "../report.mjs"

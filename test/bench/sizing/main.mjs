@@ -19,7 +19,7 @@ const bytesPerPair = 40 * 1024
 const filesReserved = 5000
 /** Handshakes are slow: TLS gets this share of the connections, in one process. */
 const tlsShare = 1 / 20
-const sizingPage = new URL("../../../docs/operations/sizing.md", import.meta.url)
+const sizingPage = new URL("../../../docs/how-to/sizing.md", import.meta.url)
 
 const treeBytes = (pid) =>
   readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8")

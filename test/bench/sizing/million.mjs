@@ -1,5 +1,5 @@
 /**
- * The table of docs/operations/sizing.md: a million connections in ten processes, from what one more connection was measured to cost.
+ * The table of docs/how-to/sizing.md: a million connections in ten processes, from what one more connection was measured to cost.
  */
 import { number } from "../report.mjs"
 

@@ -148,7 +148,12 @@ export const benchStorage = async ({ asked, chosen = Object.keys(cases), machine
   say(`\n${table(rows)}`)
   if (write) {
     const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${machine}`
-    writePage(fileURLToPath(new URL("../../../docs/benchmarks-features.md", import.meta.url)), rows, about, "storage")
+    writePage(
+      fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)),
+      rows,
+      about,
+      "storage"
+    )
   }
   return 0
 }

@@ -1,5 +1,5 @@
 /**
- * The program of docs/operations that moves topics and consumer groups here from another cluster: between two brokers, with Debian's client.
+ * The program of docs/how-to that moves topics and consumer groups here from another cluster: between two brokers, with Debian's client.
  */
 import { fileURLToPath } from "node:url"
 import { startTestBroker } from "@effectmq/server/TestBroker"
@@ -8,7 +8,7 @@ import { describe, expect, it } from "vitest"
 import { Tool } from "../../support/Tool.js"
 import { hasModule } from "./PythonClients.js"
 
-const program = fileURLToPath(new URL("../../../docs/operations/copy-from-kafka.py", import.meta.url))
+const program = fileURLToPath(new URL("../../../docs/how-to/copy-from-kafka.py", import.meta.url))
 const python = "/usr/bin/python3"
 
 const isInstalled = hasModule("kafka")

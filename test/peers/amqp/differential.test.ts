@@ -90,7 +90,7 @@ describe.each(Object.entries(mixes))("%s", (_, mix) => {
 })
 
 it("every known difference is documented", () => {
-  const page = readFileSync(new URL("../../../docs/protocols/amqp.md", import.meta.url), "utf8")
+  const page = readFileSync(new URL("../../../docs/reference/protocols/amqp.md", import.meta.url), "utf8")
   expect(knownDifferences.map(({ documented }) => documented).filter((phrase) => !page.includes(phrase))).toEqual([])
 })
 

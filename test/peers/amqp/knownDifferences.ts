@@ -1,5 +1,5 @@
 /**
- * Where EffectMQ differs from RabbitMQ 4.2 on purpose. `documented` is a phrase of the row in docs/protocols/amqp.md that gives the reason.
+ * Where EffectMQ differs from RabbitMQ 4.2 on purpose. `documented` is a phrase of the row in docs/reference/protocols/amqp.md that gives the reason.
  */
 import type { Fields, Operation } from "./operations.js"
 

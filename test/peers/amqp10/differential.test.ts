@@ -29,7 +29,7 @@ it.concurrent.each(Object.entries(attempts))("counts the deliveries of a message
   expect(ours).toEqual(theirs)
 })
 
-/** What a reader of 0.9.1 gets here instead. docs/protocols/amqp-1.0.md lists these differences. */
+/** What a reader of 0.9.1 gets here instead. docs/reference/protocols/amqp-1.0.md lists these differences. */
 const ownConversions: Readonly<Record<string, object>> = {
   "body string": { content: "0x74c3ab7874", type: undefined },
   "body binary": { content: "0x00ff", type: undefined },

@@ -1,5 +1,5 @@
 /**
- * docs/data/sensors-to-parquet.md, as it is written: its files, its commands, and its programs with what they are said to print.
+ * docs/tutorials/sensors-to-parquet.md, as it is written: its files, its commands, and its programs with what they are said to print.
  */
 import { execFile } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -11,7 +11,7 @@ import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { adminOf, amqpAt, mqttAt, reaches } from "../../support/Pipelines.js"
 import { python } from "./python.js"
 
-const page = readFileSync(new URL("../../../docs/data/sensors-to-parquet.md", import.meta.url), "utf8")
+const page = readFileSync(new URL("../../../docs/tutorials/sensors-to-parquet.md", import.meta.url), "utf8")
 const bin = fileURLToPath(new URL("../../../services/cli/bin/effectmq.js", import.meta.url))
 const blocks = (language: string) =>
   Array.from(page.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, "gs")), ([, text]) => text)

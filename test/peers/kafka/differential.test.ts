@@ -60,7 +60,7 @@ describe.each(Object.entries(mixes))("%s", (_, mix) => {
 })
 
 it("every known difference is documented", () => {
-  const page = readFileSync(new URL("../../../docs/protocols/kafka.md", import.meta.url), "utf8")
+  const page = readFileSync(new URL("../../../docs/reference/protocols/kafka.md", import.meta.url), "utf8")
   expect(knownDifferences.map(({ documented }) => documented).filter((phrase) => !page.includes(phrase))).toEqual([])
 })
 

@@ -1,5 +1,5 @@
 /**
- * The differences that stay. `documented` is a phrase of docs/protocols/kafka.md, which gives the reason.
+ * The differences that stay. `documented` is a phrase of docs/reference/protocols/kafka.md, which gives the reason.
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import type { Difference } from "./observed.js"

@@ -48,7 +48,7 @@ it("has a monitor, the dashboard, and rules for its release", async () => {
     render(`monitoring.${name}=true,monitoring.labels.release=prometheus`, "--show-only", "templates/monitoring.yaml")
   expect(await only("serviceMonitor")).toMatch(/"release":"prometheus"[\s\S]*port: admin/)
   const dashboard = JSON.parse(JSON.parse(/effectmq\.json: (.*)/.exec(await only("dashboard"))?.[1] ?? ""))
-  expect(dashboard).toEqual(JSON.parse(readFileSync(here("../../../docs/operations/grafana-dashboard.json"), "utf8")))
+  expect(dashboard).toEqual(JSON.parse(readFileSync(here("../../../docs/reference/grafana-dashboard.json"), "utf8")))
   const rules = (await only("alerts")).split("\nspec:")[1] as string
   expect(rules).toContain('up{namespace="ns",job="mq-nodes"}')
   const folder = mkdtempSync(join(tmpdir(), "effectmq-rules-"))
@@ -60,7 +60,7 @@ it("has a monitor, the dashboard, and rules for its release", async () => {
 it("has alerts that fire as they should, on metrics and alarms that exist", () => {
   promtool("test", "rules", here("alerts.test.yaml"))
   const rules = readFileSync(join(chart, "files/alerts.yaml"), "utf8")
-  const manual = ["operations/metrics.md", "protocols/mqtt-extensions.md"]
+  const manual = ["reference/metrics.md", "reference/protocols/mqtt-extensions.md"]
     .map((page) => readFileSync(here(`../../../docs/${page}`), "utf8"))
     .join()
   const alarms = [...rules.matchAll(/name=~?"([a-z|-]+)"/g)].flatMap(([, names = ""]) => names.split("|"))

@@ -1,5 +1,5 @@
 /**
- * The fields that RabbitMQ sends and EffectMQ does not, by path. docs/operations/rabbitmq-http-api.md describes them.
+ * The fields that RabbitMQ sends and EffectMQ does not, by path. docs/reference/rabbitmq-http-api.md describes them.
  */
 
 /** They describe the Erlang runtime or RabbitMQ's own storage. */

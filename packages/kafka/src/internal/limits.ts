@@ -1,5 +1,5 @@
 /**
- * Fixed limits on what one request may hold or cause. docs/protocols/kafka.md lists them.
+ * Fixed limits on what one request may hold or cause. docs/reference/protocols/kafka.md lists them.
  */
 const mebibyte = 1024 * 1024
 

@@ -108,7 +108,7 @@ const document = Command.make("document", {}, () =>
     const { documentation } = yield* Effect.promise(() => import("@effectmq/schemas/config/Document"))
     yield* line(documentation().replace(/\n$/, ""))
   })
-).pipe(Command.withDescription("print the page docs/operations/configuration.md"))
+).pipe(Command.withDescription("print the page docs/reference/configuration.md"))
 
 export const config = Command.make("config").pipe(
   Command.withDescription("the configuration"),

@@ -101,7 +101,7 @@ it("MirrorMaker 2 brings topics, their configs and the offsets of groups", { tim
   }
   await oldAdmin.setOffsets({ groupId: "billing", topic: "orders", partitions: [{ partition: 1, offset: "112" }] })
 
-  const manual = readFileSync(beside("../../../../docs/operations/mirror-maker.properties"), "utf8")
+  const manual = readFileSync(beside("../../../../docs/how-to/mirror-maker.properties"), "utf8")
   await startWith(
     "org.apache.kafka.connect.mirror.MirrorMaker",
     manual.replace("old-kafka:9092", `127.0.0.1:${source.port}`).replace("new-broker:9092", address)

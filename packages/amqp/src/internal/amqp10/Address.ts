@@ -1,5 +1,5 @@
 /**
- * Addresses as RabbitMQ has them. docs/protocols/amqp-1.0.md lists the forms.
+ * Addresses as RabbitMQ has them. docs/reference/protocols/amqp-1.0.md lists the forms.
  */
 import { isShortText } from "./message/FieldValues.js"
 

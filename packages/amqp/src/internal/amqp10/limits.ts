@@ -1,5 +1,5 @@
 /**
- * What one client of AMQP 1.0 can make grow. docs/protocols/amqp-1.0.md lists these.
+ * What one client of AMQP 1.0 can make grow. docs/reference/protocols/amqp-1.0.md lists these.
  */
 import { Amqp10Error } from "./codec/Amqp10Error.js"
 
