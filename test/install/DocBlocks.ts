@@ -28,7 +28,9 @@ const blocksOf = (page: string): ReadonlyArray<DocBlock> => {
 
 export const docBlocks = (): ReadonlyArray<DocBlock> => {
   const pages = readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" }).filter((path) => path.endsWith(".md"))
-  return ["README.md", ...pages.map((path) => `docs/${path}`)].flatMap(blocksOf)
+  // The API reference has declarations that the compiler wrote, not programs.
+  const written = pages.filter((path) => !path.startsWith("reference/api/"))
+  return ["README.md", ...written.map((path) => `docs/${path}`)].flatMap(blocksOf)
 }
 
 /** The files that the blocks import, directly or not, by their names. */

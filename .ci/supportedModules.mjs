@@ -1,0 +1,131 @@
+/**
+ * The modules that users may rely on, by page of the API reference. A module is `[import path, purpose, exports]`.
+ * Without `exports`, all its exports are supported. With it, the exports that match are, together with the option types that they name.
+ */
+const layers = /^(layer|started$)/
+const registration = /^registration$/
+
+export const pages = [
+  {
+    file: "client.md",
+    title: "Client libraries",
+    guide: "[The typed client](../../how-to/client.md)",
+    modules: [
+      ["client/Client", "The typed client, which opens topics, work queues and endpoints."],
+      ["client/ClientOptions", "Addresses, credentials and timeouts of the client."],
+      ["client/Topic", "Publishing to a topic, and subscribing to it."],
+      ["client/WorkQueue", "Offering jobs, and processing them with retries."],
+      ["client/Endpoint", "Request and reply."],
+      ["client/ClientError", "The errors of the client."],
+      ["server/LocalClient", "The typed client, connected to a broker in the same process."],
+      ["registry/TypedTopic", "A typed topic for code that runs inside the broker."],
+      ["seal/Seal", "End-to-end encryption of payloads."]
+    ]
+  },
+  {
+    file: "server.md",
+    title: "Running a broker",
+    guide: "[Composing your own broker](../../composing.md)",
+    modules: [
+      ["server/Presets", "Ready-made compositions."],
+      ["server/Server", "The whole server as a Layer."],
+      ["server/Services", "The server with a single node role."],
+      ["server/Main", "Runs the server as the main program of a process.", /^run$/],
+      ["server/ConfigFile", "Reads settings from a file, the environment and flags.", /^load$/],
+      [
+        "admin/ServerSettings",
+        "Prepares resolved settings for `Server.layer`. `effectmq/server/ServerSettings` is the same module.",
+        /^make$/
+      ],
+      ["schemas/config/Settings", "Resolves and validates settings.", /^(resolve|Sources)$/],
+      ["mqtt/MqttProtocol", "Adds MQTT to a preset.", registration],
+      ["kafka/KafkaProtocol", "Adds Kafka to a preset.", registration],
+      ["amqp/AmqpProtocol", "Adds AMQP 0.9.1 and 1.0 to a preset.", registration],
+      ["rocketmq/RocketMqProtocol", "Adds RocketMQ to a preset.", registration]
+    ]
+  },
+  {
+    file: "testing.md",
+    title: "Testing and simulation",
+    guide: "[Testing on a simulated cluster](../../tutorials/simulation.md)",
+    modules: [
+      ["server/Testing", "The test broker for any test runner. `effectmq/testing` is a shorter path to this module."],
+      ["server/TestBroker", "The test broker as a Layer."],
+      ["server/TestBrokerService", "The options and members of the test broker."],
+      ["testing/Application", "Describes your processes, invariants and goals."],
+      ["testing/ApplicationCheck", "Runs an application through many scenarios, and shrinks a failure."],
+      ["testing/ClusterSimulation", "Runs one scenario."],
+      ["testing/Scenario", "Clusters and the faults of their nodes."],
+      ["testing/ProcessFault", "The faults of your processes."],
+      ["testing/Timeline", "Renders a run as an HTML page."],
+      ["testing/SimulatedMachine", "The type of a simulated node.", /^Composition$/],
+      ["server/Machine", "The service through which a simulation replaces a node's disk and network."],
+      ["testing/EngineSuite", "The contract of a storage engine, as a test suite."]
+    ]
+  },
+  {
+    file: "extensions.md",
+    title: "Extension points",
+    guide: "[Composing your own broker](../../composing.md)",
+    modules: [
+      ["messaging/Interceptor", "Inspects, changes, diverts or refuses messages."],
+      ["security/Authenticator", "Authenticates clients."],
+      ["security/Authorizer", "Decides what a client may do."],
+      ["security/Bans", "Refuses banned users, client ids and addresses."],
+      ["storage/ShardEngine", "The interface of a storage engine."],
+      ["storage/Shard", "The interface of one append-only log in an engine."],
+      ["storage/StorageError", "The error of an engine."],
+      ["storage/DecompressBatch", "Decompresses a record batch."],
+      ["storage/KeyPatterns", "Applies the key filter of a read to a batch."],
+      ["schemas/ShardId", "The identity of a shard."],
+      ["schemas/record/RecordBatch", "Reads and changes the header of a record batch."],
+      ["schemas/record/RecordCursor", "Iterates over the records of a batch."]
+    ]
+  },
+  {
+    file: "parts.md",
+    title: "Layers for wiring by hand",
+    guide: "[Wiring by hand](../../composing.md#wiring-by-hand)",
+    modules: [
+      ["mqtt/MqttServer", "Serves MQTT."],
+      ["mqtt/SessionStore", "Stores MQTT sessions."],
+      ["kafka/KafkaServer", "Serves Kafka."],
+      ["amqp/AmqpServer", "Serves AMQP."],
+      ["amqp/MetadataDefinitions", "Stores AMQP's exchanges, queues and bindings in the metadata."],
+      ["amqp/Queues", "Stores the messages of queues."],
+      ["messaging/Messaging", "Routes messages for all protocols."],
+      ["metadata/MetadataStore", "Holds the cluster's metadata."],
+      ["raft/SqliteRaftStore", "Stores the metadata on disk."],
+      [
+        "cluster/ShardLifecycle",
+        "Applies retention to idle partitions, removes deleted topics and moves topics between engines."
+      ],
+      ["cluster/MovingGroups", "Replicates and moves shard groups."],
+      ["network/Network", "Listens on sockets."],
+      ["network/MemoryNetwork", "Replaces sockets in tests."],
+      ["network/ConnectionLimits", "Limits connections."],
+      ["metrics/PrometheusMeters", "Collects metrics."],
+      ["metrics/Alarms", "Tracks alarms."],
+      ["security/UsersAuthenticator", "Authenticates the users in the metadata."],
+      ["security/PasswordHash", "Hashes passwords."],
+      ["security/AuthenticatorChain", "Tries several login providers in turn."],
+      ["security/TokenProvider", "Accepts OAuth 2.0 tokens."],
+      ["security/LdapProvider", "Accepts the users of an LDAP directory."],
+      ["security/AclAuthorizer", "Applies ACL rules and access roles."],
+      ["security/FlappingDetector", "Bans clients that reconnect too often."],
+      ["security/Tenancy", "Selects the tenant by the user name."],
+      ["security/TenantQuotas", "Enforces the quotas of tenants."],
+      ["security/AuditLog", "Logs refusals and changes."],
+      ["security/RecentErrors", "Keeps the recent errors of each client."],
+      ["security/RecentChanges", "Keeps the recent administrative changes."],
+      ["security/OptionalParts", "Provides empty versions of all optional parts."],
+      ["storage/ShardEngines", "The set of storage engines of a node."],
+      ["storage/FileEngine", "The engine `file`."],
+      ["storage/EncryptedEngine", "Encrypts the data of another engine."],
+      ["storage/DiskKeyring", "Stores data keys on disk."],
+      ["storage/FileMasterKey", "Reads master keys from a file."],
+      ["storage/VaultMasterKey", "Uses a master key in Vault."],
+      ["storage/KeyRotation", "Rewrites stored data under new keys."]
+    ].map(([path, purpose]) => [path, purpose, layers])
+  }
+]
