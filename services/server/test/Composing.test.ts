@@ -69,10 +69,11 @@ describe("a broker wired by hand", () => {
     const rows = [...byHand.matchAll(/^\| (?!for |---).* \| (.*) \|$/gm)].map(([, cell = ""]) => cell)
     expect(rows.length).toBeGreaterThan(8)
     const inRows = rows.flatMap((cell) => [...cell.matchAll(/(``?)(.+?)\1/g)].map(([, , code = ""]) => code))
-    const pieces = [...byHand.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, code = ""]) => code.trim())
-    expect(pieces).toHaveLength(3)
+    const firstBlockOf = (heading: string) =>
+      new RegExp(`## ${heading}\n[^]*?\`\`\`\\w+\n([^]*?)\n\`\`\``).exec(page ?? "")?.[1] ?? ""
     // The tests of the installed package compile all blocks. These two also run here and in the tests of interceptors.
-    const running = [pieces[0], pieces[2]]
+    const running = ["Wiring by hand", "Interceptors"].map(firstBlockOf)
+    expect(running).not.toContain("")
     const missing = [...inRows.filter((code) => code.includes("(") || code.includes("{")), ...running].filter(
       (code) => !plain(source).includes(plain(code))
     )
