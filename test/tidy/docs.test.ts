@@ -1,10 +1,10 @@
 /**
- * Links between pages lead somewhere: the file is there, and so is the heading an anchor names.
+ * The manual agrees with the tree: links lead somewhere, and the paths and messages that it quotes exist.
  */
 import { existsSync } from "node:fs"
 import { dirname, join, normalize } from "node:path"
 import { describe, expect, it } from "vitest"
-import { paths, read, root } from "./Tree.js"
+import { isProduct, paths, read, root } from "./Tree.js"
 
 const pages = paths.filter((path) => path.endsWith(".md"))
 
@@ -44,8 +44,36 @@ describe("pages", () => {
   it("of the project are reached from the map", () => {
     const map = read("docs/README.md")
     const lost = pages
-      .filter((page) => page.startsWith("docs/") && page !== "docs/README.md" && !page.startsWith("docs/adr/"))
+      .filter((page) => page.startsWith("docs/") && page !== "docs/README.md" && !/^docs\/(adr|reference\/api)\//.test(page))
       .filter((page) => !map.includes(page.slice("docs/".length)))
     expect(lost).toEqual([])
   })
+
+  it("that a comment or a message names exist", () => {
+    const missing = paths
+      .filter((path) => /\.(ts|tsx|mjs|md|yaml)$/.test(path))
+      .flatMap((path) =>
+        Array.from(read(path).matchAll(/(?<![\w/])(?:\.\.\/)*(docs\/[\w./-]+\.md)/g), ([, page]) => ({ path, page }))
+      )
+      .filter(({ page = "" }) => !pages.includes(page))
+    expect(missing).toEqual([])
+  })
+})
+
+it("the README shows the example broker, which has 12 lines", () => {
+  const example = read("docs/examples/three-protocols.ts")
+  expect(read("README.md")).toContain(example)
+  expect(example.trimEnd().split("\n")).toHaveLength(12)
+})
+
+it("the error messages of the troubleshooting page are in the source", () => {
+  const [, tables = ""] = read("docs/how-to/troubleshooting.md").split("\n## By error message\n")
+  const messages = Array.from(tables.matchAll(/^\| `(.+?)` \|/gm), ([, message = ""]) => message)
+  expect(messages.length).toBeGreaterThan(30)
+  const code = paths.filter(isProduct).map((path) => read(path).replace(/^ *(\/\/|\/?\*).*$/gm, ""))
+  const isInSource = (message: string) => {
+    const pieces = message.split("…")
+    return code.some((text) => pieces.every((piece) => text.includes(piece)))
+  }
+  expect(messages.filter((message) => !isInSource(message))).toEqual([])
 })
