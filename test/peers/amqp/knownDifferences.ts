@@ -29,7 +29,7 @@ export const knownDifferences: ReadonlyArray<KnownDifference> = [
     applies: ({ path }) => path.endsWith(".x-acquired-count")
   },
   {
-    documented: "counts whoever still holds a message",
+    documented: "includes every client that still holds a message",
     applies: ({ path }, operations) => path.endsWith(".consumerCount") && declares(operations, "quorum")
   },
   {
@@ -40,7 +40,7 @@ export const knownDifferences: ReadonlyArray<KnownDifference> = [
       ((rabbit === "basic.ack" && ours === "basic.nack") || (rabbit === "tx.commit-ok" && ours === "channel.close"))
   },
   {
-    documented: "in the order in which they came back",
+    documented: "in the order in which they were requeued",
     diverges: true,
     applies: ({ path, within }, operations) =>
       declares(operations, "quorum") && path.endsWith(".body") && within.every(({ redelivered }) => redelivered === true)
@@ -69,8 +69,8 @@ export const knownDifferences: ReadonlyArray<KnownDifference> = [
     }
   },
   { documented: "counts more than the bodies" },
-  { documented: "are under the prefetch too" },
-  { documented: "counts what `basic.get` holds" },
+  { documented: "are subject to the prefetch" },
+  { documented: "counts the unacknowledged messages from `basic.get`" },
   {
     documented: "may stay in the count",
     applies: ({ ours, path, rabbit }, operations) =>
