@@ -13,16 +13,16 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
     for (const queue of hosts.storedQueues()) total += of(queue.counts())
     return total
   }
-  gauge("connections", "AMQP connections now", () => counters.connections)
-  gauge("channels", "Channels now", () => counters.channels)
+  gauge("connections", "Open AMQP connections", () => counters.connections)
+  gauge("channels", "Open channels", () => counters.channels)
   gauge(
     "queues",
-    "Queues now",
+    "Current queues",
     sum(() => 1)
   )
   gauge(
     "consumers",
-    "Consumers now",
+    "Current consumers",
     sum(({ consumers }) => consumers)
   )
   gauge(
@@ -45,7 +45,7 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
     "Forwarded messages that a sealed or schema-bound destination refused",
     () => counters.forwardsRefused
   )
-  counter("confirmed", "Confirms to publishers; one may stand for many messages", () => counters.confirmed)
+  counter("confirmed", "Confirms sent to publishers; one confirm can cover several messages", () => counters.confirmed)
   counter("delivered", "Messages to clients", () => counters.delivered)
   counter("acknowledged", "Deliveries that clients settled", () => counters.acknowledged)
   counter("protocol_errors", "Channels and connections closed for an error", () => counters.protocolErrors)

@@ -124,7 +124,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
     const runtime = yield* Effect.runtime<never>()
     const runFork = Runtime.runFork(runtime)
 
-    meters.gauge("effectmq_kafka_connections", "Connections of Kafka clients now", login.clientCount)
+    meters.gauge("effectmq_kafka_connections", "Open Kafka connections", login.clientCount)
 
     const apisByKey: Array<ServedApi | undefined> = []
     const known = { tables: apis.map(({ table }) => table).sort((a, b) => a.key - b.key) }

@@ -27,7 +27,7 @@ export const registerMeters = (
     meters.observableCounter(`effectmq_mqtt_${name}_total`, help, read, labels)
   const received = (type: string, read: () => number) =>
     counter("packets_received", "Packets from clients by type", read, { type })
-  gauge("connections", "Connections now", () => counters.connections)
+  gauge("connections", "Open MQTT connections", () => counters.connections)
   counter("connects_accepted", "Accepted clients", () => counters.connectsAccepted)
   counter("connects_refused", "Refused clients", () => counters.connectsRefused)
   counter("received_bytes", "Bytes from clients", () => counters.bytesReceived)
@@ -56,11 +56,9 @@ export const registerMeters = (
   counter("keep_alive_timeouts", "Connections closed by a keep-alive timeout", () => counters.keepAliveTimeouts)
   counter("takeovers", "Connections taken over by another connection of the same client", () => counters.takeovers)
   counter("rate_limited", "Times a connection was paused by a rate limit", () => counters.rateLimited)
-  gauge("sessions", "Sessions now, connected or not", () => sum(tenants, ({ registry }) => registry.size))
-  gauge("sessions_connected", "Sessions with a connection now", () => sum(tenants, ({ registry }) => registry.connectedCount))
-  gauge("sessions_persistent", "Sessions that outlive their connections now", () =>
-    sum(tenants, ({ registry }) => registry.persistentCount)
-  )
+  gauge("sessions", "Sessions, connected or not", () => sum(tenants, ({ registry }) => registry.size))
+  gauge("sessions_connected", "Sessions whose client is connected", () => sum(tenants, ({ registry }) => registry.connectedCount))
+  gauge("sessions_persistent", "Persistent sessions", () => sum(tenants, ({ registry }) => registry.persistentCount))
   counter("wills_published", "Wills published", () => sum(tenants, ({ registry }) => registry.willsPublished))
   counter("slow_deliveries", "Deliveries slower than the threshold", () => sum(tenants, ({ slow }) => slow.slowDeliveries))
   gauge("slow_subscribers", "Entries in the list of slow subscribers", () => sum(tenants, ({ slow }) => slow.size))

@@ -96,7 +96,7 @@ const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersServic
 const makeLimits = (options: Live<ConnectionLimitsOptions>, meters: MetersService): ConnectionLimitsService => {
   const refusedByReason = new Map<RefusalReason, Counter>()
   for (const reason of refusalReasons) {
-    const help = "Connections that were refused before the protocol saw them"
+    const help = "Connections refused before the protocol handshake"
     refusedByReason.set(reason, meters.counter("effectmq_connections_refused_total", help, { reason }))
   }
   const countsByAddress = new Map<string, number>()

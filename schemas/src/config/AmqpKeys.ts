@@ -6,7 +6,7 @@ import { flag, integer, oneOf, optionalText, port, text } from "./Key.js"
 import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
 const hostDoc =
-  "Address to listen on. Unset: every IPv4 address and `::1` once a user is configured or `auth.allowAnonymous` is set, until then `127.0.0.1` and `::1`."
+  "Address to listen on. The default is all IPv4 addresses and `::1`. While the broker has no users or other logins, and neither `auth.allowAnonymous` nor `auth.required` is set, the default is `127.0.0.1` and `::1`."
 
 export const amqpKeys = {
   "amqp.tenant": text({
@@ -15,7 +15,7 @@ export const amqpKeys = {
   }),
   "amqp.tcp.enabled": flag({
     fallback: true,
-    doc: "Whether AMQP is served over TCP. Where `amqp.tcp.port` is not set and the port is taken, the node starts without it."
+    doc: "Whether AMQP is served over TCP. If `amqp.tcp.port` is not set and the default port is in use, the node starts without this listener."
   }),
   "amqp.tcp.host": optionalText({ doc: hostDoc }),
   "amqp.tcp.port": port({ fallback: 5672, doc: "Port of AMQP over TCP; 0 lets the system choose." }),
@@ -25,7 +25,7 @@ export const amqpKeys = {
   "amqp.ws.enabled": flag({ fallback: false, doc: "Whether AMQP is served over WebSocket, with the subprotocol `amqp`." }),
   "amqp.ws.host": optionalText({ doc: hostDoc }),
   "amqp.ws.port": port({ fallback: 15_678, doc: "Port of AMQP over WebSocket; 0 lets the system choose." }),
-  "amqp.ws.path": text({ fallback: "/ws", doc: "Path of AMQP over WebSocket, also of the secure one." }),
+  "amqp.ws.path": text({ fallback: "/ws", doc: "URL path of AMQP over WebSocket and secure WebSocket." }),
   "amqp.wss.enabled": flag({ fallback: false, doc: "Whether AMQP is served over secure WebSocket; needs `amqp.tls.certFile`." }),
   "amqp.wss.host": optionalText({ doc: hostDoc }),
   "amqp.wss.port": port({ fallback: 15_677, doc: "Port of AMQP over secure WebSocket; 0 lets the system choose." }),
@@ -33,23 +33,29 @@ export const amqpKeys = {
   ...proxyKeys("amqp"),
   "amqp.http.enabled": flag({
     fallback: true,
-    doc: "Whether RabbitMQ's management HTTP API is served beside AMQP. Where its port is not set and is taken, the node starts without it."
+    doc: "Whether RabbitMQ's management HTTP API is served. If `amqp.http.port` is not set and the default port is in use, the node starts without this listener."
   }),
   "amqp.http.host": text({
     fallback: "127.0.0.1",
     doc: "Address of RabbitMQ's HTTP API, with and without TLS. It uses the logins of the admin API."
   }),
-  "amqp.http.port": port({ fallback: 15_672, doc: "Port of that API; 0 lets the system choose." }),
-  "amqp.https.port": port({ fallback: 15_671, doc: "Its port with TLS, opened where `admin.tls.certFile` is set." }),
+  "amqp.http.port": port({ fallback: 15_672, doc: "Port of RabbitMQ's HTTP API; 0 lets the system choose." }),
+  "amqp.https.port": port({
+    fallback: 15_671,
+    doc: "TLS port of RabbitMQ's HTTP API. It is opened if `admin.tls.certFile` is set."
+  }),
   "amqp.prometheus.enabled": flag({
     fallback: false,
-    doc: "Whether AMQP's metrics are also served under the names of RabbitMQ's Prometheus plugin, on a port of their own."
+    doc: "Whether the AMQP metrics are also served on a separate port, under the names of RabbitMQ's Prometheus plugin."
   }),
-  "amqp.prometheus.host": text({ fallback: "127.0.0.1", doc: "Address of that port. It needs no login." }),
-  "amqp.prometheus.port": port({ fallback: 15_692, doc: "That port; 0 lets the system choose." }),
+  "amqp.prometheus.host": text({
+    fallback: "127.0.0.1",
+    doc: "Address on which the RabbitMQ-compatible metrics are served. They require no login."
+  }),
+  "amqp.prometheus.port": port({ fallback: 15_692, doc: "Port of the RabbitMQ-compatible metrics; 0 lets the system choose." }),
   "amqp.prometheus.perObject": oneOf(["never", "on-request", "always"], {
     fallback: "never",
-    doc: "Whether that port has series for each queue, which name the queues of all tenants. `on-request`: at `/metrics/per-object` and `/metrics/detailed`. `always`: also at `/metrics` [prometheus.return_per_object_metrics]."
+    doc: "Whether the RabbitMQ-compatible metrics have series for individual queues, which reveal the queue names of all tenants [prometheus.return_per_object_metrics]. `on-request` serves them at `/metrics/per-object` and `/metrics/detailed`. `always` also adds them to `/metrics`."
   }),
   "amqp.events.enabled": flag({
     fallback: false,
@@ -61,11 +67,11 @@ export const amqpKeys = {
   }),
   "amqp.version": text({
     fallback: rabbitProfile.version,
-    doc: "Version reported to AMQP 0.9.1 clients and in RabbitMQ's HTTP API. It does not change how the broker behaves. Celery switches its prefetch logic by it: with 4 and later, changes of the prefetch while a worker runs have no effect."
+    doc: "Version reported to AMQP 0.9.1 clients and in RabbitMQ's HTTP API. It does not change how the broker behaves. Celery chooses its prefetch logic by this version: with 4 and later, changing the prefetch count of a running worker has no effect."
   }),
   "amqp.version10": text({
     fallback: rabbitProfile.version,
-    doc: "Version reported to AMQP 1.0 clients. RabbitMQ's own clients enable filters and direct reply-to by it."
+    doc: "Version reported to AMQP 1.0 clients. RabbitMQ's own clients use it to decide whether filters and direct reply-to are available."
   }),
   "amqp.anonymous": flag({
     fallback: false,
@@ -76,35 +82,35 @@ export const amqpKeys = {
     min: 4096,
     max: 16 * 1024 * 1024,
     unit: "bytes",
-    doc: "Largest frame; a client may ask for less [frame_max]."
+    doc: "Maximum frame size [frame_max]. A client can negotiate a smaller one."
   }),
   "amqp.channelMax": integer({
     fallback: rabbitProfile.channelMax,
     min: 1,
     max: 65_535,
-    doc: "Channels of one connection [channel_max]."
+    doc: "Maximum number of channels on one connection [channel_max]."
   }),
   "amqp.heartbeatSeconds": integer({
     fallback: rabbitProfile.heartbeatSeconds,
     min: 0,
     max: 65_535,
     unit: "seconds",
-    doc: "Heartbeat interval proposed to clients; they may choose another, and 0 turns it off [heartbeat]."
+    doc: "Heartbeat interval that the broker proposes [heartbeat]. A client can choose another interval, and 0 disables heartbeats."
   }),
   "amqp.maxMessageBytes": integer({
     fallback: rabbitProfile.messageBytesMax,
     min: 1024,
     max: 128 * 1024 * 1024,
     unit: "bytes",
-    doc: "Largest body of a message [max_message_size]. Streams and delayed exchanges take up to 15 MiB."
+    doc: "Maximum size of a message body [max_message_size]. AMQP streams and delayed exchanges accept at most 15 MiB."
   }),
   "amqp.queues.durability": oneOf(["fsync", "interval", "os"], {
     fallback: "fsync",
-    doc: "When a persistent message in a classic queue is confirmed: once it is synced, within `storage.wal.syncIntervalMs`, or once it is written. Quorum queues always sync."
+    doc: "When a persistent message in a classic queue is confirmed. `fsync`: after it is synced to disk. `interval`: after it is written, with a sync within `storage.wal.syncIntervalMs`. `os`: after it is written. Quorum queues always sync."
   }),
   "amqp.queues.locator": oneOf(["balanced", "client-local", "home"], {
     fallback: "balanced",
-    doc: "Where a cluster puts a new durable queue that has no `x-queue-leader-locator`: in the shard group with the fewest, on the node of its client, or with its virtual host [queue_leader_locator]. With `home` clients are also relayed there."
+    doc: "Where a cluster places a new durable queue that has no `x-queue-leader-locator` [queue_leader_locator]. `balanced`: in the shard group with the fewest queues. `client-local`: on the client's node. `home`: with its virtual host, to which clients are then also relayed."
   }),
   "amqp.queues.nackCountsAsFailure": flag({
     fallback: rabbitProfile.countsEveryReturn,
@@ -115,6 +121,6 @@ export const amqpKeys = {
     min: 1024,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "Largest size of an uncommitted transaction."
+    doc: "Maximum size of an uncommitted transaction."
   })
 }

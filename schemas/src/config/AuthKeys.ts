@@ -31,7 +31,7 @@ export const authKeys = {
     fallback: [],
     countMax: 32,
     expected: 'a list such as [{"listener": "mqtt.tls", "chain": ["token"]}]',
-    doc: "Chains in place of `auth.chain` for a protocol (`mqtt`, `kafka`, `amqp`, `admin`) or one listener (`mqtt.wss`)."
+    doc: "Authenticator chains that override `auth.chain` for a protocol (`mqtt`, `kafka`, `amqp`, `admin`) or for one listener (`mqtt.wss`)."
   }),
   "auth.timeoutMs": integer({
     fallback: 5000,
@@ -49,53 +49,67 @@ export const authKeys = {
   }),
 
   "auth.token.issuer": optionalText({
-    doc: "Enables tokens: the required `iss`. Keys and endpoints are found there by OpenID Connect discovery."
+    doc: "The issuer that a token's `iss` must name. Setting it enables token logins. The issuer's keys and endpoints are found by OpenID Connect discovery."
   }),
-  "auth.token.audience": textList({ fallback: [], doc: "A token's `aud` must name one of these. Required." }),
+  "auth.token.audience": textList({
+    fallback: [],
+    doc: "Accepted audiences. A token's `aud` must name one of them. Required for token logins."
+  }),
   "auth.token.algorithms": someOf(tokenAlgorithms, {
     fallback: tokenAlgorithms,
     doc: "The algorithms that a JWT may be signed with."
   }),
-  "auth.token.jwksUrl": optionalText({ doc: "Address of the signing keys, in place of discovery." }),
+  "auth.token.jwksUrl": optionalText({ doc: "URL of the issuer's signing keys. It is used instead of discovery." }),
   "auth.token.jwksFile": optionalText({
-    doc: "File of the signing keys as a JWK set, in place of discovery. Read again as keys change."
+    doc: "File that contains the issuer's signing keys as a JWK set. It is used instead of discovery, and is read again when the keys change."
   }),
   "auth.token.userClaim": text({
     fallback: "sub",
-    doc: "The claim that is the user's name. Choose one that users cannot change."
+    doc: "The claim that contains the user name. Choose a claim that users cannot change."
   }),
-  "auth.token.groupsClaim": text({ fallback: "groups", doc: "The claim that lists groups. Dots lead into nested claims." }),
+  "auth.token.groupsClaim": text({
+    fallback: "groups",
+    doc: "The claim that lists the user groups. Use dots to name a nested claim."
+  }),
   "auth.token.rolesClaim": optionalText({
-    doc: "A claim that names roles of the broker, such as `realm_access.roles` or `scope`."
+    doc: "A claim that names access roles of the broker, such as `realm_access.roles` or `scope`."
   }),
   "auth.token.tenantClaim": optionalText({ doc: "A claim that names the tenant. Tokens without it are refused." }),
-  "auth.token.tenant": text({ fallback: defaultTenant, doc: "The tenant of all tokens, without `auth.token.tenantClaim`." }),
-  "auth.token.introspection.clientId": optionalText({
-    doc: "Enables opaque tokens: the broker's client id for introspection."
+  "auth.token.tenant": text({
+    fallback: defaultTenant,
+    doc: "The tenant of all tokens, if `auth.token.tenantClaim` is not set."
   }),
-  "auth.token.introspection.clientSecret": secretText({ doc: "The secret of that client." }),
-  "auth.token.introspection.url": optionalText({ doc: "Address of the introspection endpoint, in place of discovery." }),
-  "auth.token.dashboard.clientId": optionalText({ doc: "Enables single sign-on to the dashboard: its client id at the issuer." }),
-  "auth.token.dashboard.clientSecret": secretText({ doc: "The secret of that client, unless it is a public one." }),
+  "auth.token.introspection.clientId": optionalText({
+    doc: "The broker's client id for token introspection. Setting it enables opaque tokens."
+  }),
+  "auth.token.introspection.clientSecret": secretText({ doc: "The broker's client secret for token introspection." }),
+  "auth.token.introspection.url": optionalText({ doc: "URL of the introspection endpoint. It is used instead of discovery." }),
+  "auth.token.dashboard.clientId": optionalText({
+    doc: "The dashboard's client id at the issuer. Setting it enables single sign-on to the dashboard."
+  }),
+  "auth.token.dashboard.clientSecret": secretText({ doc: "The dashboard's client secret. A public client has none." }),
   "auth.token.dashboard.scope": text({ fallback: "openid profile", doc: "The scopes that the dashboard asks for." }),
 
   "auth.ldap.urls": textList({
     fallback: [],
-    doc: "Enables LDAP: the servers, tried in order. `ldaps://` is TLS, and `ldap://` must accept StartTLS."
+    doc: "LDAP servers, which are tried in order. Setting them enables LDAP logins. `ldaps://` uses TLS, and an `ldap://` server must accept StartTLS."
   }),
   "auth.ldap.caFile": optionalText({
-    doc: "PEM file of the CAs of those servers; by default the ones that Node trusts."
+    doc: "PEM file of the CAs that sign the LDAP servers' certificates. By default, the CAs that Node trusts are used."
   }),
   "auth.ldap.bindDn": optionalText({ doc: "Bind DN for searches; without it searches are anonymous." }),
-  "auth.ldap.bindPassword": secretText({ doc: "The password of that account." }),
+  "auth.ldap.bindPassword": secretText({ doc: "Password of `auth.ldap.bindDn`." }),
   "auth.ldap.userBase": optionalText({ doc: "Base DN of users. Required." }),
   "auth.ldap.userAttribute": text({
     fallback: "uid",
-    doc: "The attribute that is the user's name; in Active Directory `sAMAccountName`."
+    doc: "The attribute that contains the user name. In Active Directory, use `sAMAccountName`."
   }),
   "auth.ldap.userFilter": text({ fallback: "(objectClass=*)", doc: "A filter that a user's entry must match as well." }),
   "auth.ldap.groupBase": optionalText({ doc: "Base DN of groups; without it users have no groups." }),
-  "auth.ldap.groupAttribute": text({ fallback: "cn", doc: "The attribute that is a group's name, or `dn`." }),
+  "auth.ldap.groupAttribute": text({
+    fallback: "cn",
+    doc: "The attribute that contains a user group's name, or `dn` to use its DN."
+  }),
   "auth.ldap.memberAttribute": text({ fallback: "member", doc: "The attribute of a group that holds the DNs of its members." }),
   "auth.ldap.tenant": text({ fallback: defaultTenant, doc: "The tenant of the directory's users." }),
   "auth.ldap.loginMinutes": integer({
@@ -103,6 +117,6 @@ export const authKeys = {
     min: 0,
     max: 525_600,
     unit: "minutes",
-    doc: "After this time a client must log in again, so that changes in the directory reach it; 0: never."
+    doc: "How long an LDAP login lasts. The client must then log in again, which applies changes in the directory. 0 means no limit."
   })
 }

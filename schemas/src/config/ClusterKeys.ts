@@ -6,34 +6,34 @@ import { flag, integer, longSecret, optionalText, port, text, textList } from ".
 export const clusterKeys = {
   "cluster.nodes": textList({
     fallback: [],
-    doc: "The voters of a new cluster, including this node, each as `id@host:port` of its RPC listener. Use the same list on all of them. Empty: a single-node cluster. It defines the members only while the data directory is empty; afterwards `effectmq cluster add` and `remove` change them, and this is a list of contact addresses."
+    doc: "The voters of a new cluster, including this node, each as `id@host:port` of its RPC listener. Use the same list on all of them. An empty list creates a single-node cluster. The list defines the membership only while the data directory is empty. After that, it only provides contact addresses, and `effectmq cluster add` and `remove` change the membership."
   }),
   "cluster.join": flag({
     fallback: false,
-    doc: "Joins an existing cluster: a node with an empty data directory waits until `effectmq cluster add` adds it. `cluster.nodes` names nodes of that cluster."
+    doc: "Whether this node joins an existing cluster. With an empty data directory, the node waits until `effectmq cluster add` adds it. `cluster.nodes` must list members of that cluster."
   }),
   "cluster.observer": flag({
     fallback: false,
-    doc: "Lets this node follow the metadata of the nodes in `cluster.nodes` without keeping a copy of its log and without a vote."
+    doc: "Whether this node is an observer, which receives the metadata from the nodes in `cluster.nodes` but does not vote or store the Raft log."
   }),
   "cluster.replicas": integer({
     fallback: 3,
     min: 1,
     max: 7,
-    doc: "Replicas of all data in a new cluster of three or more nodes, or of separate roles. Afterwards `effectmq cluster replicate` changes it."
+    doc: "Number of replicas of all data in a new cluster that has three or more nodes, or separate node roles. To change it later, use `effectmq cluster replicate`."
   }),
   "cluster.groupsPerNode": integer({
     fallback: 2,
     min: 1,
     max: 16,
-    doc: "Shard groups that the cluster has for this node, if it is a broker. More of them spread load more evenly, and each one adds some idle load. Groups are never merged."
+    doc: "Number of shard groups that the cluster creates for this node, if it is a broker. More shard groups spread the load more evenly, but each adds some idle load. Shard groups are never merged."
   }),
   "cluster.rebuildAfterSeconds": integer({
     fallback: 300,
     min: 1,
     max: 604_800,
     unit: "seconds",
-    doc: "The replicas of a node that is fenced for longer are rebuilt on a spare node."
+    doc: "How long a node can stay fenced before its replicas are rebuilt on a spare node."
   }),
   "cluster.balance.auto": flag({
     fallback: false,
@@ -50,20 +50,20 @@ export const clusterKeys = {
     fallback: 100,
     min: 0,
     max: 100_000,
-    doc: "MQTT clients that one node may disconnect in a second while connections are balanced. 0: balancing moves only shard groups."
+    doc: "Maximum number of MQTT clients that one node disconnects per second while connections are balanced. With 0, balancing moves only shard groups."
   }),
   "cluster.secret": longSecret({
     lengthMin: 16,
     how: "openssl rand -hex 16",
-    doc: "Shared secret of all nodes. Both sides of a connection prove that they know it; it is never sent. Without it nodes talk on this machine only."
+    doc: "Shared secret of all nodes. Both sides of a connection prove that they know it, without sending it. Without a secret, nodes can communicate only on the loopback interface."
   }),
-  "cluster.rpc.host": text({ fallback: "127.0.0.1", doc: "Address where this node listens for the others." }),
-  "cluster.rpc.port": port({ fallback: 9645, doc: "Port where this node listens for the others; 0 lets the system choose." }),
+  "cluster.rpc.host": text({ fallback: "127.0.0.1", doc: "Address on which this node listens for other nodes." }),
+  "cluster.rpc.port": port({ fallback: 9645, doc: "Port on which this node listens for other nodes; 0 lets the system choose." }),
   "cluster.rpc.advertised": optionalText({
-    doc: "`host:port` where the others reach this node, if it differs from `cluster.nodes` and `cluster.rpc.host`."
+    doc: "The `host:port` at which other nodes reach this node, if it differs from `cluster.nodes` and `cluster.rpc.host`."
   }),
   "cluster.tls.certFile": optionalText({
-    doc: "PEM file of this node's certificate. With it, nodes talk over TLS and each must show a certificate of `cluster.tls.caFile`."
+    doc: "PEM file of this node's certificate. If it is set, nodes communicate over TLS, and each must present a certificate signed by a CA in `cluster.tls.caFile`."
   }),
   "cluster.tls.keyFile": optionalText({ doc: "PEM file of the private key of `cluster.tls.certFile`." }),
   "cluster.tls.caFile": optionalText({ doc: "PEM file of the CAs that sign node certificates." }),
@@ -79,20 +79,20 @@ export const clusterKeys = {
     min: 50,
     max: 60_000,
     unit: "ms",
-    doc: "A node that hears no leader for this long, or up to twice as long, starts an election. At least three heartbeats."
+    doc: "A node starts an election if it has not heard from a leader for a random time between this value and twice this value. It must be at least three times `cluster.heartbeatMs`."
   }),
   "cluster.nodeTimeoutSeconds": integer({
     fallback: 2,
     min: 1,
     max: 3600,
     unit: "seconds",
-    doc: "A node that is silent for longer is fenced, and its work moves to others. One whose port refuses connections is fenced at once."
+    doc: "How long a node can be silent before it is fenced and its work moves to other nodes. A node whose port refuses connections is fenced immediately."
   }),
   "cluster.commandTimeoutSeconds": integer({
     fallback: 10,
     min: 1,
     max: 300,
     unit: "seconds",
-    doc: "A metadata change fails if no majority has it by then. A read that no majority confirms by then, 3 s at most, is answered and marked as possibly stale."
+    doc: "How long a metadata change waits for a majority before it fails. A read waits for this time, but at most 3 s, and is then answered and marked as possibly stale."
   })
 }

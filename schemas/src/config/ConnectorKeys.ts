@@ -5,7 +5,7 @@ import { optionalText, textList } from "./Key.js"
 
 export const connectorKeys = {
   "connectors.secrets.folder": optionalText({
-    doc: "Folder whose files connectors may use as `${file:NAME}`. Put only their secrets there: an administrator can send them anywhere."
+    doc: "Folder whose files connectors can reference as `${file:NAME}`. Put only connector secrets there, because an administrator can send these files anywhere."
   }),
   "connectors.secrets.variables": textList({
     fallback: [],

@@ -40,16 +40,16 @@ export const documentation = (): string => {
   const lines = [
     "# Configuration",
     "",
-    "All settings of a broker. `effectmq config document` prints this page for your version.",
+    "This page lists all settings of a broker. `effectmq config document` prints it for the version that you have installed.",
     "",
-    "A key can be set in five places; the first that has it wins:",
+    "The value of a key comes from the first of these five sources that sets it:",
     "",
-    "1. the metadata of the cluster: `effectmq config set log.level debug` changes all nodes while they run. This works for keys that are `dynamic` in the",
-    "   tables below. The others are read when a node starts",
-    "2. a flag: `effectmq start --set mqtt.tcp.port=21883` (may be repeated)",
-    "3. an environment variable: `EFFECTMQ_MQTT_TCP_PORT=21883`. The name is the key in capitals, with `_` for every dot and",
-    `   before every inner capital: \`mqtt.session.expirySecondsMax\` is \`${environmentNameOf("mqtt.session.expirySecondsMax")}\``,
-    "4. the file named by `--config` or `EFFECTMQ_CONFIG`, YAML or JSON, with nested or dotted keys:",
+    "1. The cluster's metadata. For example, `effectmq config set log.level debug` changes all nodes without a restart. This works for the keys that are marked `dynamic` in the",
+    "   tables below. The other keys are read when a node starts.",
+    "2. A flag, such as `effectmq start --set mqtt.tcp.port=21883`. You can repeat `--set`.",
+    "3. An environment variable, such as `EFFECTMQ_MQTT_TCP_PORT=21883`. The name is the key in upper case, with `_` for every dot and",
+    `   before every capital letter. For example, \`mqtt.session.expirySecondsMax\` becomes \`${environmentNameOf("mqtt.session.expirySecondsMax")}\`.`,
+    "4. The YAML or JSON file named by `--config` or `EFFECTMQ_CONFIG`. Its keys can be nested or dotted:",
     "",
     "   ```yaml",
     "   mqtt:",
@@ -58,13 +58,15 @@ export const documentation = (): string => {
     "       - { action: publish, source: x/#, regex: ^x/(.+)$, dest: y/$1 }",
     "   ```",
     "",
-    "5. its default",
+    "5. The key's default.",
     "",
-    "The file must be UTF-8; JSON may have comments. In flags and variables, lists and objects are written as JSON. A broker with an unknown key or a wrong value does not start; the error names the key, the value,",
-    "its source and what was expected.",
+    "The file must be encoded in UTF-8, and a JSON file can contain comments. In flags and environment variables, write lists and objects as JSON.",
+    "If a key is unknown or a value is invalid, the broker does not start. The error names the key, the value, its source and the expected values.",
     "",
-    "- `effectmq config show` prints every key with its value and where it came from.",
-    "- `effectmq config validate` checks the configuration without a start. It also finds unreadable files, unusable certificates, addresses that this machine does not have, and two listeners on one port.",
+    "- `effectmq config show` prints every key with its value and the source of that value.",
+    "- `effectmq config validate` checks the configuration without starting the broker. It also finds unreadable files, unusable certificates, addresses that do not belong to this machine, and two listeners on one port.",
+    "",
+    "In the tables, a name in square brackets is the equivalent setting of Apache Kafka, RabbitMQ or RocketMQ.",
     "",
     "## Changing a running cluster",
     "",
@@ -74,24 +76,24 @@ export const documentation = (): string => {
     "effectmq config unset limits.client.messagesPerSecond",
     "```",
     "",
-    "- A change applies on every node at once, on nodes that join later, and after a restart.",
-    "- It wins over flags, variables and files, so all nodes have the same value. `config show --running` shows the value that it overrides.",
+    "- A change applies immediately on every node. It also applies on nodes that join later, and it survives restarts.",
+    "- The new value overrides flags, environment variables and files, so all nodes use the same value. `config show --running` also shows the overridden value.",
     "- `config unset` returns each node to the value that it was started with.",
-    "- Rates, rules, limits and thresholds apply from the next message on. What CONNACK told a client applies to its next connection: packet size, QoS, receive",
-    "  maximum, topic aliases, keep alive, available features.",
-    "- A lower limit removes nothing that is stored. Nothing more is accepted until there is room.",
-    "- A node ignores keys of a newer version, and values that contradict its own file, variables and flags. The log and `config show --running` say so.",
+    "- Rates, rules, limits and thresholds apply from the next message. Values that an MQTT client received in its CONNACK change only at its next connection. These are the maximum packet size,",
+    "  the maximum QoS, the receive maximum, the number of topic aliases, the keep-alive interval and the available features.",
+    "- Lowering a limit does not delete stored data. The broker accepts no more until usage is below the new limit.",
+    "- A node ignores keys from a newer version, and values that conflict with its own file, environment variables and flags. It reports them in its log and in `config show --running`.",
     "",
     "## After an edit of the file",
     "",
-    "`kill -HUP PID` (`systemctl reload effectmq`) makes a running node read its file and certificates again. Dynamic keys apply at once; the log names the keys",
-    "that need a restart. A file with a mistake changes nothing. Renewed certificates are found within 30 seconds even without the signal."
+    "To make a running node reload its configuration file and certificates, run `kill -HUP PID` or `systemctl reload effectmq`. Dynamic keys apply immediately, and the node logs the keys",
+    "that need a restart. If the file has an error, nothing changes. The node also picks up renewed certificates within 30 seconds without the signal."
   ]
   for (const [prefix, title] of sections) {
-    lines.push("", `## ${title}`, "", "| key | default | value | changes | |", "| --- | --- | --- | --- | --- |")
+    lines.push("", `## ${title}`, "", "| Key | Default | Values | Changes | Description |", "| --- | --- | --- | --- | --- |")
     lines.push(...keyNames.filter((name) => name.startsWith(prefix)).map(row))
   }
-  lines.push("", "## Variables of the command line", "", "| variable | |", "| --- | --- |")
+  lines.push("", "## Variables of the command line", "", "| Variable | Description |", "| --- | --- |")
   lines.push(...Object.entries(reservedEnvironmentNames).map(([name, doc]) => `| \`${name}\` | ${cell(doc)} |`))
   return `${lines.join("\n")}\n`
 }

@@ -15,14 +15,14 @@ export const kafkaGroupKeys = {
     fallback: 10_000,
     min: 1,
     max: 1_000_000,
-    doc: "Members of one consumer group [group.max.size]."
+    doc: "Maximum number of members in one consumer group [group.max.size]."
   }),
   "kafka.groups.bytesMax": integer({
     fallback: 256 * 1024 * 1024,
     min: 1024 * 1024,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "Memory for the members and offsets of a tenant's consumer groups; beyond it new ones are refused."
+    doc: "Maximum memory for the members and offsets of one tenant's consumer groups. Above this limit, new ones are refused."
   }),
   "kafka.groups.initialDelayMs": integer({
     fallback: 3000,
@@ -50,14 +50,14 @@ export const kafkaGroupKeys = {
     min: 1,
     max: 2_147_483_647,
     unit: "ms",
-    doc: "How often members with group.protocol=consumer, and share consumers, send a heartbeat; at most a third of their timeout [group.consumer.heartbeat.interval.ms]."
+    doc: "Heartbeat interval of share consumers and of consumers with `group.protocol=consumer` [group.consumer.heartbeat.interval.ms]. It is at most a third of their timeout."
   }),
   "kafka.groups.memberTimeoutMs": integer({
     fallback: 45_000,
     min: 100,
     max: 2_147_483_647,
     unit: "ms",
-    doc: "Such a member is removed after this long without a heartbeat [group.consumer.session.timeout.ms]."
+    doc: "How long a share consumer, or a consumer with `group.protocol=consumer`, can go without a heartbeat before it is removed [group.consumer.session.timeout.ms]."
   }),
   "kafka.groups.offsetRetentionSeconds": integer({
     fallback: 7 * 86_400,

@@ -5,16 +5,16 @@ import { flag, integer, oneOf, optionalText, port, text } from "./Key.js"
 import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
 const hostDoc =
-  "Address to listen on. Unset: every IPv4 address and `::1` once a user is configured or `auth.allowAnonymous` is set, until then `127.0.0.1` and `::1`."
+  "Address to listen on. The default is all IPv4 addresses and `::1`. While the broker has no users or other logins, and neither `auth.allowAnonymous` nor `auth.required` is set, the default is `127.0.0.1` and `::1`."
 
 /** 0 is as it was not set. */
 const advertisedPort = (doc: string) => integer({ fallback: 0, min: 0, max: 65535, doc })
 
 export const kafkaKeys = {
-  "kafka.tenant": text({ fallback: "default", doc: "Tenant of the clients of these listeners." }),
+  "kafka.tenant": text({ fallback: "default", doc: "Tenant of the clients that connect to the Kafka listeners." }),
   "kafka.tcp.enabled": flag({
     fallback: true,
-    doc: "Whether Kafka is served over TCP. Where `kafka.tcp.port` is not set and the port is taken, the node starts without it."
+    doc: "Whether Kafka is served over TCP. If `kafka.tcp.port` is not set and the default port is in use, the node starts without this listener."
   }),
   "kafka.tcp.host": optionalText({ doc: hostDoc }),
   "kafka.tcp.port": port({ fallback: 9092, doc: "Port of Kafka over TCP; 0 lets the system choose." }),
@@ -24,15 +24,19 @@ export const kafkaKeys = {
   ...tlsKeys("kafka"),
   ...proxyKeys("kafka"),
   "kafka.advertised.host": optionalText({
-    doc: "Host that clients are told to connect to [advertised.listeners]. Unset: the address that each connected to, which is right unless a proxy or port mapping is in between."
+    doc: "Host that the broker advertises to clients [advertised.listeners]. By default, it advertises the address that the client connected to, which is correct unless there is a proxy or a port mapping."
   }),
-  "kafka.advertised.port": advertisedPort("Port that clients are told to connect to; 0: the port that each connected to."),
-  "kafka.advertised.tlsPort": advertisedPort("The same for TLS clients."),
+  "kafka.advertised.port": advertisedPort(
+    "Port that the broker advertises to clients. 0 means the port that the client connected to."
+  ),
+  "kafka.advertised.tlsPort": advertisedPort(
+    "Port that the broker advertises to TLS clients. 0 means the port that the client connected to."
+  ),
   "kafka.processPortStep": integer({
     fallback: 100,
     min: 0,
     max: 10_000,
-    doc: "With `--processes`, each process is a Kafka broker whose ports, also the advertised ones, are this much higher than those of the previous process. 0: only the first process serves Kafka. With `kafka.advertised.*` or `kafka.proxy.mode`, further processes begin to serve Kafka only if this key is set."
+    doc: "With `--processes`, each process is a Kafka broker. Its ports, including the advertised ones, are higher than those of the previous process by this amount. With 0, only the first process serves Kafka. If `kafka.advertised.*` or `kafka.proxy.mode` is set, the other processes serve Kafka only if you set this key explicitly."
   }),
   "kafka.autoCreateTopics": flag({
     fallback: true,
@@ -49,7 +53,7 @@ export const kafkaKeys = {
     min: 0,
     max: 100 * 365 * 86_400,
     unit: "seconds",
-    doc: "Default retention of topics created by Kafka clients [log.retention.ms]; 0 keeps all."
+    doc: "Default retention of topics that Kafka clients create [log.retention.ms]. 0 keeps records indefinitely."
   }),
   "kafka.topic.engine": oneOf(["file", "memory"], {
     fallback: "file",
@@ -60,34 +64,34 @@ export const kafkaKeys = {
     min: 1024,
     max: 1024 * 1024 * 1024,
     unit: "bytes",
-    doc: "Largest request [socket.request.max.bytes]."
+    doc: "Maximum size of a request [socket.request.max.bytes]."
   }),
   "kafka.unfinishedRequests.bytesMax": integer({
     fallback: 256 * 1024 * 1024,
     min: 1024 * 1024,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "Memory for incomplete requests of all connections together."
+    doc: "Maximum memory for the incomplete requests of all connections."
   }),
   "kafka.fetchBytesMax": integer({
     fallback: 16 * 1024 * 1024,
     min: 1024,
     max: 1024 * 1024 * 1024,
     unit: "bytes",
-    doc: "Largest fetch response [fetch.max.bytes]; a single larger batch is returned whole."
+    doc: "Maximum size of a fetch response [fetch.max.bytes]. A single batch that is larger is still returned whole."
   }),
   "kafka.maxBatchBytes": integer({
     fallback: 1024 * 1024 + 12,
     min: 1024,
     max: 16 * 1024 * 1024,
     unit: "bytes",
-    doc: "Largest record batch accepted from a producer [message.max.bytes]."
+    doc: "Maximum size of a record batch from a producer [message.max.bytes]."
   }),
   "kafka.idleSeconds": integer({
     fallback: 600,
     min: 1,
     max: 7 * 86_400,
     unit: "seconds",
-    doc: "A connection that is idle for longer is closed [connections.max.idle.ms]."
+    doc: "How long a connection can be idle before the broker closes it [connections.max.idle.ms]."
   })
 }

@@ -8,7 +8,7 @@ export const kafkaTransactionKeys = {
     fallback: 2,
     min: 1,
     max: 2,
-    doc: "The newest transaction protocol that clients are offered; both are always answered [transaction.version]."
+    doc: "Newest version of the transaction protocol that the broker offers to clients [transaction.version]. Requests of both versions are always accepted."
   }),
   "kafka.transactions.timeoutMaxMs": integer({
     fallback: 900_000,

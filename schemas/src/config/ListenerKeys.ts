@@ -15,16 +15,16 @@ const prefixed = <P extends string, Keys extends object>(prefix: P, keys: Keys) 
 
 export const tlsKeys = <P extends ListenerProtocol>(protocol: P) =>
   prefixed(protocol, {
-    "tls.certFile": optionalText({ doc: "PEM file of the certificate chain. With it, the listeners that use TLS are on." }),
+    "tls.certFile": optionalText({ doc: "PEM file of the certificate chain. Setting it enables the protocol's TLS listeners." }),
     "tls.keyFile": optionalText({ doc: "PEM file of the certificate's private key." }),
     "tls.keyPassphrase": secretText({ doc: "Passphrase of the private key, if it is encrypted." }),
     "tls.caFile": optionalText({ doc: "PEM file of the CAs that sign client certificates." }),
     "tls.crlFile": optionalText({
-      doc: `PEM file of the revocation lists of all authorities in \`${protocol}.tls.caFile\`: client certificates on them are refused. Read again when it changes.`
+      doc: `PEM file of the revocation lists of all authorities in \`${protocol}.tls.caFile\`. Revoked client certificates are refused. The file is read again when it changes.`
     }),
     "tls.clientCertificate": oneOf(["none", "optional", "required"], {
       fallback: "none",
-      doc: "Whether a client is asked for a certificate. With `auth.certificateUsers` it is a login."
+      doc: "Whether clients are asked for a certificate. With `auth.certificateUsers`, the certificate logs the client in."
     })
   })
 
@@ -32,7 +32,7 @@ export const proxyKeys = <P extends ListenerProtocol>(protocol: P) =>
   prefixed(protocol, {
     "proxy.mode": oneOf(["off", "optional", "required"], {
       fallback: "off",
-      doc: "PROXY protocol, v1 and v2. `off`: not expected. `optional`: required from trusted addresses, all others connect directly. `required`: required from everybody."
+      doc: "Whether connections begin with a PROXY protocol header (v1 or v2). `off`: no header is expected. `optional`: trusted addresses must send it, and other clients connect directly. `required`: every connection must send it."
     }),
     "proxy.trustedAddresses": textList({
       fallback: [],

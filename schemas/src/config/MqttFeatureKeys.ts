@@ -45,25 +45,28 @@ export const mqttFeatureKeys = {
     countMax: 1000,
     expected:
       'a list such as [{"action":"publish","source":"x/#","regex":"^x/(.+)$","dest":"y/$1"}]; action is publish, subscribe or all',
-    doc: "Rules that rewrite topics of publishes and filters of subscriptions; the last rule whose source matches decides."
+    doc: "Rewrite rules for the topics of publishes and the filters of subscriptions. The last rule whose source matches is applied."
   }),
   "mqtt.automaticSubscriptions": list(AutomaticSubscription, {
     fallback: [],
     countMax: 1000,
     expected: 'a list such as [{"filter":"inbox/%c","qos":1,"noLocal":false,"retainAsPublished":false,"retainHandling":0}]',
-    doc: "Subscriptions that every client gets as it connects; `%c` is its client id, `%u` its user."
+    doc: "Subscriptions that every client receives when it connects. `%c` stands for the client id, and `%u` for the user name."
   }),
   "mqtt.exclusive.enabled": flag({
     fallback: true,
-    doc: "Whether `$exclusive/<filter>` may be subscribed, by one client at a time."
+    doc: "Whether clients can subscribe to `$exclusive/<filter>`, which only one client can hold at a time."
   }),
-  "mqtt.delayed.enabled": flag({ fallback: true, doc: "Whether `$delayed/<seconds>/<topic>` is published later." }),
+  "mqtt.delayed.enabled": flag({
+    fallback: true,
+    doc: "Whether a message published to `$delayed/<seconds>/<topic>` is delivered after that delay."
+  }),
   "mqtt.delayed.secondsMax": integer({
     fallback: 42_949_670,
     min: 1,
     max: 4_294_967_295,
     unit: "seconds",
-    doc: "Longest delay."
+    doc: "Maximum delay of a delayed message."
   }),
   "mqtt.delayed.countMax": integer({
     fallback: 1_000_000,
@@ -76,25 +79,31 @@ export const mqttFeatureKeys = {
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes per tenant",
-    doc: "Memory for delayed messages, with their topics and properties. Above it, more are refused."
+    doc: "Maximum memory for delayed messages, including their topics and properties. Above this limit, further messages are refused."
   }),
   "mqtt.flapping.enabled": flag({
     fallback: false,
-    doc: "Whether a client that reconnects too often is banned for a while. Only accepted connects count."
+    doc: "Whether a client that reconnects too often is banned temporarily. Only accepted connections count."
   }),
   "mqtt.flapping.connectsMax": integer({
     fallback: 15,
     min: 1,
     max: 100_000,
-    doc: "Connects of one client that are allowed within the window."
+    doc: "Maximum number of times that one client can connect within `mqtt.flapping.windowSeconds`."
   }),
-  "mqtt.flapping.windowSeconds": integer({ fallback: 60, min: 1, max: 86_400, unit: "seconds", doc: "The window." }),
+  "mqtt.flapping.windowSeconds": integer({
+    fallback: 60,
+    min: 1,
+    max: 86_400,
+    unit: "seconds",
+    doc: "Period over which a client's connections are counted."
+  }),
   "mqtt.flapping.banSeconds": integer({
     fallback: 300,
     min: 1,
     max: 31_536_000,
     unit: "seconds",
-    doc: "How long such a client is banned."
+    doc: "How long a client that reconnects too often is banned."
   }),
   "mqtt.slowSubscribers.enabled": flag({ fallback: true, doc: "Whether slow subscribers are counted." }),
   "mqtt.slowSubscribers.thresholdMs": integer({
@@ -102,9 +111,14 @@ export const mqttFeatureKeys = {
     min: 1,
     max: 3_600_000,
     unit: "ms",
-    doc: "A delivery that takes longer counts as slow."
+    doc: "Delivery time above which a delivery counts as slow."
   }),
-  "mqtt.slowSubscribers.countMax": integer({ fallback: 10, min: 1, max: 1000, doc: "Slowest subscribers that are remembered." }),
+  "mqtt.slowSubscribers.countMax": integer({
+    fallback: 10,
+    min: 1,
+    max: 1000,
+    doc: "Maximum number of entries in the list of the slowest subscribers."
+  }),
   "mqtt.slowSubscribers.windowSeconds": integer({
     fallback: 300,
     min: 1,

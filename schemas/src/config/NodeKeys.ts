@@ -11,7 +11,7 @@ export const nodeKeys = {
   "node.name": text({ fallback: "effectmq", doc: "Display name of this node, as `effectmq status` shows it." }),
   "node.roles": someOf(NodeRole.literals, {
     fallback: NodeRole.literals,
-    doc: "What this node does: `meta` keeps the metadata and votes, `journal` stores replicas, `broker` serves clients. A node without `meta` follows `cluster.nodes` as an observer."
+    doc: "The node roles: `meta` stores the metadata and votes, `journal` stores replicas, and `broker` serves clients. A node without `meta` receives the metadata from `cluster.nodes` as an observer."
   }),
   "node.host": optionalText({
     doc: "The machine that this node runs on; by default its host name. Replicas are spread over hosts."
@@ -21,7 +21,7 @@ export const nodeKeys = {
 
   "storage.engine": engineName({
     fallback: "file",
-    doc: "Storage engine of new topics, unless their creator names one. Also of topics of Kafka clients, if `kafka.topic.engine` is `file`."
+    doc: "Default storage engine of new topics. It also applies to topics that Kafka clients create, if `kafka.topic.engine` is `file`."
   }),
   "storage.wal.syncIntervalMs": integer({
     fallback: 100,
@@ -56,7 +56,7 @@ export const nodeKeys = {
     min: 1024 * 1024,
     max: 1024 * oneGibibyte,
     unit: "bytes",
-    doc: "Bytes that topics of the memory engine may hold together."
+    doc: "Maximum total size of all topics with the engine `memory`."
   }),
 
   "log.level": oneOf(["trace", "debug", "info", "warn", "error"], {
@@ -65,7 +65,7 @@ export const nodeKeys = {
   }),
   "log.format": oneOf(["auto", "json", "text"], {
     fallback: "auto",
-    doc: "`json` is a line of JSON each, `text` is for people, `auto` is `text` on a terminal and `json` elsewhere."
+    doc: "Format of the log. `json` writes one JSON object per line, and `text` is meant for people. `auto` uses `text` on a terminal and `json` otherwise."
   }),
 
   "metrics.enabled": flag({ fallback: true, doc: "Whether `/metrics` is served." }),
@@ -88,7 +88,7 @@ export const nodeKeys = {
   }),
   "auth.required": flag({
     fallback: false,
-    doc: "Clients must log in even while there is no user yet, and the broker listens beyond this machine from its first start. For containers."
+    doc: "Whether clients must log in even before the first user exists. The broker then accepts connections from other machines from its first start, which is useful in containers."
   }),
   "auth.certificateUsers": flag({
     fallback: false,
@@ -98,10 +98,10 @@ export const nodeKeys = {
     fallback: 15_000,
     min: 4096,
     max: 1_000_000,
-    doc: "Rounds of PBKDF2 for SCRAM logins. Clients compute them at each login: fewer suit small devices, but make stolen keys easier to guess."
+    doc: "Number of PBKDF2 iterations for SCRAM logins. Clients compute them at each login. A lower number suits small devices, but makes passwords easier to guess from stolen keys."
   }),
   "auth.defaultAcl": oneOf(["allow", "deny"], {
     fallback: "allow",
-    doc: "What applies when no ACL rule matches."
+    doc: "Whether an action is allowed or denied when no ACL rule applies."
   })
 }

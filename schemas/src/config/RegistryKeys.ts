@@ -6,12 +6,15 @@ import { flag, port, text } from "./Key.js"
 export const registryKeys = {
   "registry.http.enabled": flag({
     fallback: true,
-    doc: "Whether Confluent's Schema Registry API is served. Where its port is not set and is taken, the node starts without it."
+    doc: "Whether Confluent's Schema Registry API is served. If `registry.http.port` is not set and the default port is in use, the node starts without this listener."
   }),
-  "registry.http.host": text({ fallback: "127.0.0.1", doc: "Address of that API, with and without TLS." }),
+  "registry.http.host": text({ fallback: "127.0.0.1", doc: "Address of the Schema Registry API, with and without TLS." }),
   "registry.http.port": port({
     fallback: 8081,
-    doc: "Port of that API; 0 lets the system choose, as it does by default where `admin.http.port` is 0."
+    doc: "Port of the Schema Registry API; 0 lets the system choose. If `admin.http.port` is 0, this port also defaults to 0."
   }),
-  "registry.https.port": port({ fallback: 8481, doc: "Its port with TLS, opened where `admin.tls.certFile` is set." })
+  "registry.https.port": port({
+    fallback: 8481,
+    doc: "TLS port of the Schema Registry API. It is opened if `admin.tls.certFile` is set."
+  })
 }

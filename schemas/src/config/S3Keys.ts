@@ -12,7 +12,10 @@ export const s3Keys = {
   "storage.s3.endpoint": optionalText({
     doc: "Address of the S3 server, for instance `https://s3.eu-central-1.amazonaws.com` or `http://minio:9000`."
   }),
-  "storage.s3.region": text({ fallback: "us-east-1", doc: "Region that requests are signed for; R2 wants `auto`." }),
+  "storage.s3.region": text({
+    fallback: "us-east-1",
+    doc: "Region for which requests are signed. Cloudflare R2 requires `auto`."
+  }),
   "storage.s3.prefix": optionalText({
     doc: "Folder in the bucket, such as `brokers/one`. Two clusters must not share one. Unset: the root of the bucket."
   }),
@@ -20,12 +23,12 @@ export const s3Keys = {
     fallback: true,
     doc: "Whether requests use path-style addressing; otherwise the bucket is in the host name."
   }),
-  "storage.s3.accessKeyId": optionalText({ doc: "Access key. It goes with `storage.s3.secretAccessKey`." }),
+  "storage.s3.accessKeyId": optionalText({ doc: "Access key id. It requires `storage.s3.secretAccessKey`." }),
   "storage.s3.secretAccessKey": secretText({ doc: "Secret of the access key." }),
   "storage.s3.credentialsFile": optionalText({
-    doc: "File with keys in the form of AWS's own tools (`~/.aws/credentials`), where no access key is set. Read again every minute."
+    doc: "Credentials file in the format of `~/.aws/credentials`. It is used if no access key is set, and is read again every minute."
   }),
-  "storage.s3.credentialsProfile": text({ fallback: "default", doc: "Profile in that file." }),
+  "storage.s3.credentialsProfile": text({ fallback: "default", doc: "Profile to use from `storage.s3.credentialsFile`." }),
   "storage.s3.instanceUrl": optionalText({
     doc: "Address of the instance metadata service for role credentials, used if neither a key nor a file is set. It is contacted only when this is set."
   }),
@@ -37,20 +40,20 @@ export const s3Keys = {
     min: 1,
     max: 60_000,
     unit: "ms",
-    doc: "How long appends of all topics are batched into one object: trades latency for fewer requests."
+    doc: "How long the appends of all topics are collected into one object. A longer time increases latency and reduces the number of requests."
   }),
   "storage.s3.memoryCacheBytes": integer({
     fallback: 128 * oneMebibyte,
     min: oneMebibyte,
     max: 1024 * 1024 * oneMebibyte,
     unit: "bytes",
-    doc: "Memory cache of recently written or read data."
+    doc: "Size of the memory cache for recently written or read data."
   }),
   "storage.s3.diskCacheBytes": integer({
     fallback: 1024 * oneMebibyte,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "Disk cache in `data.dir` of data read from the bucket; 0 turns it off."
+    doc: "Size of the disk cache, in `data.dir`, for data read from the bucket. 0 disables it."
   })
 }

@@ -26,14 +26,14 @@ export const tierKeys = {
     min: 1,
     max: 365 * 86_400,
     unit: "s",
-    doc: "Smaller amounts are copied after this time."
+    doc: "Time after which a partition's records are copied to the tier even if `storage.tier.objectBytes` has not been reached."
   }),
   "storage.tier.localBytes": integer({
     fallback: 1024 * oneMebibyte,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
-    doc: "Default of `local.retention.bytes`: tiered data per partition that also stays on disk."
+    doc: "Default of `local.retention.bytes`: how much tiered data of each partition also stays on the local disk."
   }),
   "storage.tier.localSeconds": integer({
     fallback: 86_400,

@@ -9,7 +9,7 @@ const isCollectorUrl = (text: string): boolean => /^https?:\/\/[^/@\s]+(\/\S*)?$
 
 const url: Key<string | undefined> = {
   ...optionalText({
-    doc: "Where spans go, by OTLP over HTTP, such as `http://localhost:4318/v1/traces`. Unset: tracing is off. Also from `OTEL_EXPORTER_OTLP_ENDPOINT`."
+    doc: "URL to which spans are sent as OTLP over HTTP, such as `http://localhost:4318/v1/traces`. Tracing is off without it. It can also be set with `OTEL_EXPORTER_OTLP_ENDPOINT`."
   }),
   schema: Schema.UndefinedOr(Schema.String.pipe(Schema.filter(isCollectorUrl))) as Schema.Schema<string | undefined, unknown>,
   expected: "a URL with http or https, without a password"
@@ -21,7 +21,7 @@ export const tracingKeys = {
     fallback: 0.001,
     min: 0,
     max: 1,
-    doc: "Share of messages, admin calls and metadata commands that is traced, of those without a `traceparent`. Also from `OTEL_TRACES_SAMPLER`."
+    doc: "Fraction of the messages, admin calls and metadata commands without a `traceparent` that are traced. It can also be set with `OTEL_TRACES_SAMPLER`."
   })
 }
 

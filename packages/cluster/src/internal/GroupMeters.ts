@@ -58,7 +58,7 @@ export const registerGroupMeters = (
         return group === undefined ? [] : [{ labels: { group: String(one.groupId) }, value: read(group, one) }]
       })
     )
-  each("epoch", "Epoch of each shard group whose primary this node is", ({ epoch }) => epoch)
+  each("epoch", "Epoch of each shard group for which this node is the primary", ({ epoch }) => epoch)
   each("replicas", "Replicas of the shard group", ({ replicas }) => replicas.length)
   each("replicas_in_sync", "In-sync replicas of the shard group", ({ inSync }) => inSync.length)
   each("lag_bytes", "Bytes that the slowest connected replica of the shard group has not synced", (_, { followers }) =>
@@ -66,7 +66,7 @@ export const registerGroupMeters = (
   )
   meters.gauge(
     "effectmq_metadata_stale_seconds",
-    "Time since this node last heard of a metadata leader; 0 while it does",
+    "Time since this node last heard from a metadata leader; 0 while it has a leader",
     () => (metadata.staleMs?.() ?? 0) / 1000
   )
   meters.gauge(

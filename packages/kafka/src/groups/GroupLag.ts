@@ -38,7 +38,7 @@ export const tellLag = (
   let told: ReadonlyArray<Lag> = []
   meters.gauges?.(
     "effectmq_kafka_group_lag",
-    "Records not read yet, by tenant, consumer group and topic, of the groups that lag most",
+    "Consumer lag in records, by tenant, consumer group and topic, for the groups with the highest lag",
     () => told
   )
   return Effect.flatMap(groups, (all) => Effect.forEach(all, ([tenant, operations]) => lagsOf(tenant, operations))).pipe(

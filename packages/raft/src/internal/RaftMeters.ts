@@ -16,9 +16,9 @@ export const meters = (service: MetersService) => ({
     "Raft messages dropped: outbound ones not sent, and inbound ones at a full queue"
   ),
   leaderChanges: service.counter("effectmq_raft_leader_changes_total", "Leader changes seen by this node"),
-  writes: service.counter("effectmq_raft_writes_total", "Writes of the log, each synced"),
+  writes: service.counter("effectmq_raft_writes_total", "Synced writes to the Raft log"),
   storeFull: service.counter("effectmq_raft_store_full_total", "Writes that failed because the store was full"),
-  snapshotsTaken: service.counter("effectmq_raft_snapshots_taken_total", "Snapshots of this node's own state"),
+  snapshotsTaken: service.counter("effectmq_raft_snapshots_taken_total", "Snapshots that this node has taken of its own state"),
   snapshotsInstalled: service.counter("effectmq_raft_snapshots_installed_total", "Snapshots installed from a leader"),
   writeSeconds: service.histogram(
     "effectmq_raft_write_seconds",

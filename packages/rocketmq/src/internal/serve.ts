@@ -86,8 +86,11 @@ const makeBroker = (settings: Live<Settings>) =>
     const messaging = yield* Messaging
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
     const received = meters.counter("effectmq_rocketmq_messages_in_total", "Messages that RocketMQ clients have sent")
-    const delivered = meters.counter("effectmq_rocketmq_messages_out_total", "Messages given to RocketMQ clients")
-    const deadLetters = meters.counter("effectmq_rocketmq_dead_letters_total", "Messages that RocketMQ groups have given up")
+    const delivered = meters.counter("effectmq_rocketmq_messages_out_total", "Messages delivered to RocketMQ clients")
+    const deadLetters = meters.counter(
+      "effectmq_rocketmq_dead_letters_total",
+      "Messages that RocketMQ consumer groups have dead-lettered"
+    )
     const refusals = meters.counter("effectmq_rocketmq_refused_total", "Requests of RocketMQ clients that were refused")
 
     const topics = new Topics(metadata, yield* Controller, yield* ShardEngines, settings)

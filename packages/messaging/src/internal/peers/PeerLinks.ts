@@ -142,6 +142,6 @@ const register = (meters: typeof Meters.Service, peers: PeerGroups): void => {
   counter("messages_received", "Messages received from other nodes", () => counters.received)
   counter("messages_dropped", "Messages not forwarded: QoS 0 to a congested node, or too large", () => counters.dropped)
   counter("messages_lost", "Messages deleted by retention before another node received them", () => counters.lost)
-  meters.gauge("effectmq_peers_waiting_bytes", "Bytes on their way to other nodes", () => peers.waitingBytes)
+  meters.gauge("effectmq_peers_waiting_bytes", "Bytes waiting to be forwarded to other nodes", () => peers.waitingBytes)
   meters.gauge("effectmq_peers_held_messages", "Publishes held until this node reaches its cluster", () => peers.gate.heldCount)
 }

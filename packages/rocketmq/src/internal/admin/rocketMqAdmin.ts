@@ -55,10 +55,10 @@ export const rocketMqAdmin = (broker: Broker) =>
     const meters = yield* Meters
     let lags: ReadonlyArray<{ readonly labels: { readonly tenant: string; readonly group: string }; readonly value: number }> = []
     meters.gauge("effectmq_rocketmq_connections", "RocketMQ clients that are logged in now", () => broker.clients.all.size)
-    meters.gauge("effectmq_rocketmq_held_messages", "Delayed messages, retries and open transactions of RocketMQ now", () =>
+    meters.gauge("effectmq_rocketmq_held_messages", "Pending delayed messages, retries and open transactions of RocketMQ", () =>
       broker.consumers.homes().reduce((sum, { held }) => sum + held.delayed.count, 0)
     )
-    const help = "Messages not consumed yet, by tenant and group, of the RocketMQ groups that lag most"
+    const help = "Consumer lag in messages, by tenant and consumer group, for the RocketMQ groups with the highest lag"
     meters.gauges?.("effectmq_rocketmq_group_lag", help, () => lags.slice(0, laggingMax))
     const measure = Effect.map(localViews(broker), (views) => {
       lags = views
