@@ -12,6 +12,7 @@ import {
   walHeaderSizeBytes,
   writeFrameHeader
 } from "../src/internal/file/WalFrame.js"
+import { decodeSplit, encodeSplit, positionInSplit, unfoldSplit } from "../src/internal/file/SplitBatch.js"
 import { describe, expect, it } from "vitest"
 
 const bytesOf = (...lines: ReadonlyArray<string>) => Buffer.from(lines.join(""), "hex")
@@ -62,6 +63,24 @@ describe("formats on disk, frozen", () => {
     const header = Buffer.alloc(24)
     writeFrameHeader(header, 0, { kind: frameKind.reference, shardNumber: 7, payload: bytes }, 0xcafe, 64, true)
     expect(header.toString("hex", 4)).toBe("0000002e0000cafe000000070000004006010000")
+  })
+
+  it("journal entry without its staged batch", () => {
+    const head = headOf(Buffer.from("00000000000000050000000cffffffff02cafebabe", "hex"))
+    const reference = { segmentBase: 3, position: 258, endOffset: 7, head, isSynced: true }
+    const parts = [{ start: 12, shardNumber: 9, reference }]
+    const entry = bytesOf("00000000000000010000001a", "00".repeat(24), "abcd")
+    const bytes = bytesOf(
+      "00000001",
+      "0000000c",
+      "00000009",
+      encodeReference(reference).toString("hex"),
+      "00000000000000010000001aabcd"
+    )
+    expect(encodeSplit(entry, parts)).toEqual(bytes)
+    expect(decodeSplit(bytes).parts).toEqual(parts)
+    expect(unfoldSplit(decodeSplit(bytes)).fill(0, 12, 36)).toEqual(entry)
+    expect(bytes[positionInSplit(36, parts)]).toBe(0xab)
   })
 
   it("catalog of format 2, and none after format 3", () => {

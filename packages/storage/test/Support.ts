@@ -39,7 +39,10 @@ export const fileLayer = (
   FileEngine.layerDisk({ ...smallFiles, ...options }).pipe(Layer.provide(Layer.succeed(Disk, disk)))
 
 /** The file engine without its layer, for suites that start it thousands of times. Rejects with `StorageError`. */
-export const startBare = async (disk: SimulatedDisk, given: Partial<FileLogOptions> = {}): Promise<Running> => {
+export const startBare = async (
+  disk: SimulatedDisk,
+  given: Partial<FileLogOptions> = {}
+): Promise<Running & { readonly fileLog: FileLog }> => {
   const options = resolveFileLogOptions({ ...smallFiles, ...given })
   const hooks = { now: () => 2_000_000, synced: () => {}, appended: () => {} }
   const failed = (cause: unknown) => toStorageError("a test", cause)
@@ -60,6 +63,7 @@ export const startBare = async (disk: SimulatedDisk, given: Partial<FileLogOptio
   }
   return {
     engine,
+    fileLog: log,
     open: (topic, options = plainOptions) => run(engine.open(idOf(topic), options)),
     tick: () => log.tick(),
     close: () => log.close()

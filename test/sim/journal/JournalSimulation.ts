@@ -73,8 +73,8 @@ class JournalSimulation {
       metadata: this.metadata,
       ledger: this.ledger,
       random,
-      // So that the ledger's largest records go straight to their segments.
-      engine: seed % 7 === 0 ? { largeBatchBytes: 16 * 1024 } : {},
+      // So that the ledger's largest records, or most of them, go straight to their segments.
+      engine: seed % 7 === 0 ? { largeBatchBytes: 16 * 1024 } : seed % 7 === 3 ? { largeBatchBytes: 128 } : {},
       onMessage: this.onMessage.bind(this)
     }
     this.storing = random.int(3, 5)

@@ -12,7 +12,7 @@ import { Catalogued, Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { setEmbedded } from "@effectmq/storage/EmbeddedBatches"
+import { type Destination, setEmbedded } from "@effectmq/storage/EmbeddedBatches"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -33,6 +33,7 @@ export class JournalStore {
   private readonly pieceBytes: number
   /** Of the shards that are in the same engine as the log. */
   private readonly keyPrefix: string
+  private readonly destinationsByKey = new Map<string, Destination>()
 
   private constructor(
     private readonly engine: ShardEngineService,
@@ -111,15 +112,24 @@ export class JournalStore {
   /** Lets the engine store the batches of these appends once. `piece` is the value of the batch's only record, which has no headers. */
   private markEmbedded(batch: Buffer, piece: Buffer, appends: ReadonlyArray<Operation>): void {
     const shift = batch.length - 1 - piece.length
-    const ranges = appends.flatMap(({ payload }) => {
+    const ranges = appends.flatMap(({ key, payload }) => {
       const at = payload.byteOffset - piece.byteOffset
-      return at < 0 || at + payload.length > piece.length ? [] : { start: shift + at, end: shift + at + payload.length }
+      if (at < 0 || at + payload.length > piece.length) return []
+      return { start: shift + at, end: shift + at + payload.length, destination: this.destinationsByKey.get(key) }
     })
     if (ranges.length > 0) setEmbedded(batch, ranges)
   }
 
+  /** Lets the engine write a large batch of this shard straight to its segment when the entry is logged. */
+  destinationOf(key: string): Destination {
+    const destination = this.destinationsByKey.get(key) ?? {}
+    this.destinationsByKey.set(key, destination)
+    return destination
+  }
+
   /** undefined removes it. */
   catalogue(writes: Writes, key: string, value: Catalogued | undefined): boolean {
+    if (value === undefined) this.destinationsByKey.delete(key)
     return writes.append(this.state, batchOf(key, value && toJson(value)))
   }
 

@@ -10,6 +10,7 @@ import { type Catalogued, DropRange, OpenOptions, TrimOffset } from "@effectmq/s
 import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
@@ -158,6 +159,7 @@ export class ShardSet {
           if (kind !== "append") await this.change(writes, index, operation, held)
           else if (held !== undefined && batchEndOffset(payload) > held.shard.endOffset()) {
             if (batchBaseOffset(payload) !== held.shard.endOffset()) throw new ShardDamaged(key)
+            if (this.store !== undefined) setDestination(payload, this.store.destinationOf(key))
             if (!writes.append(held.shard, payload)) return
           }
         }

@@ -21,6 +21,7 @@ export interface BatchReference {
 
 const headAt = 24
 const syncedAt = headAt + batchLayout.attributes
+export const referenceSizeBytes = syncedAt + 1
 
 export const headOf = (batch: Uint8Array): Buffer => Buffer.from(batch.subarray(0, batchLayout.attributes))
 
@@ -33,7 +34,7 @@ export const isReferenced = ({ head }: BatchReference, bytes: Buffer): boolean =
   head.equals(bytes.subarray(0, head.length)) && validateBatch(bytes, 0, bytes.length, "stored") === undefined
 
 export const encodeReference = (reference: BatchReference): Buffer => {
-  const bytes = Buffer.allocUnsafe(syncedAt + 1)
+  const bytes = Buffer.allocUnsafe(referenceSizeBytes)
   bytes.writeBigInt64BE(BigInt(reference.segmentBase), 0)
   bytes.writeBigInt64BE(BigInt(reference.position), 8)
   bytes.writeBigInt64BE(BigInt(reference.endOffset), 16)

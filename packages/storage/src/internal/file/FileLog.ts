@@ -10,11 +10,11 @@ import { join } from "node:path"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { DiskService } from "../../Disk.js"
-import { compacts, retains, type ShardOptions } from "../../Shard.js"
+import type { ShardOptions } from "../../Shard.js"
 import { StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { guard } from "../guard.js"
-import { retentionCut } from "../Retention.js"
 import { type Catalog, type Cut, saveCatalog } from "./Catalog.js"
+import { cleanShard } from "./cleanShard.js"
 import { Compaction } from "./Compaction.js"
 import { FileHandles } from "./FileHandles.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
@@ -91,8 +91,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     this.reader = new SegmentReader(this.tables)
     this.readAhead = new ReadAhead(this.reader)
     this.large = new LargeBatches(disk, this.handles, this.segmentsDirectory)
-    this.#writer = new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large)
-    this.#compactionWriter = new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large)
+    const newWriter = () =>
+      new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large, (all) => this.#storeJournals(all))
+    this.#writer = newWriter()
+    this.#compactionWriter = newWriter()
     this.wal = new WriteAheadLog<LogEntry>(disk, files, { ...options, filesMax: options.walFilesMax }, this)
     this.writeBehind = new WriteBehind(this.#writer, { ...options, now: hooks.now }, this.#goOn, () => this.wal.isWaiting)
     const compactionOptions = { ...options, segmentBytes: options.compactSegmentBytes, now: hooks.now }
@@ -226,7 +228,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   refused(entries: ReadonlyArray<LogEntry>, error: StorageError): Array<LogEntry> {
     const kept: Array<LogEntry> = []
     this.frames.repeated.clear()
-    for (const shard of new Set(entries.map((entry) => entry.shard))) this.large.rollBack(shard)
+    this.large.rollBack(new Set(entries.map((entry) => entry.shard)))
     for (const entry of entries) {
       if (entry.kind === frameKind.batch) entry.shard.rollBack()
       // Whoever waits for one of these is told now; the log has it when there is space again.
@@ -422,9 +424,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       if (++seen % shardsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve))
       if (!this.#goOn()) break
       try {
-        if (!compacts(shard.options.cleanup)) await this.#endAged(shard)
-        if (retains(shard.options.cleanup)) await this.#retain(shard)
-        if (compacts(shard.options.cleanup)) await this.#compact(shard, which)
+        await cleanShard(this, shard, which)
       } catch (error) {
         if (error instanceof StorageError && error.reason === "corrupt") failure ??= error
         else if (!(await this.#durably(() => Promise.reject(error)))) failure ??= error
@@ -434,20 +434,12 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (failure !== undefined) throw failure
   }
 
-  /** Ends a segment that has grown for as long as its shard lets one. */
-  async #endAged(shard: FileShard): Promise<void> {
-    const growing = shard.segments[shard.segments.length - 1]
-    const { segmentMs } = shard.options
-    if (segmentMs === undefined || growing === undefined || growing.sealed) return
-    if (this.hooks.now() - growing.openedAtMs > segmentMs) await this.#seal(growing)
-  }
-
   async sealDurably(growing: Segment): Promise<void> {
-    if (!(await this.#durably(() => this.#seal(growing))))
+    if (!(await this.#durably(() => this.seal(growing))))
       throw new StorageError({ reason: "io", message: "a segment cannot be ended" })
   }
 
-  #seal(growing: Segment): Promise<void> {
+  seal(growing: Segment): Promise<void> {
     return this.#exclusively(async () => {
       // Else its large batches would stay in its file as waste.
       const shard = this.shardsByNumber.get(growing.shardNumber)
@@ -456,27 +448,15 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     })
   }
 
-  async #retain(shard: FileShard): Promise<void> {
-    const { retentionMs, retentionBytes } = shard.options
-    if (retentionMs === undefined && retentionBytes === undefined) return
-    const nowMs = this.hooks.now()
-    const cut = retentionCut(shard.committedRuns(), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })
-    const growing = shard.segments[shard.segments.length - 1]
-    if (growing !== undefined && !growing.sealed) {
-      // What grows slowly is sealed in time, so that it can go when its time has come.
-      const isOld = retentionMs !== undefined && nowMs - growing.openedAtMs > retentionMs / 4
-      if (isOld || (cut !== undefined && cut >= growing.endOffset)) await this.#seal(growing)
-    }
-    if (cut !== undefined && !shard.removed) shard.moveStart(cut)
+  flush(shard: FileShard): Promise<void> {
+    return this.#exclusively(() => this.writeBehind.flush(shard))
   }
 
-  async #compact(shard: FileShard, which: "due" | "all"): Promise<void> {
-    if (which === "all" || this.writeBehind.isRollDue(shard)) {
-      await this.#exclusively(() => this.writeBehind.flush(shard))
-      const growing = shard.segments.at(-1)
-      if (growing !== undefined) await this.#seal(growing)
-    }
-    await this.compaction.run(shard, which)
+  /** Called during the flush of another shard, which already holds the turn to flush. */
+  async #storeJournals(journals: ReadonlyArray<FileShard>): Promise<void> {
+    for (const journal of journals) await this.writeBehind.flush(journal)
+    await this.#save()
+    if (!this.#goOn()) throw this.wal.error
   }
 
   /** Writes what is gathered, waits for what runs, and closes all files. */

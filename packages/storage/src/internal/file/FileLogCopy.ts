@@ -13,6 +13,7 @@ import { DiskError, type DiskFile, type DiskService, readFully, writeFully } fro
 import { StorageError } from "../../StorageError.js"
 import { encodeCatalog } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
+import type { NeededFile } from "./LargeBatches.js"
 import { type ScrubReports, scrubWal } from "./Scrub.js"
 import type { Segment } from "./Segment.js"
 import { SegmentCheck } from "./SegmentCheck.js"
@@ -79,7 +80,9 @@ class OnDisk implements CopiedFile {
     private readonly from: string,
     readonly path: string,
     readonly sizeBytes: number,
-    private readonly inspection: Inspection
+    private readonly inspection: Inspection,
+    /** These bytes are taken from memory, because the file may get others in their place while it is copied. */
+    private readonly overlays: NeededFile["unadopted"] = []
   ) {}
 
   async read(position: number, bytesMax: number): Promise<Uint8Array> {
@@ -93,6 +96,10 @@ class OnDisk implements CopiedFile {
       // A lack of descriptors says nothing about the file.
       if (!(error instanceof DiskError) || error.code === "ENOSPC") throw error
       problem = `${this.from} cannot be read: ${error.message}`
+    }
+    for (const { bytes, position: at } of this.overlays) {
+      if (at >= position + target.length || at + bytes.length <= position) continue
+      target.set(bytes.subarray(Math.max(0, position - at), position + target.length - at), Math.max(0, at - position))
     }
     this.damage ??= problem === undefined ? this.inspection.passed?.(target) : this.inspection.unreadable(problem)
     if (position + target.length >= this.sizeBytes) this.close()
@@ -150,10 +157,15 @@ export const copyLog = async (log: FileLog, reports: ScrubReports): Promise<File
     const catalog = log.catalog()
     const copied = [inMemory("catalog", encodeCatalog(catalog))]
     const logsByName = new Map<string, { readonly bytes: number; readonly inspection: Inspection }>()
-    const source = (name: string, bytes: number, inspection: Inspection) =>
-      onDisk.push(new OnDisk(disk, join(log.segmentsDirectory, name), `segments/${name}`, bytes, inspection))
-    for (const { segment, sizeBytes } of log.large.files())
+    const overlaysByName = new Map<string, NeededFile["unadopted"]>()
+    const source = (name: string, bytes: number, inspection: Inspection) => {
+      const from = join(log.segmentsDirectory, name)
+      onDisk.push(new OnDisk(disk, from, `segments/${name}`, bytes, inspection, overlaysByName.get(name)))
+    }
+    for (const { segment, sizeBytes, unadopted } of log.large.files()) {
       logsByName.set(segment.name, { bytes: sizeBytes, inspection: ofSegment(log, segment, 0) })
+      overlaysByName.set(`${segment.name}.log`, unadopted)
+    }
     for (const { segments, startOffset } of catalog.shards) {
       for (const segment of segments) {
         const { indexBytes, name, sizeBytes } = segment

@@ -1,13 +1,18 @@
 /**
- * Chooses what the write-ahead log holds for a batch: the batch, a reference to its place in a segment, or one to an earlier frame.
+ * Chooses what the write-ahead log holds for a batch: the batch, a reference to its place in a segment, a reference to an earlier frame, or, for a
+ * journal's entry, the entry without the large batches that it contains.
  *
  * Invariant: the log uses a kind of frame only once the catalog on disk has a format that older releases refuse.
  */
-import { embeddedIn } from "../../EmbeddedBatches.js"
+import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { destinationOf, type EmbeddedRange, embeddedIn } from "../../EmbeddedBatches.js"
+import type { ExpectedBatch, PlaceQuery } from "./BatchPlace.js"
 import type { CatalogFormat } from "./Catalog.js"
+import { ExpectedBatches } from "./ExpectedBatches.js"
 import type { FileShard, LogEntry } from "./FileShard.js"
 import type { LargeBatches } from "./LargeBatches.js"
 import { RepeatedBatches } from "./RepeatedBatches.js"
+import { encodeSplit, positionInSplit, type SplitPart } from "./SplitBatch.js"
 import { type FrameFields, frameKind, frameHeaderSizeBytes, walHeaderSizeBytes } from "./WalFrame.js"
 
 export interface FrameChoiceParts {
@@ -21,6 +26,7 @@ export class FrameChoice {
   /** The format of the catalog on disk. */
   savedFormat: CatalogFormat = 1
   readonly repeated = new RepeatedBatches()
+  readonly #expected = new ExpectedBatches()
   #wantedFormat: CatalogFormat = 1
 
   constructor(readonly parts: FrameChoiceParts) {}
@@ -35,15 +41,45 @@ export class FrameChoice {
     if (position === walHeaderSizeBytes + frameHeaderSizeBytes) this.repeated.clear()
     if (entry.kind !== frameKind.batch || shard.removed) return entry
     const embedded = embeddedIn(payload)
-    if (embedded !== undefined && this.#allows(3)) {
-      this.repeated.note(payload, embedded, position)
-      return entry
-    }
+    if (embedded !== undefined && this.#allows(3)) return this.#frameOfEntry(entry, embedded, position)
+    const { large, largeBatchBytes } = this.parts
+    const isLarge = payload.length >= largeBatchBytes
+    const destination = isLarge ? destinationOf(payload) : undefined
+    if (destination !== undefined) this.#expected.bind(destination, shard)
     const repeat = this.repeated.take(payload)
     if (repeat !== undefined) return { kind: frameKind.repeat, shardNumber: shard.number, payload: repeat, syncsAlone }
-    const { large, largeBatchBytes } = this.parts
-    if (payload.length < largeBatchBytes || !this.#allows(2)) return entry
-    return large.write(entry, this.parts.segmentBytes(shard)) ?? entry
+    if (!isLarge || !this.#allows(2)) return entry
+    return large.write(entry, this.#query(shard, entry.baseOffset, [])) ?? entry
+  }
+
+  /** Stages the large batches of a journal's entry in their segments, and notes where the log has the others. */
+  #frameOfEntry(entry: LogEntry, embedded: ReadonlyArray<EmbeddedRange>, position: number): FrameFields {
+    const { payload, shard, syncsAlone } = entry
+    const parts: Array<SplitPart> = []
+    const logged = embedded.filter((range) => {
+      const part = this.#stage(entry, range)
+      if (part !== undefined) parts.push(part)
+      return part === undefined
+    })
+    for (const range of logged) {
+      this.repeated.note(payload, range, position + (parts.length === 0 ? range.start : positionInSplit(range.start, parts)))
+    }
+    if (parts.length === 0) return entry
+    return { kind: frameKind.split, shardNumber: shard.number, payload: encodeSplit(payload, parts), syncsAlone }
+  }
+
+  #stage(entry: LogEntry, { destination, end, start }: EmbeddedRange): SplitPart | undefined {
+    if (destination === undefined || !this.#expected.isBound(destination)) return undefined
+    const batch = entry.payload.subarray(start, end)
+    const target = this.#expected.announce(destination, batch)
+    if (target === undefined || batch.length < this.parts.largeBatchBytes) return undefined
+    const reference = this.parts.large.stage(entry, batch, this.#query(target.shard, batchBaseOffset(batch), target.expected))
+    return reference && { start, shardNumber: target.shard.number, reference }
+  }
+
+  #query(shard: FileShard, baseOffset: number, expected: ReadonlyArray<ExpectedBatch>): PlaceQuery {
+    const { largeBatchBytes } = this.parts
+    return { shard, baseOffset, expected, largeBatchBytes, segmentBytes: this.parts.segmentBytes(shard) }
   }
 
   #allows(format: CatalogFormat): boolean {

@@ -2,14 +2,20 @@
  * Large batches are written once: straight to their place in a segment file, while the write-ahead log gets a reference. They stay in the
  * tail like any other, and writing behind fills in the small batches around them.
  *
+ * A large batch inside a journal's entry is *staged*: it goes to its predicted place when the entry is logged, before it is committed. The shard
+ * adopts it there when the entry is applied. If the entry is replaced instead, the staged bytes are a part of the journal's log only.
+ *
  * Invariants
  * - A referenced file has no gap in offsets beyond what the catalog names. So a batch has one possible position in it, and whoever writes
  *   there again writes the same bytes. If the shard's segments turn out otherwise than planned, the batch is just written once more.
+ * - Staged bytes are not overwritten until a saved catalog makes their entry's frame needless. They count for their shard only once it has
+ *   appended the same bytes, and has arrived at the same place.
  * - A referenced file is not removed until a saved catalog makes its references needless.
  * - A referenced file stays open until it is synced, and a failed sync of it is final: no other sync may hide the error.
  */
-import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { DiskError, type DiskService, writevFully } from "../../Disk.js"
+import { type BatchPlace, type PlaceQuery, placeOf } from "./BatchPlace.js"
 import { type BatchReference, baseOffsetOf, encodeReference, endPositionOf, headOf } from "./BatchReference.js"
 import type { Catalog } from "./Catalog.js"
 import type { FileHandles, HeldFile } from "./FileHandles.js"
@@ -21,14 +27,42 @@ import { type FrameFields, frameKind } from "./WalFrame.js"
 /** Pauses before another try to sync the directory, which needs a free descriptor. */
 const retryDelaysMs = [0, 10, 100, 1000, 5000]
 
+export interface StagedBatch {
+  readonly reference: BatchReference
+  /** The shard of the entry that contains the batch, and the offset at which that entry ends. */
+  readonly journal: FileShard
+  readonly entryEnd: number
+  /** The batch, until its own shard has adopted it. */
+  bytes: Uint8Array | undefined
+}
+
 interface ReferencedFile {
-  readonly shard: FileShard
+  /** Undefined if the shard was removed before the start, and a journal still needs its file. */
+  readonly shard: FileShard | undefined
   /** Only names the file. */
   readonly segment: Segment
   /** In offset order. */
   references: Array<BatchReference>
+  staged: Array<StagedBatch>
   writes: number
 }
+
+export interface NeededFile {
+  readonly segment: Segment
+  readonly sizeBytes: number
+  /** Batches that are staged in the file and not adopted. They may be overwritten soon. */
+  readonly unadopted: ReadonlyArray<{ readonly position: number; readonly bytes: Uint8Array }>
+}
+
+const overlaps = ({ reference }: StagedBatch, start: number, end: number): boolean =>
+  reference.position < end && endPositionOf(reference) > start
+
+const referenceTo = (batch: Uint8Array, place: BatchPlace, { durability }: LogEntry): BatchReference => ({
+  ...place,
+  endOffset: batchEndOffset(batch),
+  head: headOf(batch),
+  isSynced: durability === "fsync"
+})
 
 export class LargeBatches {
   readonly #filesByShard = new Map<number, Array<ReferencedFile>>()
@@ -68,87 +102,112 @@ export class LargeBatches {
     return Math.min(...bases.filter((base) => base >= offset))
   }
 
+  /** The journals whose entries need some of these bytes of a segment's file. */
+  journalsStagedIn({ baseOffset, generation, shardNumber }: Segment, start: number, end: number): Array<FileShard> {
+    const staged = (generation === 0 ? this.#find(shardNumber, baseOffset)?.staged : undefined) ?? []
+    return [...new Set(staged.filter((one) => overlaps(one, start, end)).map(({ journal }) => journal))]
+  }
+
   /** The referenced files, with the bytes of each that a copy of the log needs. */
-  *files(): Iterable<{ readonly segment: Segment; readonly sizeBytes: number }> {
+  *files(): Iterable<NeededFile> {
     for (const files of this.#filesByShard.values()) {
-      for (const { references, segment } of files) {
-        const last = references.at(-1)
-        if (last !== undefined) yield { segment, sizeBytes: endPositionOf(last) }
+      for (const { references, segment, staged } of files) {
+        const ends = [...references, ...staged.map(({ reference }) => reference)].map(endPositionOf)
+        const unadopted = staged.flatMap(({ bytes, reference: { position } }) => (bytes === undefined ? [] : { position, bytes }))
+        if (ends.length > 0) yield { segment, sizeBytes: ends.reduce((left, right) => Math.max(left, right)), unadopted }
       }
     }
   }
 
-  /** Writes the entry's batch and returns the frame that refers to it; undefined where the batch has to go into the log itself. */
-  write(entry: LogEntry, segmentBytes: number): FrameFields | undefined {
-    const { endOffset, payload, shard, syncsAlone } = entry
-    const { position, segmentBase } = this.#place(shard, entry.baseOffset, segmentBytes)
+  /** Writes the entry's batch, unless it is staged, and returns the frame that refers to it; undefined where it has to go into the log itself. */
+  write(entry: LogEntry, query: PlaceQuery): FrameFields | undefined {
+    const { payload, shard, syncsAlone } = entry
+    const place = this.#place(query)
+    const file = this.#adopt(shard, place, payload) ?? this.#put(shard, place, payload)
+    if (file === undefined) return undefined
+    const reference = referenceTo(payload, place, entry)
+    file.references.push(reference)
+    return { kind: frameKind.reference, shardNumber: shard.number, payload: encodeReference(reference), syncsAlone }
+  }
+
+  /** Writes a batch that the entry contains to its place in `query.shard`. Returns undefined where it has to stay in the entry. */
+  stage(entry: LogEntry, batch: Uint8Array, query: PlaceQuery): BatchReference | undefined {
+    const place = this.#place(query)
+    const file = this.#put(query.shard, place, batch)
+    if (file === undefined) return undefined
+    const reference = referenceTo(batch, place, entry)
+    file.staged.push({ reference, journal: entry.shard, entryEnd: entry.endOffset, bytes: batch })
+    return reference
+  }
+
+  #place(query: PlaceQuery): BatchPlace {
+    const lastReferences = (this.#filesByShard.get(query.shard.number) ?? []).flatMap(({ references }) => references.at(-1) ?? [])
+    return placeOf(query, lastReferences)
+  }
+
+  #adopt(shard: FileShard, { position, segmentBase }: BatchPlace, batch: Uint8Array): ReferencedFile | undefined {
+    const file = this.#find(shard.number, segmentBase)
+    const staged = file?.staged.findLast(({ reference }) => reference.position === position)
+    if (staged?.bytes === undefined || Buffer.compare(staged.bytes, batch) !== 0) return undefined
+    staged.bytes = undefined
+    return file
+  }
+
+  #put(shard: FileShard, { position, segmentBase }: BatchPlace, batch: Uint8Array): ReferencedFile | undefined {
     const known = this.#find(shard.number, segmentBase)
+    if (known?.staged.some((staged) => overlaps(staged, position, position + batch.length))) return undefined
     let held = known && this.#unsynced.get(known)
     if (held === undefined && this.#unsynced.size >= this.handles.filesMax) return undefined
-    const file = known ?? this.#add(shard, segmentBase)
+    const file = known ?? this.#add(shard.number, shard, segmentBase)
     try {
       if (held === undefined) {
         held = this.handles.hold(file.segment.logPath(this.directory), "write")
         this.#unsynced.set(file, held)
       }
       if (file.writes++ === 0) this.#madeFiles = true
-      writevFully(this.disk, held.file, [payload], position)
+      writevFully(this.disk, held.file, [batch], position)
     } catch (error) {
       // The log has its room already.
       if (isNoSpace(error)) return undefined
       throw error
     }
-    const reference = { segmentBase, position, endOffset, head: headOf(payload), isSynced: entry.durability === "fsync" }
-    file.references.push(reference)
-    return { kind: frameKind.reference, shardNumber: shard.number, payload: encodeReference(reference), syncsAlone }
+    return file
   }
 
-  /** Where writing behind will want the batch of the tail that begins at `baseOffset`. */
-  #place(shard: FileShard, baseOffset: number, segmentBytes: number): { segmentBase: number; position: number } {
-    const { tail } = shard
-    const first = tail.firstOffset(baseOffset)
-    const last = shard.segments.at(-1)
-    const growing = last?.sealed === false && !last.hasGap && last.endOffset === first ? last : undefined
-    let from = { segmentBase: first, position: 0, offset: first }
-    if (growing !== undefined && growing.sizeBytes < segmentBytes) {
-      from = { segmentBase: growing.baseOffset, position: growing.sizeBytes, offset: first }
-    }
-    for (const { references, segment } of this.#filesByShard.get(shard.number) ?? []) {
-      const before = references.at(-1)
-      const isReached = segment.baseOffset >= first || segment.baseOffset === growing?.baseOffset
-      if (before === undefined || !isReached || before.endOffset <= from.offset) continue
-      from = { segmentBase: before.segmentBase, position: endPositionOf(before), offset: before.endOffset }
-    }
-    let { position } = from
-    for (let index = tail.indexOf(from.offset); batchBaseOffset(tail.at(index)) < baseOffset; index++) {
-      position += tail.at(index).length
-    }
-    return position < segmentBytes ? { segmentBase: from.segmentBase, position } : { segmentBase: baseOffset, position: 0 }
-  }
-
-  #add(shard: FileShard, segmentBase: number): ReferencedFile {
-    const file = { shard, segment: new Segment(shard.number, segmentBase, 0, 0), references: [], writes: 0 }
-    this.#filesByShard.set(shard.number, [...(this.#filesByShard.get(shard.number) ?? []), file])
+  #add(shardNumber: number, shard: FileShard | undefined, segmentBase: number): ReferencedFile {
+    const file = { shard, segment: new Segment(shardNumber, segmentBase, 0, 0), references: [], staged: [], writes: 0 }
+    this.#filesByShard.set(shardNumber, [...(this.#filesByShard.get(shardNumber) ?? []), file])
     return file
   }
 
   /** Takes in a reference that the start found in the log. */
   restore(shard: FileShard, reference: BatchReference): void {
-    const file = this.#find(shard.number, reference.segmentBase) ?? this.#add(shard, reference.segmentBase)
+    const file = this.#find(shard.number, reference.segmentBase) ?? this.#add(shard.number, shard, reference.segmentBase)
     file.references.push(reference)
   }
 
-  /** Forgets the references to batches that the log refused. */
-  rollBack(shard: FileShard): void {
-    for (const file of this.#filesByShard.get(shard.number) ?? []) {
+  /** Takes in a staged batch that the start found in the log. */
+  restoreStaged(shardNumber: number, shard: FileShard | undefined, staged: StagedBatch): void {
+    const { segmentBase } = staged.reference
+    const file = this.#find(shardNumber, segmentBase) ?? this.#add(shardNumber, shard, segmentBase)
+    file.staged.push(staged)
+  }
+
+  /** Forgets the references to batches that the log refused, and what these shards' refused entries staged. */
+  rollBack(shards: ReadonlySet<FileShard>): void {
+    for (const file of [...this.#filesByShard.values()].flat()) {
+      const { shard } = file
+      file.staged = file.staged.filter(({ entryEnd, journal }) => !shards.has(journal) || entryEnd <= journal.committed)
+      if (shard === undefined || !shards.has(shard)) continue
       file.references = file.references.filter((reference) => baseOffsetOf(reference) < shard.committed)
     }
   }
 
-  /** Makes the referenced batches of these shards durable. Ends only when no sync runs any more. */
+  /** Makes the batches that these shards refer to, or have staged, durable. Ends only when no sync runs any more. */
   async sync(shards: ReadonlyArray<FileShard> | "all"): Promise<void> {
-    const isWanted = (shard: FileShard) => shards === "all" || shards.includes(shard)
-    const syncs = [...this.#unsynced.keys()].filter(({ shard }) => isWanted(shard)).map(({ segment }) => this.syncFile(segment))
+    const isWanted = ({ shard, staged }: ReferencedFile) =>
+      shards === "all" || shards.some((one) => one === shard || staged.some(({ journal }) => journal === one))
+    const syncs = [...this.#unsynced.keys()].filter(isWanted).map(({ segment }) => this.syncFile(segment))
     if (this.#madeFiles) syncs.push(this.#syncDirectory())
     for (const result of await Promise.allSettled(syncs)) if (result.status === "rejected") throw result.reason
     if (this.#failure !== undefined) throw this.#failure
@@ -203,14 +262,18 @@ export class LargeBatches {
     const unused: Array<Segment> = []
     if (this.#filesByShard.size === 0) return unused
     const storedByShard = new Map(saved.shards.map(({ number, storedOffset }) => [number, storedOffset]))
+    const storedOf = (number: number) =>
+      storedByShard.get(number) ?? (number < saved.nextShardNumber ? Number.POSITIVE_INFINITY : 0)
     for (const [number, files] of this.#filesByShard) {
-      const stored = storedByShard.get(number) ?? (number < saved.nextShardNumber ? Number.POSITIVE_INFINITY : 0)
+      const stored = storedOf(number)
       const kept = files.filter((file) => {
         const { segment, shard } = file
         file.references = file.references.filter(({ endOffset }) => endOffset > stored)
-        if (file.references.length > 0 || segment.baseOffset >= stored || shard.flushed?.name === segment.name) return true
+        file.staged = file.staged.filter(({ entryEnd, journal }) => entryEnd > storedOf(journal.number))
+        if (file.references.length > 0 || file.staged.length > 0) return true
+        if (segment.baseOffset >= stored || shard?.flushed?.name === segment.name) return true
         this.#close(file)
-        if (!shard.segments.some(({ name }) => name === segment.name)) unused.push(segment)
+        if (!shard?.segments.some(({ name }) => name === segment.name)) unused.push(segment)
         return false
       })
       if (kept.length > 0) this.#filesByShard.set(number, kept)

@@ -10,7 +10,7 @@ import type { EmbeddedRange } from "../../EmbeddedBatches.js"
 interface Written {
   readonly outer: Uint8Array
   readonly range: EmbeddedRange
-  /** The position of the outer batch in the file. */
+  /** The position of the range in the file. */
   readonly position: number
 }
 
@@ -32,8 +32,8 @@ export class RepeatedBatches {
     this.#writtenByChecksum.clear()
   }
 
-  note(outer: Uint8Array, ranges: ReadonlyArray<EmbeddedRange>, position: number): void {
-    for (const range of ranges) this.#writtenByChecksum.set(checksumAt(outer, range.start), { outer, range, position })
+  note(outer: Uint8Array, range: EmbeddedRange, position: number): void {
+    this.#writtenByChecksum.set(checksumAt(outer, range.start), { outer, range, position })
   }
 
   /** The payload of the frame that repeats the batch; undefined if the file does not have it. */
@@ -46,7 +46,7 @@ export class RepeatedBatches {
     if (Buffer.compare(written.outer.subarray(start, end), batch) !== 0) return undefined
     this.#writtenByChecksum.delete(checksum)
     const payload = Buffer.allocUnsafe(8)
-    payload.writeUInt32BE(written.position + start, 0)
+    payload.writeUInt32BE(written.position, 0)
     payload.writeUInt32BE(batch.length, 4)
     return payload
   }

@@ -15,6 +15,7 @@ import type { FileLog } from "./FileLog.js"
 import type { FileShard } from "./FileShard.js"
 import { repeatedIn } from "./RepeatedBatches.js"
 import { Segment } from "./Segment.js"
+import { decodeSplit, partEnd, type Split, unfoldSplit } from "./SplitBatch.js"
 import { corrupt } from "./StorageFailure.js"
 import { frameKind, type ScannedFrame } from "./WalFrame.js"
 
@@ -42,7 +43,7 @@ export class Replay {
   /** With those of earlier starts. */
   readonly #cutsByShard = new Map<number, Array<Cut>>()
   readonly #missing: Array<MissingBatch> = []
-  readonly #foundByPath = new Map<string, Array<{ readonly batch: Buffer; readonly position: number }>>()
+  readonly #foundByPath = new Map<string, Map<number, Buffer>>()
 
   constructor(
     readonly log: FileLog,
@@ -87,6 +88,11 @@ export class Replay {
       if (baseOffsetOf(reference) >= cut || reference.endOffset <= shard.end) return
       if (!isBehindLoss) return this.#follow(shard, reference, part, frame)
       this.#cut(shard, baseOffsetOf(reference))
+    } else if (kind === frameKind.split) {
+      const split = decodeSplit(payload)
+      if (batchBaseOffset(split.rest) >= cut || batchEndOffset(split.rest) <= shard.end) return
+      if (!isBehindLoss) return this.#join(shard, split, part, frame)
+      this.#cut(shard, batchBaseOffset(split.rest))
     } else throw corrupt(`the frame at ${where()} is of kind ${kind}, which this version does not know`)
     return undefined
   }
@@ -119,22 +125,46 @@ export class Replay {
   }
 
   async #follow(shard: FileShard, reference: BatchReference, part: WalPart, frame: ScannedFrame): Promise<void> {
-    const { disk, handles, large, segmentsDirectory } = this.log
+    const batch = Buffer.allocUnsafe(endPositionOf(reference) - reference.position)
+    if (!(await this.#read(shard.number, reference, batch, part, frame))) return this.#cut(shard, baseOffsetOf(reference))
+    if (!shard.replay(batch)) throw gapAt(`${frame.start} of ${part.path}`)
+    this.log.large.restore(shard, reference)
+  }
+
+  /** Puts a journal's entry together from its frame and its staged batches. */
+  async #join(journal: FileShard, split: Split, part: WalPart, frame: ScannedFrame): Promise<void> {
+    const entry = unfoldSplit(split)
+    const parts = split.parts.map((one) => ({ ...one, bytes: entry.subarray(one.start, partEnd(one)) }))
+    for (const { bytes, reference, shardNumber } of parts) {
+      if (!(await this.#read(shardNumber, reference, bytes, part, frame))) return this.#cut(journal, batchBaseOffset(entry))
+    }
+    if (!journal.replay(entry)) throw gapAt(`${frame.start} of ${part.path}`)
+    const { large, shardsByNumber } = this.log
+    for (const { bytes, reference, shardNumber } of parts) {
+      large.restoreStaged(shardNumber, shardsByNumber.get(shardNumber), { reference, journal, entryEnd: journal.end, bytes })
+    }
+  }
+
+  /** Reads the referenced batch into `batch`. Returns false, and notes it as missing, if the file does not have it. */
+  async #read(
+    shardNumber: number,
+    reference: BatchReference,
+    batch: Buffer,
+    part: WalPart,
+    frame: ScannedFrame
+  ): Promise<boolean> {
+    const { disk, handles, segmentsDirectory } = this.log
     const { position } = reference
-    const path = new Segment(shard.number, reference.segmentBase, 0, 0).logPath(segmentsDirectory)
-    const batch = Buffer.allocUnsafe(endPositionOf(reference) - position)
+    const path = new Segment(shardNumber, reference.segmentBase, 0, 0).logPath(segmentsDirectory)
     const count = await handles
       .use(path, "read", (file) => readFully(disk, file, batch, position))
       .catch((error) => (error instanceof DiskError && error.code === "ENOENT" ? 0 : Promise.reject(error)))
     if (count < batch.length || !isReferenced(reference, batch)) {
       this.#missing.push({ path, reference, sequence: part.sequence, position: frame.start })
-      return this.#cut(shard, baseOffsetOf(reference))
+      return false
     }
-    if (!shard.replay(batch)) throw gapAt(`${frame.start} of ${part.path}`)
-    large.restore(shard, reference)
-    const found = this.#foundByPath.get(path) ?? []
-    found.push({ batch, position })
-    this.#foundByPath.set(path, found)
+    this.#foundByPath.set(path, (this.#foundByPath.get(path) ?? new Map()).set(position, batch))
+    return true
   }
 
   /** Referenced batches may be in the system's cache only, like the end of the log: they too are written once more and synced. */
@@ -142,7 +172,7 @@ export class Replay {
     const { disk, handles } = this.log
     for (const [path, found] of this.#foundByPath) {
       await handles.use(path, "write", async (file) => {
-        for (const { batch, position } of found) await writeFully(disk, file, batch, position)
+        for (const [position, batch] of found) await writeFully(disk, file, batch, position)
         await disk.sync(file)
       })
     }

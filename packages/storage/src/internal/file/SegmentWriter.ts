@@ -5,6 +5,7 @@ import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type DiskFile, type DiskService, writeFully, writevFully } from "../../Disk.js"
 import { baseOffsetOf } from "./BatchReference.js"
 import type { FileHandles } from "./FileHandles.js"
+import type { FileShard } from "./FileShard.js"
 import { keysPerTurn, nextTurn } from "./KeyTurns.js"
 import type { LargeBatches } from "./LargeBatches.js"
 import type { Segment } from "./Segment.js"
@@ -23,6 +24,8 @@ export class SegmentGrowth {
   endOffset: number
   maxTimestampMs: number
   readonly chunks: Array<Chunk> = []
+  /** The index file had bytes there already. They may describe records that a power loss took, and must not come back after another. */
+  overwritesIndex = false
 
   constructor(readonly segment: Segment) {
     this.sizeBytes = segment.sizeBytes
@@ -44,7 +47,9 @@ export class SegmentWriter {
     readonly handles: FileHandles,
     readonly directory: string,
     readonly tables: SegmentTables,
-    readonly large: LargeBatches
+    readonly large: LargeBatches,
+    /** Resolves when a saved catalog has these journals' committed entries in their own segments. */
+    readonly storeJournals: (journals: ReadonlyArray<FileShard>) => Promise<void>
   ) {}
 
   /** Writes one chunk. One call at a time for each segment. */
@@ -63,7 +68,13 @@ export class SegmentWriter {
     this.#freeBuilders.push(builder)
     const { segment } = growth
     await this.#putBatches(segment, batches, growth.sizeBytes)
-    await this.#put(segment.indexPath(this.directory), [block], block.length, growth.indexBytes)
+    const indexPath = segment.indexPath(this.directory)
+    growth.overwritesIndex ||= await this.handles.use(
+      indexPath,
+      "write",
+      async (file) => this.disk.sizeBytes(file) > growth.indexBytes
+    )
+    await this.#put(indexPath, [block], block.length, growth.indexBytes)
     if (growth.sizeBytes === 0) this.madeFiles = true
     growth.chunks.push(chunk)
     growth.sizeBytes = chunk.end
@@ -74,19 +85,27 @@ export class SegmentWriter {
 
   /** Leaves out the large batches that are in their place already. */
   async #putBatches(segment: Segment, batches: ReadonlyArray<Uint8Array>, position: number): Promise<void> {
-    const path = segment.logPath(this.directory)
     const offsetByPosition = new Map(this.large.referencesInto(segment)?.map((one) => [one.position, baseOffsetOf(one)]))
     let [first, start, end] = [0, position, position]
     for (let index = 0; index < batches.length; index++) {
       const batch = batches[index]
       if (offsetByPosition.size > 0 && offsetByPosition.get(end) === batchBaseOffset(batch)) {
-        if (end > start) await this.#put(path, batches.slice(first, index), end - start, start)
+        if (end > start) await this.#putRun(segment, batches.slice(first, index), start, end)
         first = index + 1
         start = end + batch.length
       }
       end += batch.length
     }
-    if (end > start) await this.#put(path, batches.slice(first), end - start, start)
+    if (end > start) await this.#putRun(segment, batches.slice(first), start, end)
+  }
+
+  /** The place may hold staged batches that the shard did not adopt, because their entries were replaced after a failover. */
+  async #putRun(segment: Segment, batches: ReadonlyArray<Uint8Array>, start: number, end: number): Promise<void> {
+    for (;;) {
+      const journals = this.large.journalsStagedIn(segment, start, end)
+      if (journals.length === 0) return this.#put(segment.logPath(this.directory), batches, end - start, start)
+      await this.storeJournals(journals)
+    }
   }
 
   #put(path: string, pieces: ReadonlyArray<Uint8Array>, bytes: number, position: number): Promise<void> {
@@ -117,7 +136,7 @@ export class SegmentWriter {
   async sync(growth: SegmentGrowth, files: "log" | "both"): Promise<void> {
     const segment = growth.segment
     await this.large.syncFile(segment)
-    if (files === "both") await this.syncIndex(segment)
+    if (files === "both" || growth.overwritesIndex) await this.syncIndex(segment)
   }
 
   async syncIndex(segment: Segment): Promise<void> {

@@ -42,8 +42,9 @@ const secondHeaderAt = 32
  * `mark`: nothing; written when the log falls silent, so that the last batches too are known to have been synced.
  * `reference`: a `BatchReference`; only with a catalog of format 2 or later.
  * `repeat`: the place of a batch earlier in this file, see `RepeatedBatches`; only with a catalog of format 3.
+ * `split`: a `SplitBatch`; only with a catalog of format 3.
  */
-export const frameKind = { batch: 1, created: 2, removed: 3, trimmed: 4, mark: 5, reference: 6, repeat: 7 } as const
+export const frameKind = { batch: 1, created: 2, removed: 3, trimmed: 4, mark: 5, reference: 6, repeat: 7, split: 8 } as const
 export type FrameKind = (typeof frameKind)[keyof typeof frameKind]
 
 export interface WalHeader {

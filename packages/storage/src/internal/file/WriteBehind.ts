@@ -36,6 +36,7 @@ export interface WriteBehindOptions {
 
 export class WriteBehind {
   readonly dirty = new Set<FileShard>()
+  readonly #flushByShard = new Map<FileShard, Promise<void>>()
 
   constructor(
     readonly writer: SegmentWriter,
@@ -83,11 +84,19 @@ export class WriteBehind {
     if (failures.length > 0) throw failures.find((error) => !isNoSpace(error)) ?? failures[0]
   }
 
+  /** Flushes of one shard take turns: a journal is also flushed when another shard needs the place of its staged batches. */
+  async flush(shard: FileShard, limit = shard.committed): Promise<void> {
+    while (this.#flushByShard.has(shard)) await this.#flushByShard.get(shard)
+    const flush = this.#flush(shard, limit).finally(() => this.#flushByShard.delete(shard))
+    this.#flushByShard.set(shard, flush)
+    await flush
+  }
+
   /**
    * Goes in steps of one chunk, each synced: the sync of the log does not wait long behind one of these. Where the log itself waits, several
    * chunks share a sync.
    */
-  async flush(shard: FileShard, limit = shard.committed): Promise<void> {
+  async #flush(shard: FileShard, limit: number): Promise<void> {
     while (!shard.removed && shard.stored < limit && this.goOn()) {
       const segment = await this.#growing(shard)
       const run = this.#run(shard, shard.stored, limit)

@@ -1,0 +1,54 @@
+/**
+ * Applies retention and compaction to one shard of the file engine, and seals its active segment when that is due.
+ */
+import { compacts, retains } from "../../Shard.js"
+import { retentionCut } from "../Retention.js"
+import type { Compaction } from "./Compaction.js"
+import type { FileShard } from "./FileShard.js"
+import type { Segment } from "./Segment.js"
+import type { WriteBehind } from "./WriteBehind.js"
+
+export interface CleaningHost {
+  readonly hooks: { readonly now: () => number }
+  readonly writeBehind: WriteBehind
+  readonly compaction: Compaction
+  flush(shard: FileShard): Promise<void>
+  seal(growing: Segment): Promise<void>
+}
+
+/** Seals a segment that has grown for as long as its shard allows. */
+const sealAged = async (log: CleaningHost, shard: FileShard): Promise<void> => {
+  const growing = shard.segments.at(-1)
+  const { segmentMs } = shard.options
+  if (segmentMs === undefined || growing === undefined || growing.sealed) return
+  if (log.hooks.now() - growing.openedAtMs > segmentMs) await log.seal(growing)
+}
+
+const retain = async (log: CleaningHost, shard: FileShard): Promise<void> => {
+  const { retentionMs, retentionBytes } = shard.options
+  if (retentionMs === undefined && retentionBytes === undefined) return
+  const nowMs = log.hooks.now()
+  const cut = retentionCut(shard.committedRuns(), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })
+  const growing = shard.segments.at(-1)
+  if (growing !== undefined && !growing.sealed) {
+    // A segment that grows slowly is sealed early, so that it can be removed when its retention ends.
+    const isOld = retentionMs !== undefined && nowMs - growing.openedAtMs > retentionMs / 4
+    if (isOld || (cut !== undefined && cut >= growing.endOffset)) await log.seal(growing)
+  }
+  if (cut !== undefined && !shard.removed) shard.moveStart(cut)
+}
+
+const compact = async (log: CleaningHost, shard: FileShard, which: "due" | "all"): Promise<void> => {
+  if (which === "all" || log.writeBehind.isRollDue(shard)) {
+    await log.flush(shard)
+    const growing = shard.segments.at(-1)
+    if (growing !== undefined) await log.seal(growing)
+  }
+  await log.compaction.run(shard, which)
+}
+
+export const cleanShard = async (log: CleaningHost, shard: FileShard, which: "due" | "all"): Promise<void> => {
+  if (!compacts(shard.options.cleanup)) await sealAged(log, shard)
+  if (retains(shard.options.cleanup)) await retain(log, shard)
+  if (compacts(shard.options.cleanup)) await compact(log, shard, which)
+}
