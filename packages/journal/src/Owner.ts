@@ -11,7 +11,7 @@ import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
-import { congestedBytes, entryBytes, pendingBytesMax } from "./core/limits.js"
+import { congestedBytes, entryBytes, pendingBytesMax, smallEntryBytes } from "./core/limits.js"
 import { committedIndex, type Recovery, recoveryOf } from "./core/Quorum.js"
 import { asStorageError } from "./internal/calls.js"
 import { Follower } from "./internal/Follower.js"
@@ -69,6 +69,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private operations: Array<Operation> = []
   private callbacks: Array<Done> = []
   private gatheredBytes = 0
+  private isScheduled = false
   private readonly pending: Array<Pending> = []
   private readonly afterRound = new Set<() => void>()
   private stalledTicks = 0
@@ -173,11 +174,13 @@ export class Owner implements ReplicaWriter, JournalWriter {
   submit(operation: Operation | undefined, done: Done): void {
     const { failure } = this
     if (failure !== undefined) return queueMicrotask(() => done(failure))
-    if (this.callbacks.push(done) === 1) setImmediate(this.flush)
-    if (operation === undefined) return
-    this.operations.push(operation)
-    this.gatheredBytes += operation.key.length + operation.payload.length
+    this.callbacks.push(done)
+    if (operation !== undefined) {
+      this.operations.push(operation)
+      this.gatheredBytes += operation.key.length + operation.payload.length
+    }
     if (this.gatheredBytes >= entryBytes) this.flush()
+    else this.scheduleFlush()
   }
 
   afterCallbacks(task: () => void): void {
@@ -206,6 +209,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     }
     for (const task of this.afterRound) task()
     this.afterRound.clear()
+    this.scheduleFlush()
   }
 
   private readonly syncedBy = (nodeId: number): number =>
@@ -236,6 +240,22 @@ export class Owner implements ReplicaWriter, JournalWriter {
     })
     this.flush()
     this.open()
+  }
+
+  /** An entry costs every replica a message and a sync, whatever its size. So a small one waits until the entry before it is committed. */
+  private readonly flushIfDue = (): void => {
+    this.isScheduled = false
+    if (this.isDue) this.flush()
+  }
+
+  private get isDue(): boolean {
+    return this.callbacks.length > 0 && (this.pending.length === 0 || this.gatheredBytes >= smallEntryBytes)
+  }
+
+  private scheduleFlush(): void {
+    if (this.isScheduled || !this.isDue) return
+    this.isScheduled = true
+    setImmediate(this.flushIfDue)
   }
 
   private readonly flush = (): void => {

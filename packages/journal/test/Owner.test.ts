@@ -3,11 +3,13 @@ import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
+import { smallEntryBytes } from "../src/core/limits.js"
 import { fromFailure, toFailure } from "../src/internal/calls.js"
 import { Owner } from "../src/Owner.js"
 import { Replica } from "../src/Replica.js"
 
-it("only the operations that have entered the log fail with an unknown outcome", () =>
+/** Runs the test with an open owner whose other two replicas never answer. */
+const withoutQuorum = (test: (owner: Owner, replica: Replica) => Promise<void>) =>
   Effect.flatMap(ShardEngine, (engine) =>
     Effect.promise(async () => {
       const replica = new Replica({
@@ -22,15 +24,41 @@ it("only the operations that have entered the log fail with an unknown outcome",
       const owner = new Owner({ nodeId: 1, groupId: 1, epoch: 2, replicas: [1], replica, connect, changed: () => {} })
       await vi.waitUntil(() => owner.isOpen, { timeout: 10_000 })
       owner.configure([[1, 2, 3]], [])
-      const submit = () => new Promise<StorageError | undefined>((resolve) => owner.submit(undefined, resolve))
-      const { last } = replica.tail
-      const sent = submit()
-      await vi.waitUntil(() => replica.tail.last > last, { timeout: 10_000 })
-      const gathered = submit()
+      await test(owner, replica)
       owner.close()
-      const errors = await Promise.all([sent, gathered, submit()])
-      expect(errors.map((error) => error?.reason)).toEqual(["not-owner", "not-owner", "not-owner"])
-      expect(errors.map((error) => fromFailure(toFailure(error)).isOutcomeUnknown === true)).toEqual([true, false, false])
       await replica.close()
     })
-  ).pipe(Effect.provide(MemoryEngine.layer()), Effect.runPromise))
+  ).pipe(Effect.provide(MemoryEngine.layer()), Effect.runPromise)
+
+it("only the operations that have entered the log fail with an unknown outcome", () =>
+  withoutQuorum(async (owner, replica) => {
+    const submit = () => new Promise<StorageError | undefined>((resolve) => owner.submit(undefined, resolve))
+    const { last } = replica.tail
+    const sent = submit()
+    await vi.waitUntil(() => replica.tail.last > last, { timeout: 10_000 })
+    const gathered = submit()
+    owner.close()
+    const errors = await Promise.all([sent, gathered, submit()])
+    expect(errors.map((error) => error?.reason)).toEqual(["not-owner", "not-owner", "not-owner"])
+    expect(errors.map((error) => fromFailure(toFailure(error)).isOutcomeUnknown === true)).toEqual([true, false, false])
+  }))
+
+it("small operations share one entry while the previous entry is uncommitted, and large ones do not wait", () =>
+  withoutQuorum(async (owner, replica) => {
+    const { last } = replica.tail
+    const submitInOwnTick = async (sizeBytes: number) => {
+      const committed = new Promise((resolve) =>
+        owner.submit({ kind: "append", key: "memory/default/absent/0", payload: Buffer.alloc(sizeBytes) }, resolve)
+      )
+      await new Promise(setImmediate)
+      return { committed }
+    }
+    for (const sizeBytes of [10, 10, 10]) await submitInOwnTick(sizeBytes)
+    expect(replica.tail.last).toBe(last + 1)
+    await submitInOwnTick(smallEntryBytes)
+    expect(replica.tail.last).toBe(last + 2)
+    const { committed } = await submitInOwnTick(10)
+    owner.configure([[1]], [])
+    expect(await committed).toBeUndefined()
+    expect(replica.tail.last).toBe(last + 3)
+  }))

@@ -33,7 +33,8 @@ const countersOf = (pid) => {
     cpu: microsecondsIn(`/proc/${pid}/stat`),
     mainThread: microsecondsIn(`/proc/${pid}/task/${pid}/stat`),
     writtenBytes: field("wchar"),
-    diskBytes: field("write_bytes")
+    diskBytes: field("write_bytes"),
+    writeCalls: field("syscw")
   }
 }
 

@@ -24,7 +24,8 @@ const costOf = ({ name, per, count, seconds, processes, preallocatedBytes }, pau
     cpu: micros("cpu"),
     mainThread: micros("mainThread"),
     writtenBytes: bytes("writtenBytes"),
-    diskBytes: bytes("diskBytes")
+    diskBytes: bytes("diskBytes"),
+    writeCalls: Math.max(0, all(processes, "writeCalls") - idle("writeCalls")) / count
   }
 }
 

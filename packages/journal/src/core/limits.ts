@@ -3,6 +3,8 @@
  */
 const mebibyte = 1024 * 1024
 
+/** A smaller entry gathers more operations until the entry before it is committed. */
+export const smallEntryBytes = 64 * 1024
 /** An entry of this size is sent before its tick ends. */
 export const entryBytes = mebibyte
 /** Of unanswered writes: publishers are slowed down. */

@@ -12,6 +12,7 @@ import type { Message } from "../../Message.js"
 import type { Acknowledger } from "../../Publish.js"
 import type { RetainedOwners } from "../../SpacePeers.js"
 import type { TenantSpace } from "../../TenantSpace.js"
+import { type KnownGroup, willKeepersAmong } from "./KnownGroup.js"
 import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./PeerInbox.js"
@@ -33,16 +34,6 @@ export interface PeerGroupsParts extends GateParts {
   readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void
 }
 
-export interface KnownGroup {
-  readonly groupId: number
-  readonly isOffline: boolean
-  readonly isDedicated: boolean
-  /** It runs in this process. */
-  readonly isNear: boolean
-  /** Whether the loss of one node that takes this group offline takes that group offline too. The default is `never`. */
-  readonly failsTogether?: "never" | "sometimes" | "always"
-}
-
 /** A link that this group has opened to another. */
 export interface OutgoingLink {
   readonly group: PeerGroup
@@ -61,14 +52,9 @@ interface Waiter {
 const tellMsMax = 10_000
 const joinMsMax = 10_000
 const restoreMsMax = 30_000
+/** How long changes of routes wait for the confirmation of the previous change. */
+const gatherMsMax = 20
 const changesPerWord = 5_000
-
-const willKeepersAmong = (known: ReadonlyArray<KnownGroup>): ReadonlyArray<Pick<Peer, "nodeId">> => {
-  const online = known.filter(({ isDedicated, isOffline }) => !isOffline && !isDedicated)
-  const apart = online.filter(({ failsTogether = "never", isNear }) => !isNear && failsTogether === "never")
-  if (apart.length > 0) return apart.map(({ groupId }) => ({ nodeId: groupId }))
-  return online.some(({ failsTogether }) => failsTogether === "sometimes") ? [{ nodeId: everyGroup }] : []
-}
 
 export class PeerGroups implements TenantHost, RouterMember {
   readonly groupId: number
@@ -96,6 +82,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   private readonly slices: Slices
   private willKeepers: ReadonlyArray<Pick<Peer, "nodeId">> = []
   private isMarked = false
+  private stopGathering: (() => void) | undefined
   private readonly waiters: Array<Waiter> = []
   /** Online groups whose routes this one has lacked since it was activated or came back. undefined while it is offline. */
   private missing: Set<number> | undefined
@@ -305,6 +292,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   /** All sessions are restored. `done` is called once this group has the routes of the others, or those have had their time. */
   restored(done: () => void): void {
     // The whole table has only what was flushed. Without the restored sessions in it, the others would drop what waits for them.
+    this.sendRoutes()
     this.flush()
     this.isRestored = true
     this.missingUntilMs = this.uptimeMs() + joinMsMax
@@ -363,6 +351,7 @@ export class PeerGroups implements TenantHost, RouterMember {
       known = number
     }
     if (count > 0) for (const { goOn } of waiters.splice(0, count)) goOn()
+    if (this.stopGathering !== undefined) this.mark()
   }
 
   private isConfirmed(number: number): boolean {
@@ -395,13 +384,21 @@ export class PeerGroups implements TenantHost, RouterMember {
         else groupsById.get(groupId)?.host?.tell(word)
       }
     }
-    for (const { own, space } of changedRoutes) {
+    if (changedWills.size > 0) changedWills.clear()
+    // A change goes to every process, so changes are gathered while the previous one is unconfirmed.
+    if (changedRoutes.size > 0 && this.isConfirmed(this.routeNumber)) this.sendRoutes()
+    else if (changedRoutes.size > 0) this.stopGathering ??= this.parts.time.after(gatherMsMax, () => this.sendRoutes())
+    for (const group of groupsById.values()) group.flush()
+  }
+
+  private sendRoutes(): void {
+    this.stopGathering?.()
+    this.stopGathering = undefined
+    for (const { own, space } of this.changedRoutes) {
       const change = encodeWord({ is: "routes", tenant: space.tenant, number: ++this.routeNumber, changes: own.take() })
       for (const feed of this.feedsByRouter.values()) feed.send(change)
     }
-    if (changedWills.size > 0) changedWills.clear()
-    if (changedRoutes.size > 0) changedRoutes.clear()
-    for (const group of groupsById.values()) group.flush()
+    this.changedRoutes.clear()
   }
 
   // --- the routes of the others
@@ -474,6 +471,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   stop(): void {
     this.router.leave(this)
+    this.stopGathering?.()
     for (const group of this.groupsById.values()) group.end()
     for (const tenant of this.tenants()) tenant.stop()
     this.barrier.release()
