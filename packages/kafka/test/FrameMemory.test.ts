@@ -1,7 +1,7 @@
 /** Memory of requests that is used again: never while somebody looks at it. */
 import { giveBack, keep } from "@effectmq/storage/LentBatch"
 import { expect, it } from "vitest"
-import { leaveFrame, lendRecords, takeFrame, trimFrames } from "../src/codec/FrameMemory.js"
+import { asLent, leaveFrame, lendRecords, takeFrame, trimFrames } from "../src/codec/FrameMemory.js"
 
 const length = 150_000
 
@@ -33,4 +33,16 @@ it("is let go of when nobody needed it for a while", () => {
   trimFrames()
   trimFrames()
   expect(takeFrame(length).buffer).not.toBe(frame.buffer)
+})
+
+it("lends a copy of a batch that came in other memory, and reuses the copy only once it is back", () => {
+  const small = Buffer.alloc(200, 1)
+  expect(asLent(small)).toBe(small)
+  const first = asLent(Buffer.alloc(16_000, 1))
+  const second = asLent(Buffer.alloc(16_000, 2))
+  expect([first.equals(Buffer.alloc(16_000, 1)), second.equals(Buffer.alloc(16_000, 2))]).toEqual([true, true])
+  giveBack(first)
+  const third = asLent(Buffer.alloc(15_000, 3))
+  expect(third.buffer).toBe(first.buffer)
+  expect([second.equals(Buffer.alloc(16_000, 2)), third.equals(Buffer.alloc(15_000, 3))]).toEqual([true, true])
 })

@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import type { BackupFile } from "./EngineBackup.js"
+import { trimFrames } from "./FrameMemory.js"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import { join } from "node:path"
@@ -170,7 +171,11 @@ export const make = (given: Options<FileEngineOptions>) =>
         log.wal.error === undefined ? 0 : 1
       )
     }
-    const cleaning = Effect.tryPromise({ try: () => log.clean("due"), catch: (cause) => toStorageError("cleaning", cause) })
+    const cleanDue = () => {
+      trimFrames()
+      return log.clean("due")
+    }
+    const cleaning = Effect.tryPromise({ try: cleanDue, catch: (cause) => toStorageError("cleaning", cause) })
     const cleaned = Effect.catchAll(cleaning, (error: StorageError) =>
       Effect.logError("retention or compaction found a damaged segment", error)
     )

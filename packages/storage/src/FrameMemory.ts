@@ -1,15 +1,18 @@
 /**
- * The memory of large requests and of large encrypted batches, used again once storage has written the batches that came in it.
+ * The memory of large requests and of batches that wait in an engine, used again once the engine has written them. V8 starts a full
+ * collection for every 64 MiB of new buffers that outlive the young generation, and its cost grows with the heap.
  *
- * A frame is free when its request has let go of it (`leaveFrame`) and every batch that was lent has come back. If one does not, because
- * somebody reads it, the frame is left to the garbage collector.
+ * A frame is free when its request has let go of it (`leaveFrame`) and every batch that was lent has come back. If a batch does not come
+ * back, the frame is left to the garbage collector.
  */
 import { lend } from "./LentBatch.js"
 
-/** Smaller ones are not worth it. */
+/** Smaller requests get no frame. */
 export const frameBytesMin = 64 * 1024
-/** Bytes that are free at most. */
-const freeBytesMax = 64 * 1024 * 1024
+/** Smaller batches get no frame: its objects would cost the collector more than their bytes do. */
+const batchBytesMin = 2 * 1024
+/** Bytes that are free at most. One checkpoint of the file engine can give back this much. */
+const freeBytesMax = 256 * 1024 * 1024
 
 class Frame {
   users = 0
@@ -20,7 +23,12 @@ class Frame {
   constructor(readonly memory: Buffer) {}
 }
 
-const frameByBuffer = new WeakMap<ArrayBufferLike, Frame>()
+/** A property of the memory, because the collector is slow with a `WeakMap` of many thousand entries. */
+const owner = Symbol("frame")
+type OwnedMemory = ArrayBufferLike & { [owner]?: Frame }
+
+const frameOf = (part: Uint8Array): Frame | undefined => (part.buffer as OwnedMemory)[owner]
+
 const freeBySize = new Map<number, Array<Frame>>()
 let freeBytes = 0
 /** The least that was free since the last `trimFrames`: nobody needed that much. */
@@ -32,20 +40,43 @@ const sizeFor = (length: number): number => {
   return Math.ceil(length / step) * step
 }
 
-/** Memory for a request: what is in it is what somebody left. */
-export const takeFrame = (length: number): Buffer => {
-  if (length < frameBytesMin) return Buffer.allocUnsafeSlow(length)
+/** A frame with one user. */
+const take = (length: number): Frame => {
   const size = sizeFor(length)
   let frame = freeBySize.get(size)?.pop()
   if (frame === undefined) {
     frame = new Frame(Buffer.allocUnsafeSlow(size))
-    frameByBuffer.set(frame.memory.buffer, frame)
+    Object.defineProperty(frame.memory.buffer, owner, { value: frame })
   } else {
     freeBytes -= size
     idleBytes = Math.min(idleBytes, freeBytes)
   }
   frame.users = 1
-  return frame.memory.subarray(0, length)
+  return frame
+}
+
+/** Uninitialized memory for a request. */
+export const takeFrame = (length: number): Buffer =>
+  length < frameBytesMin ? Buffer.allocUnsafeSlow(length) : take(length).memory.subarray(0, length)
+
+/** Uninitialized memory for a batch that is then appended and not used by the caller again. undefined for a small batch. */
+export const takeLent = (length: number): Buffer | undefined => {
+  if (length < batchBytesMin) return undefined
+  const frame = take(length)
+  const batch = frame.memory.subarray(0, length)
+  lend(batch, frame.leave)
+  return batch
+}
+
+/** A batch to append in place of this one. It is lent, unless it is small. */
+export const asLent = (batch: Buffer): Buffer => {
+  if (frameOf(batch) !== undefined) {
+    lendRecords(batch)
+    return batch
+  }
+  const copy = takeLent(batch.length)
+  copy?.set(batch)
+  return copy ?? batch
 }
 
 const release = (frame: Frame): void => {
@@ -59,14 +90,14 @@ const release = (frame: Frame): void => {
 
 /** Storage may have the batch for as long as it needs it. */
 export const lendRecords = (records: Buffer): void => {
-  const frame = frameByBuffer.get(records.buffer)
+  const frame = frameOf(records)
   if (frame === undefined) return
   frame.users++
   lend(records, frame.leave)
 }
 
 /** The request that a part of the frame belongs to looks at it no more. */
-export const leaveFrame = (part: Buffer): void => frameByBuffer.get(part.buffer)?.leave()
+export const leaveFrame = (part: Buffer): void => frameOf(part)?.leave()
 
 /** To be called every few seconds: lets go of what nobody needed since. */
 export const trimFrames = (): void => {

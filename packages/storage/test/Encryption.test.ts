@@ -12,6 +12,7 @@ import * as EncryptedEngine from "@effectmq/storage/EncryptedEngine"
 import { decryptFile } from "@effectmq/storage/EncryptedFile"
 import { batchOverheadBytes, envelopeFormat, envelopeLayout, generationOf } from "@effectmq/storage/Envelope"
 import * as FileMasterKey from "@effectmq/storage/FileMasterKey"
+import { asLent } from "@effectmq/storage/FrameMemory"
 import { Keyring, type KeyringService } from "@effectmq/storage/Keyring"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
@@ -265,7 +266,9 @@ it("reuses the memory of large batches and decrypts segments in place, and every
     }
   }
   const sizes = { walFileBytes: 400_000, groupBytesMax: 200_000, batchBytesMax: 200_000, segmentBytes: 1_000_000 }
-  const running = await start(under(watched, fileLayer(newDisk(), sizes)))
+  const inner = await start(fileLayer(newDisk(), sizes))
+  const layer = under(watched, Layer.succeed(ShardEngine, inner.engine))
+  const running = await start(layer)
   const shard = await running.open("a")
   const values = Array.from({ length: 60 }, (_, at) => `${at}-`.repeat(50_000).slice(0, 100_000))
   const early: Array<Uint8Array> = []
@@ -275,12 +278,16 @@ it("reuses the memory of large batches and decrypts segments in place, and every
   }
   expect(memories.size).toBeLessThan(values.length)
   const isRight = (records: ReadonlyArray<StoredRecord>) => records.filter(({ offset, value }) => value === values[offset]).length
-  const readers = await Promise.all([1, 300_000, 300_000].map((bytesMax) => readAll(shard, { bytesMax })))
-  expect([...readers, recordsOf(early)].map(isRight)).toEqual([60, 60, 60, 3])
+  // It has none of the batches in plain.
+  const reading = await start(layer)
+  const cold = await reading.open("a")
+  const readers = await Promise.all([1, 300_000, 300_000].map((bytesMax) => readAll(cold, { bytesMax })))
+  readers.push(await readAll(cold, { bytesMax: 300_000 }), await readAll(shard))
+  expect([...readers, recordsOf(early)].map(isRight)).toEqual([60, 60, 60, 60, 60, 3])
   expect(overwritten).toContain(true)
   const damaged = batchOf([{ key: "k", value: values[0] }]).fill(0, 500, 501)
   await expect(appendBatch(shard, damaged)).rejects.toMatchObject({ reason: "malformed" })
-  await running.close()
+  for (const one of [reading, running, inner]) await one.close()
 })
 
 it("opens what release 0.6.0 has stored", async () => {
@@ -410,4 +417,20 @@ describe("master keys", () => {
     await expectWhole(await fresh.open("b"), 5)
     await fresh.close()
   })
+})
+
+it("gives readers intact records while the memory of encrypted batches is reused", async () => {
+  const disk = newDisk()
+  const { close, engine, open } = await start(under(await keyringOn(disk), fileLayer(disk)))
+  const shard = await open("a")
+  const values = Array.from({ length: 40 }, (_, number) => `${number} `.repeat(1100))
+  const held: Array<Uint8Array> = []
+  for (const [offset, value] of values.entries()) {
+    await appendBatch(shard, asLent(batchOf([{ key: "k", value }])))
+    held.push(...(await run(shard.read(offset, { bytesMax: 1 }))).batches)
+    if (offset % 5 === 0) await run(engine.clean)
+  }
+  expect(recordsOf(held).map(({ value }) => value)).toEqual(values)
+  expect((await readAll(shard)).map(({ value }) => value)).toEqual(values)
+  await close()
 })

@@ -23,6 +23,7 @@ import {
   idOf,
   plainOptions,
   readAll,
+  recordsOf,
   type Running,
   run,
   seeded,
@@ -73,12 +74,13 @@ const callsOf = (disk: SimulatedDisk, from: number): Array<string> =>
   Array.from({ length: disk.calls - from }, (_, index) => disk.callAt(from + index + 1))
 
 describe("a batch that is lent", () => {
-  it("comes back once it is in a segment, but for those that somebody has read", async () => {
+  it("comes back once it is in a segment, and what a reader was given stays intact", async () => {
     const disk = new SimulatedDisk(seeded(11))
     const { open } = await bare(disk)
     const shard = await open("a")
     const expected: Array<string> = []
     const back: Array<number> = []
+    const held: Array<Uint8Array> = []
     for (let number = 0; number < 200; number++) {
       expected.push(`${number} ${value}`)
       const batch = batchOf([{ key: "k", value: `${number} ${value}` }])
@@ -88,10 +90,11 @@ describe("a batch that is lent", () => {
         batch.fill(0)
       })
       await appendBatch(shard, batch)
-      if (number % 10 === 3) expect(await readAll(shard, { fromOffset: number })).toMatchObject([{ value: expected[number] }])
+      if (number % 10 === 3) held.push(...(await run(shard.read(number, { bytesMax: 1 }))).batches)
     }
     expect(back.length).toBeGreaterThan(100)
-    expect(back.filter((number) => number % 10 === 3)).toEqual([])
+    expect(back).toEqual(back.map((_, index) => index))
+    expect(recordsOf(held).map((record) => record.value)).toEqual(expected.filter((_, number) => number % 10 === 3))
     expect((await readAll(shard)).map((record) => record.value)).toEqual(expected)
   })
 })

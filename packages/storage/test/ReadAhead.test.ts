@@ -1,6 +1,6 @@
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { expect, it } from "vitest"
-import { append, recordsOf, run, seeded, startBare, until } from "./Support.js"
+import { append, readAll, recordsOf, run, seeded, startBare, until } from "./Support.js"
 
 it("reads ahead for a reader of large pieces, and forgets what nobody asks for", async () => {
   const disk = new SimulatedDisk(seeded(3))
@@ -27,4 +27,58 @@ it("reads ahead for a reader of large pieces, and forgets what nobody asks for",
   expect(await read(3, false)).toEqual([["3"], false])
   await close()
   expect(disk.openFiles).toBe(0)
+})
+
+/** A shard whose segment has one read of one record. `value` answers with that record, or with the reason of the failure. */
+const withOneRead = async () => {
+  const disk = new SimulatedDisk(seeded(4))
+  const running = await startBare(disk, { segmentBytes: 1_000_000 })
+  const shard = await running.open("a")
+  await append(shard, [{ key: "k", value: "sound" }])
+  await run(running.engine.clean)
+  const value = () =>
+    run(shard.read(0, { bytesMax: 1_000_000 })).then(
+      ({ batches }) => recordsOf(batches)[0]?.value,
+      (error: { reason: string }) => error.reason
+    )
+  const damage = () => {
+    const path = disk.paths().find((one) => /segments\/.*\.log$/.test(one)) as string
+    disk.flipBit(path, 8 * disk.content(path).indexOf("sound"))
+  }
+  return { ...running, disk, value, damage }
+}
+
+it("verifies bytes that it reads from the disk again, however recently they were sound", async () => {
+  const { close, damage, value } = await withOneRead()
+  expect(await value()).toBe("sound")
+  damage()
+  expect(await value()).toBe("corrupt")
+  await close()
+})
+
+it("serves further readers from verified memory, and finds later damage once that has expired", async () => {
+  const { close, damage, disk, tick, value } = await withOneRead()
+  await value()
+  await value()
+  damage()
+  const calls = disk.calls
+  expect([await value(), disk.calls]).toEqual(["sound", calls])
+  await tick()
+  await tick()
+  expect(await value()).toBe("corrupt")
+  await close()
+})
+
+it("does not read the beginning of a large batch that will not fit", async () => {
+  const disk = new SimulatedDisk(seeded(5))
+  const sizes = { walFileBytes: 4_000_000, groupBytesMax: 1_000_000, batchBytesMax: 1_000_000, segmentBytes: 4_000_000 }
+  const { close, engine, open } = await startBare(disk, sizes)
+  const shard = await open("a")
+  const values = ["a", "b", "c"].map((letter) => letter.repeat(200_000))
+  for (const value of values) await append(shard, [{ key: "k", value }])
+  await run(engine.clean)
+  const { batches } = await run(shard.read(0, { bytesMax: 250_000 }))
+  expect(batches.map(({ buffer, length }) => buffer.byteLength - length)).toEqual([0])
+  expect((await readAll(shard, { bytesMax: 250_000 })).map(({ value }) => value)).toEqual(values)
+  await close()
 })

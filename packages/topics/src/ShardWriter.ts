@@ -3,6 +3,7 @@
  *
  * Invariant: `onCommitted` is called once for every batch, in the order of appending, with its items in offset order.
  */
+import { asLent } from "@effectmq/storage/FrameMemory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -45,7 +46,7 @@ export class ShardWriter<T> {
     if (this.items.length === 0) return
     const items = this.items
     this.items = []
-    const batch = this.builder.finish(this.batchOptions)
+    const batch = asLent(this.builder.finish(this.batchOptions))
     const given = this.shard.append(batch, (error, baseOffset) => this.onCommitted(items, baseOffset, error))
     this.onAppended?.(items, given)
   }

@@ -7,7 +7,7 @@ import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 
-const smallHeapBytes = 80 * 1024 * 1024
+const roomBytes = 240 * 1024 * 1024
 
 const isGiven = (name: string): boolean => process.execArgv.some((given) => given.replaceAll("_", "-").startsWith(name))
 
@@ -15,13 +15,17 @@ const setFlag = (name: string, value: number): void => {
   if (!isGiven(name)) setFlagsFromString(`${name}=${value}`)
 }
 
+/** By how much the heap may grow before the next full collection: by `roomBytes`, but at least twofold and at most fourfold. */
+const heapGrowingPercent = (usedBytes: number): number =>
+  Math.min(Math.max(50 * Math.ceil((2 * roomBytes) / usedBytes), 100), 300)
+
 /**
- * V8 counts new buffers as growth of the heap, and lets a small heap grow by about 10 MB. At 100 MB a second from sockets that makes ten full
- * collections a second. With more room, buffers die young. A large heap has that room anyway, and V8 decides (0).
+ * V8 counts new buffers as growth of the heap, and may let the heap grow by as little as a tenth. At 100 MB a second from sockets that makes up
+ * to ten full collections a second. With more room, buffers die young.
  */
 const leaveRoomForBuffers = Effect.gen(function* () {
   for (let percent = 0; ; yield* Effect.sleep("1 second")) {
-    const wanted = getHeapStatistics().used_heap_size < smallHeapBytes ? 300 : 0
+    const wanted = heapGrowingPercent(getHeapStatistics().used_heap_size)
     if (wanted !== percent) setFlag("--heap-growing-percent", wanted)
     percent = wanted
   }

@@ -31,7 +31,7 @@ import {
   tagged,
   uuid
 } from "../codec/Field.js"
-import { leaveFrame, lendRecords } from "../codec/FrameMemory.js"
+import { asLent, leaveFrame } from "../codec/FrameMemory.js"
 import { BatchAdmission, type Verdict } from "../internal/BatchAdmission.js"
 import { makeHoldDelayed } from "../internal/DelayedRecords.js"
 import { limits } from "../internal/limits.js"
@@ -309,9 +309,8 @@ class Production {
     this.bytes += records.length
     this.left++
     setPartitionLeaderEpoch(records, partition.batchEpoch)
-    lendRecords(records)
     passed?.appending()
-    partition.producers.append(records, (error, baseOffset) => {
+    partition.producers.append(asLent(records), (error, baseOffset) => {
       outcome.logStartOffset = partition.shard.startOffset()
       if (error !== undefined) this.notAppended(attempt, error)
       else {

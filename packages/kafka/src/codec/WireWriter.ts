@@ -24,6 +24,18 @@ export class EncodedArray {
 /** Also in flexible versions. */
 export const stringBytesMax = 0x7fff
 
+/** The same bytes in as few views as possible. */
+const joinAdjacent = (pieces: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array> => {
+  const joined: Array<Uint8Array> = []
+  for (let first = 0, next = 1; first < pieces.length; first = next++) {
+    const { buffer, byteOffset, length } = pieces[first]
+    let end = byteOffset + length
+    while (next < pieces.length && pieces[next].byteOffset === end && pieces[next].buffer === buffer) end += pieces[next++].length
+    joined.push(next === first + 1 ? pieces[first] : Buffer.from(buffer, byteOffset, end - byteOffset))
+  }
+  return joined
+}
+
 export class WireWriter extends ByteWriter {
   version = 0
   flexible = false
@@ -57,9 +69,9 @@ export class WireWriter extends ByteWriter {
     this.pieces(batches)
   }
 
-  /** Large ones are not copied. */
+  /** Large ones are not copied. Neither are small ones that lie one behind the other in memory, as the batches of one read do. */
   pieces(pieces: ReadonlyArray<Uint8Array>): void {
-    for (const bytes of pieces) {
+    for (const bytes of pieces.length > 1 ? joinAdjacent(pieces) : pieces) {
       if (bytes.length < sharedBytesMin) {
         this.bytes(bytes)
         continue

@@ -3,6 +3,7 @@
  */
 import { batchBaseOffset, batchCompression, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { copyLent } from "../LentBatch.js"
 import type { ReadOptions, ReadResult } from "../Shard.js"
 import type { RetainedRun } from "./Retention.js"
 
@@ -119,8 +120,16 @@ export class BatchTail {
     }
   }
 
-  /** Batches from `fromOffset` on that end at `limitOffset` or before. With a filter it may stop early without having found any. */
+  /**
+   * Batches from `fromOffset` on that end at `limitOffset` or before. With a filter it may stop early without having found any. Lent batches
+   * are copied, so that their memory can still be given back.
+   */
   read(fromOffset: number, limitOffset: number, options: ReadOptions): ReadResult {
+    const { batches, nextOffset } = this.#select(fromOffset, limitOffset, options)
+    return { batches: copyLent(batches), nextOffset }
+  }
+
+  #select(fromOffset: number, limitOffset: number, options: ReadOptions): ReadResult {
     const batches: Array<Uint8Array> = []
     const filter = options.keyFilter
     let bytes = 0

@@ -5,6 +5,7 @@ import { withKeyTest } from "../KeyPatterns.js"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
+import { keep } from "../LentBatch.js"
 import { type AppendCallback, type ReadOptions, type ReadResult, retains, type Shard, type ShardOptions } from "../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../StorageError.js"
 import { BaseShard } from "./BaseShard.js"
@@ -61,6 +62,7 @@ export class MemoryShard extends BaseShard implements Shard {
   }
 
   protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {
+    keep([batch])
     this.#tail.push(batch)
     this.host.count(this.id.tenant, batch.length)
     this.host.soon(this, { baseOffset, endOffset: this.end, done })

@@ -5,14 +5,14 @@ import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/
 import * as Effect from "effect/Effect"
 import { batchOverheadBytes, isEncryptedBatch } from "../../Envelope.js"
 import { ForwardingShard } from "../../ForwardingShard.js"
-import { frameBytesMin, leaveFrame, lendRecords, takeFrame } from "../../FrameMemory.js"
+import { takeLent } from "../../FrameMemory.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { offsetInBatch } from "../BatchTail.js"
 import { appending, isHandedOver } from "../Handover.js"
 import { type Decrypt, type KeyIndexes, KeySearch } from "./KeySearch.js"
-import type { RecentBatches } from "./RecentBatches.js"
+import { RecentBatch, type RecentBatches } from "./RecentBatches.js"
 import type { ShardCipher } from "./ShardCipher.js"
 
 const asFailure = (error: unknown) => (error instanceof StorageError ? Effect.fail(error) : Effect.die(error))
@@ -64,9 +64,10 @@ export class EncryptedShard extends ForwardingShard {
       return -1
     }
     setBaseOffset(plain, this.shard.endOffset())
-    const batch = this.encrypt(plain)
+    const batch = this.cipher.encrypt(plain, takeLent(plain.length + batchOverheadBytes))
+    const recent = batch === plain ? undefined : new RecentBatch(this.cipher, batch, plain)
     const answered: AppendCallback = (error, baseOffset) => {
-      if (error === undefined && batch !== plain) this.recent.add(batch, plain)
+      if (error === undefined && recent !== undefined) this.recent.add(recent)
       done(error, baseOffset)
     }
     appending.sealed = batch
@@ -77,16 +78,6 @@ export class EncryptedShard extends ForwardingShard {
     }
   }
 
-  /** A large batch is lent to the engine: new memory of that size costs as much as the cipher. */
-  private encrypt(plain: Uint8Array): Uint8Array {
-    if (plain.length < frameBytesMin) return this.cipher.encrypt(plain)
-    const frame = takeFrame(plain.length + batchOverheadBytes)
-    const batch = this.cipher.encrypt(plain, frame)
-    lendRecords(frame)
-    leaveFrame(frame)
-    return batch
-  }
-
   private readonly decrypt: Decrypt = (result) => this.decryptRest(result, [])
 
   /** `batches`: those of the result that are decrypted already. */
@@ -95,7 +86,7 @@ export class EncryptedShard extends ForwardingShard {
     try {
       while (batches.length < result.batches.length) {
         const batch = result.batches[batches.length]
-        const plain = this.recent.plainOf(batch) ?? this.cipher.decryptNow(batch, mayOverwrite)
+        const plain = this.recent.plainOf(this.cipher, batch) ?? this.cipher.decryptNow(batch, mayOverwrite)
         if (plain === undefined) {
           return Effect.tryPromise({ try: () => this.cipher.decrypt(batch), catch: (error) => error }).pipe(
             Effect.catchAll(asFailure),

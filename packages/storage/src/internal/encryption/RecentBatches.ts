@@ -1,33 +1,70 @@
 /**
- * The plain form of the batches that an engine took last, so that readers at the end of a shard decrypt nothing. Engines give such readers the
- * very object that was appended.
+ * The plain form of the batches that an engine took last, so that readers at the end of a shard decrypt nothing.
+ *
+ * An encrypted batch is recognized by its shard, its offset and its authentication tag. The engine may reuse its memory, so it is not kept.
  */
-import { giveBack, keep } from "../../LentBatch.js"
+import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { isEncryptedBatch, tagBytes } from "../../Envelope.js"
+import { copyLent, giveBack } from "../../LentBatch.js"
+import type { BatchCipher } from "../../Shard.js"
 
-/** Both forms count. */
-const bytesMax = 64 * 1024 * 1024
+const bytesMax = 32 * 1024 * 1024
+/** What an entry costs beside its bytes. */
 const entryBytes = 512
 
-export class RecentBatches {
-  private readonly plainByStored = new Map<Uint8Array, Uint8Array>()
-  /** One iterator for all evictions: a new one would first pass over what was deleted. */
-  private readonly oldest = this.plainByStored.entries()
-  private bytes = 0
+/** One of the four 32-bit words of an encrypted batch's tag. */
+const tagWord = (stored: Uint8Array, index: number): number => {
+  const at = stored.length - tagBytes + 4 * index
+  return (stored[at] << 24) | (stored[at + 1] << 16) | (stored[at + 2] << 8) | stored[at + 3]
+}
 
-  add(stored: Uint8Array, plain: Uint8Array): void {
-    this.plainByStored.set(stored, plain)
-    this.bytes += 2 * stored.length + entryBytes
-    while (this.bytes > bytesMax) {
-      const [oldStored, oldPlain] = this.oldest.next().value as [Uint8Array, Uint8Array]
-      this.plainByStored.delete(oldStored)
-      this.bytes -= 2 * oldStored.length + entryBytes
-      giveBack(oldPlain)
-    }
+export class RecentBatch {
+  readonly key: number
+  private readonly second: number
+  private readonly third: number
+  private readonly fourth: number
+
+  /** `cipher` stands for the shard. */
+  constructor(
+    private readonly cipher: BatchCipher,
+    stored: Uint8Array,
+    readonly plain: Uint8Array
+  ) {
+    this.key = tagWord(stored, 0)
+    this.second = tagWord(stored, 1)
+    this.third = tagWord(stored, 2)
+    this.fourth = tagWord(stored, 3)
   }
 
-  plainOf(stored: Uint8Array): Uint8Array | undefined {
-    const plain = this.plainByStored.get(stored)
-    if (plain !== undefined) keep([plain])
-    return plain
+  /** For a batch with the same key. */
+  matches(cipher: BatchCipher, stored: Uint8Array): boolean {
+    const hasTag = this.second === tagWord(stored, 1) && this.third === tagWord(stored, 2) && this.fourth === tagWord(stored, 3)
+    return hasTag && cipher === this.cipher && batchBaseOffset(stored) === batchBaseOffset(this.plain)
+  }
+}
+
+export class RecentBatches {
+  private readonly batchesByKey = new Map<number, RecentBatch>()
+  /** One iterator for all evictions: a new one would first pass over what was deleted. */
+  private readonly oldest = this.batchesByKey.values()
+  private bytes = 0
+
+  add(batch: RecentBatch): void {
+    const colliding = this.batchesByKey.get(batch.key)
+    if (colliding !== undefined) this.evict(colliding)
+    this.batchesByKey.set(batch.key, batch)
+    this.bytes += batch.plain.length + entryBytes
+    while (this.bytes > bytesMax) this.evict(this.oldest.next().value as RecentBatch)
+  }
+
+  plainOf(cipher: BatchCipher, stored: Uint8Array): Uint8Array | undefined {
+    const batch = isEncryptedBatch(stored) ? this.batchesByKey.get(tagWord(stored, 0)) : undefined
+    return batch?.matches(cipher, stored) === true ? copyLent([batch.plain])[0] : undefined
+  }
+
+  private evict({ key, plain }: RecentBatch): void {
+    this.batchesByKey.delete(key)
+    this.bytes -= plain.length + entryBytes
+    giveBack(plain)
   }
 }

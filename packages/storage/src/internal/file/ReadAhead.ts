@@ -5,6 +5,7 @@
  * When the memory for it is taken nothing more is read ahead, so many readers do not push each other's batches out.
  */
 import type { ReadOptions, ReadResult } from "../../Shard.js"
+import { RecentReads } from "./RecentReads.js"
 import type { Segment } from "./Segment.js"
 import type { SegmentReader } from "./SegmentReader.js"
 
@@ -23,6 +24,7 @@ const keyOf = (segment: Segment, offset: number, bytesMax: number): string => `$
 
 export class ReadAhead {
   readonly #aheadByKey = new Map<string, Ahead>()
+  readonly #recent = new RecentReads()
   #heldBytes = 0
   #isClosed = false
 
@@ -31,15 +33,22 @@ export class ReadAhead {
   async read(segment: Segment, offset: number, options: ReadOptions): Promise<ReadResult> {
     const { bytesMax } = options
     if (bytesMax < readBytesMin || options.keyFilter !== undefined) return this.reader.read(segment, offset, options)
-    const result =
-      (await this.#take(keyOf(segment, offset, bytesMax))?.result) ?? (await this.reader.read(segment, offset, options))
+    const result = this.#recent.get(segment, keyOf(segment, offset, bytesMax)) ?? (await this.#fetch(segment, offset, bytesMax))
     if (result.batches.length > 0 && result.nextOffset < segment.endOffset) this.#begin(segment, result.nextOffset, bytesMax)
+    return result
+  }
+
+  async #fetch(segment: Segment, offset: number, bytesMax: number): Promise<ReadResult> {
+    const key = keyOf(segment, offset, bytesMax)
+    const result = (await this.#take(key)?.result) ?? (await this.reader.read(segment, offset, { bytesMax }))
+    this.#recent.note(segment, key, result)
     return result
   }
 
   #begin(segment: Segment, offset: number, bytesMax: number): void {
     const key = keyOf(segment, offset, bytesMax)
     if (this.#heldBytes + bytesMax > heldBytesMax || this.#aheadByKey.has(key)) return
+    if (this.#recent.get(segment, key) !== undefined) return
     // The answer at hand is sent first.
     const result = new Promise((resolve) => setImmediate(resolve))
       .then(() => (segment.dropped || this.#isClosed ? undefined : this.reader.read(segment, offset, { bytesMax })))
@@ -57,6 +66,7 @@ export class ReadAhead {
 
   /** To be called every second or so: forgets what nobody has asked for since the last call. */
   expire(): void {
+    this.#recent.expire()
     for (const [key, ahead] of this.#aheadByKey) {
       if (ahead.isOld) this.#take(key)
       else ahead.isOld = true

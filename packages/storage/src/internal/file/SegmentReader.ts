@@ -27,6 +27,18 @@ const gapBytesMax = 32 * 1024
 /** Chunks whose details are kept: each may come to a few megabytes. */
 const detailsMax = 4
 
+/** How many bytes to read from a mark on. The read does not end inside a large batch, whose beginning would be read in vain. */
+const readBytesAt = (chunk: Chunk, mark: number, bytesMax: number): number => {
+  const { positions } = chunk
+  const wantedBytes = Math.min(Math.max(bytesMax + pieceBytesMin, pieceBytesMin), pieceBytesMax)
+  const end = positions[mark] + wantedBytes
+  let last = mark
+  while (last + 1 < positions.length && positions[last + 1] <= end) last++
+  const nextPosition = positions[last + 1] ?? chunk.end
+  const cutsLargeBatch = nextPosition > end && nextPosition - positions[last] > 2 * pieceBytesMin
+  return cutsLargeBatch && last > mark ? positions[last] - positions[mark] : wantedBytes
+}
+
 export class SegmentReader {
   readonly #cursor = new RecordCursor()
   /** Of the chunks that were read last: whoever reads on needs them again. */
@@ -95,7 +107,7 @@ export class SegmentReader {
     let expected = chunk.offsets[mark]
     let ordinal = details?.batches.findIndex((batch) => batch.position === position) ?? 0
     let collectedBytes = 0
-    let wantedBytes = Math.min(Math.max(options.bytesMax + pieceBytesMin, pieceBytesMin), pieceBytesMax)
+    let wantedBytes = readBytesAt(chunk, mark, options.bytesMax)
     while (position < chunk.end) {
       const bytes = await this.tables.readLog(segment, position, Math.min(wantedBytes, chunk.end - position))
       let at = 0
@@ -113,10 +125,10 @@ export class SegmentReader {
           break
         }
         if (batchEndOffset(bytes, at) > from) {
+          if (batches.length > 0 && collectedBytes + sizeBytes > options.bytesMax) return batches
           if (validateBatch(bytes, at, at + sizeBytes, "stored") !== undefined) return damaged()
           const batch = bytes.subarray(at, at + sizeBytes)
           if (options.keyFilter === undefined || batchPasses(batch, options.keyFilter, this.#cursor)) {
-            if (batches.length > 0 && collectedBytes + sizeBytes > options.bytesMax) return batches
             batches.push(batch)
             collectedBytes += sizeBytes
           }

@@ -1,0 +1,15 @@
+import { expect, it } from "vitest"
+import { WireWriter } from "../src/codec/WireWriter.js"
+
+it("sends adjacent batches as one piece without a copy, and joins no others", () => {
+  const read = Buffer.alloc(40_000, "abcdefg")
+  const other = Buffer.alloc(40_000, "x")
+  const adjacent = [read.subarray(0, 10_000), read.subarray(10_000, 20_000)]
+  const apart = [other.subarray(20_000, 20_100), read.subarray(20_100, 20_200), read.subarray(20_300, 20_400)]
+  const writer = new WireWriter()
+  writer.pieces([...adjacent, ...apart])
+  expect(writer.shared.map(({ at, bytes }) => [at, bytes.buffer === read.buffer, bytes.byteOffset, bytes.length])).toEqual([
+    [0, true, 0, 20_000]
+  ])
+  expect(writer.buffer.subarray(0, writer.position)).toEqual(Buffer.concat(apart))
+})
