@@ -192,11 +192,10 @@ const make = (given: AmqpServerOptions) =>
 
     const clientLines = new ClientLines(() => performance.now())
     const authenticator = yield* Authenticator
-    const context: Amqp10Context = {
+    // Without getters: V8 would keep the object as a dictionary, and every message reads several of its fields.
+    const context: Amqp10Context & { options: typeof options.current } = {
       isOpen: () => authenticator.open(),
-      get options() {
-        return options.current
-      },
+      options: options.current,
       counters,
       events,
       clusterName: () => definitions.clusterName?.(),
@@ -222,6 +221,12 @@ const make = (given: AmqpServerOptions) =>
         runFork(Effect.annotateLogs(line, count === 1 ? fields : { ...fields, count }))
       }
     }
+    const configure = () => {
+      context.options = options.current
+    }
+    const stopOptions = options.onChange(configure)
+    // They may have changed while the context was built.
+    configure()
     const meters = yield* Meters
     registerMeters(meters, counters, hosts)
 
@@ -242,6 +247,7 @@ const make = (given: AmqpServerOptions) =>
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
+        stopOptions()
         stopRights()
         stopTracing?.()
         stopAlarms()

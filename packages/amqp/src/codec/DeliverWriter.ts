@@ -39,7 +39,8 @@ export class DeliverWriter {
     output.reserve(length)
     const target = output.buffer
     const at = output.length
-    if (length <= 48) for (let index = 0; index < length; index++) target[at + index] = frame[index] as number
+    if (length === frame.length) target.set(frame, at)
+    else if (length <= 48) for (let index = 0; index < length; index++) target[at + index] = frame[index] as number
     else copyBytes(target, at, frame, 0, length)
     const tagAt = at + this.tagAt
     const high = Math.floor(deliveryTag / 0x100000000)

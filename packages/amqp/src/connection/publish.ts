@@ -53,7 +53,11 @@ export const publish = (channel: PublishingChannel, head: PublishHead, given: Am
   let message = header.replyTo === replyAddress ? withReplyName(channel, given) : given
   let trace: PublishTrace | undefined
   const { pipeline } = connection.context
-  if (pipeline?.isActive === true && pipeline.isActiveFor(hasHeaders ? message.properties : undefined)) {
+  if (
+    pipeline !== undefined &&
+    (!hasHeaders || pipeline.isActive) &&
+    pipeline.isActiveFor(hasHeaders ? message.properties : undefined)
+  ) {
     const passed = pass(channel, pipeline, exchange, message)
     if (passed.refusal !== undefined) return refuse(channel, passed.refusal, message.sizeBytes)
     hasHeaders ||= passed.message !== message

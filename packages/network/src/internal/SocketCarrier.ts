@@ -6,6 +6,7 @@ import type { CloseReason, PeerCertificate } from "../Connection.js"
 import type { Carrier } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { socketTurns } from "./ReadTurns.js"
+import { noSlab, smallSlabBytes } from "./SlabPool.js"
 import type { PeerAddress, StreamConnection } from "./StreamConnection.js"
 
 const connectionOf = Symbol("connection")
@@ -31,8 +32,14 @@ export const makeSentCallback = (connection: StreamConnection, socket: Duplex) =
 export const socketCarrier: Carrier = {
   send(connection, bytes) {
     const socket = connection.socket as Duplex
+    // A write with a callback costs a task even if the system takes it at once, which TCP nearly always does with a small one.
+    const isLikelyTaken = bytes.length <= smallSlabBytes && connection.transport === "tcp"
+    if (isLikelyTaken) {
+      socket.write(bytes)
+      if (socket.writableLength === 0) return true
+    }
     connection.sentCallback ??= makeSentCallback(connection, socket)
-    socket.write(bytes, connection.sentCallback)
+    socket.write(isLikelyTaken ? noSlab : bytes, connection.sentCallback)
     return socket.writableLength === 0
   },
   end(connection) {
