@@ -31,7 +31,7 @@ const latency = (qos) => ({
   rate: 5000,
   // The first seconds of a new broker are reported apart. V8 takes several more to compile all of the path at this rate.
   firstMs: 3000,
-  warmUpMs: 8000,
+  warmUpMs: 6000,
   must: { factor: 1 }
 })
 
@@ -62,6 +62,19 @@ export const cases = {
     groupWindow: 500,
     among: beside,
     must: { factor: 10 }
+  }),
+  "qos1-devices": throughput({
+    title: "2,000 pairs, QoS 1, one message in flight",
+    qos: 1,
+    publishers: 2000,
+    subscribers: 2000,
+    topics: 2000,
+    window: 1,
+    groupWindow: 2,
+    ringPacketsMax: 64,
+    warmUpMs: 2000,
+    among: beside,
+    must: { factor: 1 }
   }),
   "qos1-large": throughput({ title: "10 pairs, QoS 1, 1 KiB", ...large, among: beside, must: { factor: 5 } }),
   "qos1-tls": throughput({ title: "the same over TLS", ...large, isTls: true, among: beside, must: { factor: 1 } }),
@@ -101,7 +114,7 @@ export const cases = {
     connections: 15_000,
     // How Mosquitto sends makes no difference to its memory.
     among: ["effectmq", "mosquitto", "aedes", "flashmq"],
-    runsMax: 3,
+    runsMax: 1,
     must: { bound: 8 }
   },
   "idle-tls": {

@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- protocols`: MQTT, Kafka and AMQP, each beside its strongest peer. With `--write` that is docs/benchmarks.md, see protocols.mjs.
+ * `npm run bench -- protocols`: MQTT, Kafka, AMQP and three replicas, each beside its strongest peer. With `--write` that is docs/benchmarks.md, see protocols.mjs.
  * `npm run bench -- mqtt [options]`: measures EffectMQ beside Mosquitto, aedes and FlashMQ on this machine, in one run.
  *
  *   --cases a,b      only these cases; --list names them
  *   --peers a,b      of effectmq, effectmq-2 (in two processes), mosquitto, mosquitto-nodelay, aedes, flashmq
  *   --runs 5         runs per case and peer; the median counts
- *   --seconds 3      measured seconds of a run, after a warm-up of one (latency: eight)
+ *   --seconds 5      measured seconds of a run, after a warm-up of one (latency: six)
  *   --before DIR     measure the build in another clone too, and say what has changed
  *   --write          put the rows into docs/contributing/benchmarks-features.md
  *   --profiles DIR   write a profile of each run of EffectMQ there, which Chromium's developer tools open; the figures are lower then
@@ -42,7 +42,7 @@ const { values: options, positionals } = parseArgs({
     cases: { type: "string" },
     peers: { type: "string" },
     runs: { type: "string", default: "5" },
-    seconds: { type: "string", default: "3" },
+    seconds: { type: "string", default: "5" },
     write: { type: "boolean", default: false },
     before: { type: "string" },
     profiles: { type: "string" },

@@ -111,7 +111,10 @@ export const cpuSeconds = (pid) => {
 /** Resident memory in bytes. */
 export const residentBytes = (pid) => Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1024
 
-/** The most that it has been. */
+/** Bytes that a process has made the kernel write to disks, in whole pages. */
+export const writtenBytes = (pid) => Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))[1])
+
+/** The most that the resident memory has been. */
 export const peakResidentBytes = (pid) => Number(/VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1024
 
 /** Processor time that a process has used so far; the kernel counts it in hundredths of a second. */

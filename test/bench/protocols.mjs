@@ -1,147 +1,197 @@
 /**
- * `npm run bench -- protocols`: MQTT, Kafka and AMQP, each beside its strongest peer. `--cases mqtt,kafka,amqp` chooses among them.
- * `--write` replaces the tables of docs/benchmarks.md and the summary in the README. It takes only a whole run, so the page never mixes two.
+ * `npm run bench -- protocols`: MQTT, Kafka, AMQP and three replicas, each beside its strongest peer. `--cases mqtt,kafka,amqp,replicas` chooses
+ * among these parts, and `--peers mosquitto` adds that column. EffectMQ has its default durability in every case.
+ *
+ * `--write` replaces a part's table in docs/benchmarks.md and its line in the README, as soon as all runs of that part have succeeded.
  */
 import { benchAmqp } from "./amqp/main.mjs"
 import { peers as amqpPeers } from "./amqp/peers.mjs"
+import { benchReplication } from "./cluster/replication.mjs"
 import { brokers } from "./kafka/brokers.mjs"
 import { benchKafka } from "./kafka/main.mjs"
 import { benchMqtt } from "./mqtt.mjs"
 import { peers as mqttPeers } from "./peers.mjs"
-import { median, number, replaceSection, table, today } from "./report.mjs"
+import { replaceListItem, replaceSection, table, today } from "./report.mjs"
+import { compare, extremesOf, figureOf } from "./verdict.mjs"
 
 const page = new URL("../../docs/benchmarks.md", import.meta.url)
 const readme = new URL("../../README.md", import.meta.url)
+/** Fewer or shorter runs are not published. */
 const runsMin = 3
+const secondsMin = 4
 
-/** `figure` is the field of a run that is shown, `work` gives the broker's processor time for one unit of the load. */
-const rate = (of, what, more) => ({ of, what, unit: "msg/s", figure: "value", words: ["faster", "slower"], ...more })
-const time = (of, what, figure = "value") => ({ of, what, unit: "ms", figure, isLower: true, words: ["lower", "higher"] })
-const size = (of, what, unit) => ({ of, what, unit, figure: "value", isLower: true, words: ["less", "more"] })
+/**
+ * `of` is the case, `figure` the field of a run that is shown, and `name` what the README calls the row. `work` gives the broker's processor
+ * time for one unit of the load. All rates compete for the best and the worst case; of the other rows, those with a `name` are in the README.
+ */
+const rate = (of, what, name, more) => ({
+  of,
+  what,
+  name,
+  isRate: true,
+  unit: "msg/s",
+  figure: "value",
+  words: ["faster", "slower"],
+  ...more
+})
+const time = (of, what, name, figure = "value") => ({
+  of,
+  what,
+  name,
+  unit: "ms",
+  figure,
+  isLower: true,
+  words: ["lower", "higher"]
+})
+const size = (of, what, name, unit) => ({ of, what, name, unit, figure: "value", isLower: true, words: ["less", "more"] })
 
-const mqttRate = (of, what, summary) => rate(of, what, { work: (run) => run.cpuMicrosPerMessage, summary })
-const amqpRate = (of, what, summary) => rate(of, what, { figure: "arrived", work: (run) => 1 / run.value, summary })
-const kafkaRate = (of, what, summary, unit = "records/s") => rate(of, what, { unit, work: (run) => run.seconds, summary })
+const mqttRate = (of, what, name) => rate(of, what, name, { work: (run) => run.cpuMicrosPerMessage })
+const amqpRate = (of, what, name) => rate(of, what, name, { figure: "arrived", work: (run) => 1 / run.value })
+const kafkaRate = (of, what, name, unit = "records/s") => rate(of, what, name, { unit, work: (run) => run.seconds })
+const replicatedRate = (of, what, name, peer) => rate(of, what, name, { figure: "arrived", work: (run) => 1 / run.value, peer })
 
-/** The first of `peers` is the one compared with. Rows with a `summary` are in the README too. */
-const protocols = {
+const peers = {
+  flashmq: { label: "FlashMQ", version: mqttPeers.flashmq.version },
+  mosquitto: { label: "Mosquitto", version: mqttPeers.mosquitto.version },
+  kafka: { label: "Apache Kafka", version: brokers.kafka.version },
+  rabbitmq: { label: "RabbitMQ", version: amqpPeers.rabbitmq.version }
+}
+
+/** A row is compared with its own `peer`, or else with the first of `peers`. `optional` peers take part when `--peers` names them. */
+const parts = {
   mqtt: {
     title: "MQTT",
     bench: benchMqtt,
-    peers: { flashmq: ["FlashMQ", mqttPeers.flashmq], mosquitto: ["Mosquitto", mqttPeers.mosquitto] },
+    peers: ["flashmq"],
+    optional: ["mosquitto"],
+    durability: "EffectMQ syncs messages for persistent sessions to disk before PUBACK. Its peers keep them in memory only.",
     rows: [
       mqttRate("qos0-pairs", "10 pairs, QoS 0", "QoS 0"),
-      mqttRate("qos1-pairs", "10 pairs, QoS 1"),
-      mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS"),
-      mqttRate("fan-out", "1 publisher, 50 subscribers, QoS 0"),
+      mqttRate("qos1-pairs", "10 pairs, QoS 1", "QoS 1"),
+      mqttRate("qos1-devices", "2,000 pairs, QoS 1, one message in flight", "4,000 connections"),
+      mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS", "TLS"),
+      mqttRate("fan-out", "1 publisher, 50 subscribers, QoS 0", "fan-out"),
       mqttRate("persistent", "100 publishers, 10 persistent sessions, QoS 1", "persistent sessions"),
-      { ...time("latency-qos0", "p99 at 5,000 msg/s, QoS 0, warm"), summary: "p99" },
-      time("latency-qos0", "the same, first 3 seconds", "at first"),
-      size("idle", "memory per idle connection, of 15,000", "KiB")
+      time("latency-qos0", "p99 at 5,000 msg/s, QoS 0, warm", "p99"),
+      time("latency-qos0", "the same, first 3 seconds", undefined, "at first"),
+      size("idle", "memory per idle connection, of 15,000", "memory per connection", "KiB")
     ]
   },
   kafka: {
     title: "Kafka",
     bench: benchKafka,
-    peers: { kafka: ["Apache Kafka", brokers.kafka] },
+    peers: ["kafka"],
+    durability: "EffectMQ syncs to disk before it acknowledges, which is its default. Apache Kafka by default does not.",
     rows: [
-      kafkaRate("produce-large", "produce 1 KiB records in batches of 1 MB", "large batches"),
-      kafkaRate("produce-small", "produce 100-byte records, default batching", "small records"),
-      kafkaRate("consume-large", "consume 1 KiB records"),
-      kafkaRate("consume-small", "consume 100-byte records"),
-      kafkaRate("share-group", "a share group of 10, 100-byte records"),
-      kafkaRate("transactions", "transactions of 100 records", undefined, "per second"),
-      time("latency", "p99, one record at a time"),
-      { ...size("memory", "peak memory over all cases", "MiB"), summary: "memory" }
+      kafkaRate("produce-large", "produce 1 KiB records in batches of 1 MB", "producing large batches"),
+      kafkaRate("produce-small", "produce 100-byte records, default batching", "producing small records"),
+      kafkaRate("consume-large", "consume 1 KiB records", "consuming 1 KiB records"),
+      kafkaRate("consume-small", "consume 100-byte records", "consuming small records"),
+      kafkaRate("share-group", "a share group of 10, 100-byte records", "share groups"),
+      kafkaRate("transactions", "transactions of 100 records", "transactions", "per second"),
+      time("latency", "p99, one record at a time", "p99"),
+      size("memory", "peak memory over all cases", "memory", "MiB")
     ]
   },
   amqp: {
     title: "AMQP 0.9.1",
     bench: benchAmqp,
-    peers: { rabbitmq: ["RabbitMQ", amqpPeers.rabbitmq] },
+    peers: ["rabbitmq"],
+    durability:
+      "EffectMQ syncs persistent messages to disk before it confirms them, which is its default. RabbitMQ has classic queues.",
     rows: [
       amqpRate("transient", "10 queues, transient", "transient"),
-      amqpRate("persistent", "10 queues, persistent, confirms and acks", "persistent"),
-      amqpRate("large", "10 queues, transient, 4 KiB"),
-      { ...time("latency", "p99 at 5,000 msg/s, persistent, confirms"), summary: "p99" }
+      amqpRate("fsync", "10 queues, persistent, confirms and acks", "persistent"),
+      amqpRate("one-in-flight", "100 queues, persistent, one message in flight", "one message in flight"),
+      time("latency", "p99 at 5,000 msg/s, persistent, confirms", "p99")
+    ]
+  },
+  replicas: {
+    title: "Three replicas",
+    bench: benchReplication,
+    peers: ["kafka", "rabbitmq"],
+    durability: "EffectMQ and RabbitMQ sync to disk on a majority before they acknowledge. Apache Kafka does not sync.",
+    rows: [
+      replicatedRate("kafka", "produce 1 KiB records in batches of 1 MB, `acks=all`", "producing to Kafka topics", "kafka"),
+      replicatedRate("amqp", "10 quorum queues, confirms and acks", "quorum queues", "rabbitmq")
     ]
   }
 }
 
-/** A loss is bold. */
-const verdict = (ours, theirs, { isLower, words: [better, worse] }) => {
-  const lead = isLower ? theirs / ours : ours / theirs
-  if (!Number.isFinite(lead)) return "-"
-  const factor = Math.max(lead, 1 / lead)
-  if (factor < 1.05) return "level"
-  const text = `${factor.toFixed(factor < 10 ? 1 : 0)}x`
-  return lead > 1 ? `${text} ${better}` : `**${text} ${worse}**`
-}
-
-const reportOf = ({ peers, rows, title }, resultsByCase) => {
-  const [strongest] = Object.keys(peers)
-  const [name] = peers[strongest]
-  const medianOf = (row, peer, read = (run) => run[row.figure]) => median((resultsByCase[row.of]?.[peer] ?? []).map(read))
-  const compared = (row, read, how = row) => verdict(medianOf(row, "effectmq", read), medianOf(row, strongest, read), how)
-  const cells = rows.map((row) => ({
+const reportOf = (part, present, resultsByCase) => {
+  const valuesOf = (row, peer, read = (run) => run[row.figure]) => (resultsByCase[row.of]?.[peer] ?? []).map(read)
+  const compared = (row, read, how = row) =>
+    compare(valuesOf(row, "effectmq", read), valuesOf(row, row.peer ?? part.peers[0], read), how)
+  const against = `against ${part.peers.map((peer) => peers[peer].label).join(" and ")}`
+  const cells = part.rows.map((row) => ({
     case: row.what,
     unit: row.unit,
-    EffectMQ: number(medianOf(row, "effectmq")),
-    ...Object.fromEntries(Object.entries(peers).map(([peer, [label]]) => [label, number(medianOf(row, peer))])),
-    [`against ${name}`]: compared(row),
-    "processor time": row.work === undefined ? "" : compared(row, row.work, { isLower: true, words: ["less", "more"] })
+    EffectMQ: figureOf(valuesOf(row, "effectmq")),
+    ...Object.fromEntries(present.map((peer) => [peers[peer].label, figureOf(valuesOf(row, peer))])),
+    [part.peers.length === 1 ? against : "against the peer"]: compared(row).text,
+    "processor time": row.work === undefined ? "" : compared(row, row.work, { isLower: true, words: ["less", "more"] }).text
   }))
-  const headlines = rows.filter((row) => row.summary !== undefined).map((row) => `${row.summary} ${compared(row)}`)
-  return { table: table(cells), summary: `- ${title}, against ${name}: ${headlines.join(", ")}.` }
+  const rates = part.rows.filter((row) => row.isRate).map((row) => ({ name: row.name, ...compared(row) }))
+  const others = part.rows
+    .filter((row) => !row.isRate && row.name !== undefined)
+    .map((row) => `${row.name} ${compared(row).text}`)
+  return {
+    table: table(cells),
+    summary: `${part.title}, ${against}: ${[extremesOf(rates), ...others].join("; ")}.`,
+    hasAllRows: part.rows.every((row) => !Number.isNaN(compared(row).lead))
+  }
 }
 
-const isComplete = (resultsByCase, runs, peer) =>
-  Object.values(resultsByCase).every((results) => results.effectmq?.length >= runs && results[peer]?.length >= runs)
+/** Memory differs little between runs, so it is measured less often. */
+const hasAllRuns = (part, resultsByCase, runs) =>
+  part.rows
+    .filter((row) => row.isRate || row.unit === "ms")
+    .every((row) => ["effectmq", row.peer ?? part.peers[0]].every((peer) => resultsByCase[row.of]?.[peer]?.length >= runs))
 
-export const benchProtocols = async ({ chosen = Object.keys(protocols), machine, runs, say, seconds, write }) => {
+/** Resolves with false if a run has failed. */
+const benchPart = async (name, { asked = [], machine, runs, say, seconds, write }) => {
+  const part = parts[name]
+  const present = [...part.peers, ...(part.optional ?? []).filter((peer) => asked.includes(peer))]
+  const resultsByCase = {}
+  const onCase = (one, results) => {
+    resultsByCase[one] = results
+  }
+  const chosen = [...new Set(part.rows.map((row) => row.of))].filter((one) => one !== "memory")
+  const beganMs = performance.now()
+  const code = await part
+    .bench({ chosen, asked: ["effectmq", ...present], machine, onCase, runs, say, seconds, write })
+    .catch((error) => say(`${name}: ${error.message}`))
+  const report = reportOf(part, present, resultsByCase)
+  say(`\n${report.table}\n\n${report.summary}\n\n${name} took ${Math.round((performance.now() - beganMs) / 1000)} s.\n`)
+  if (code !== 0 || !report.hasAllRows || !hasAllRuns(part, resultsByCase, runs)) {
+    say(`Some runs of ${name} failed or a peer is missing: its table in docs/benchmarks.md is unchanged.\n`)
+    return false
+  }
+  if (!write) return true
+  const versions = present.map((peer) => `${peers[peer].label} ${peers[peer].version()}`).join(" and ")
+  const about = [
+    `EffectMQ ${mqttPeers.effectmq.version()} beside ${versions}, measured on ${today()} on ${machine}.`,
+    `Median and range of ${runs} runs with \`--seconds ${seconds}\`.`,
+    part.durability
+  ]
+  replaceSection(page, name, `${report.table}\n\n${about.join("\n")}`)
+  replaceListItem(readme, "speed", `${part.title},`, report.summary)
+  return true
+}
+
+export const benchProtocols = async (options) => {
+  const names = Object.keys(parts)
+  const { chosen = names, runs, say, seconds, write } = options
   const refuse = (reason) => {
     say(reason)
     return 2
   }
-  const names = Object.keys(protocols)
   if (!chosen.every((name) => names.includes(name))) return refuse(`--cases are ${names.join(", ")}`)
-  if (write && (runs < runsMin || !names.every((name) => chosen.includes(name)))) {
-    return refuse(`--write needs all protocols and at least ${runsMin} runs`)
-  }
-  if (write && Object.values(protocols.mqtt.peers).some(([, peer]) => peer.version() === undefined)) {
-    return refuse("--write needs flashmq and mosquitto on the PATH")
-  }
-  const reports = {}
-  let isWhole = true
-  for (const name of chosen) {
-    const { bench, peers, rows } = protocols[name]
-    const cases = [...new Set(rows.map((row) => row.of))].filter((one) => one !== "memory")
-    const resultsByCase = {}
-    const onCase = (one, results) => {
-      resultsByCase[one] = results
-    }
-    const asked = ["effectmq", ...Object.keys(peers)]
-    const code = await bench({ chosen: cases, asked, machine, onCase, runs, say, seconds, write })
-    // Kafka's bench hands over medians, and throws when a run fails.
-    isWhole &&= code === 0 && isComplete(resultsByCase, name === "kafka" ? 1 : runs, asked[1])
-    reports[name] = reportOf(protocols[name], resultsByCase)
-  }
-  for (const report of Object.values(reports)) say(`\n${report.table}\n\n${report.summary}`)
-  if (!isWhole) {
-    say("\nSome runs failed or a peer is missing: docs/benchmarks.md is unchanged.")
-    return 1
-  }
-  if (!write) return 0
-  const versions = names
-    .flatMap((name) => Object.values(protocols[name].peers))
-    .map(([label, peer]) => `${label} ${peer.version()}`)
-  const about = `EffectMQ ${mqttPeers.effectmq.version()} beside ${versions.join(", ")}.`
-  replaceSection(
-    page,
-    "run",
-    `${about}\nMeasured on ${today()}, on ${machine}. Medians of ${runs} runs; timed runs last ${seconds} s.`
-  )
-  for (const name of names) replaceSection(page, name, reports[name].table)
-  replaceSection(readme, "speed", names.map((name) => reports[name].summary).join("\n"))
-  return 0
+  if (write && (runs < runsMin || seconds < secondsMin))
+    return refuse(`--write needs at least ${runsMin} runs of ${secondsMin} s`)
+  if (write && chosen.includes("mqtt") && peers.flashmq.version() === undefined)
+    return refuse("--write needs flashmq on the PATH")
+  let failures = 0
+  for (const name of chosen) if (!(await benchPart(name, options))) failures++
+  return failures === 0 ? 0 : 1
 }

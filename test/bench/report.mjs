@@ -105,6 +105,14 @@ export const replaceSection = (path, section, text) => {
   writeFileSync(path, `${head}\n\n${text}\n\n${tail}`)
 }
 
+/** Replaces the item that begins with `prefix` in a section that is a list, or adds it at the end. */
+export const replaceListItem = (path, section, prefix, text) => {
+  const items = sectionOf(path, section).body.trim().split("\n")
+  const index = items.findIndex((item) => item.startsWith(`- ${prefix}`))
+  items[index < 0 ? items.length : index] = `- ${text}`
+  replaceSection(path, section, items.join("\n"))
+}
+
 const cellsOf = (text) =>
   text
     .slice(1, -1)

@@ -14,6 +14,7 @@ const topicOf = (index) => `bench/${String(index).padStart(4, "0")}`
 export const throughput = async (options, { openAll, open, openPublisher }) => {
   const { publishers, subscribers, topics, qos, window, payloadBytes, shared, persistent, groupWindow, chunkMessagesMax } =
     options
+  const { ringPacketsMax } = options
   const payload = Buffer.alloc(payloadBytes, "x")
   const size = packets.publish(topicOf(0), payload, qos).length
   const groups = Array.from({ length: shared ? 1 : topics }, () => new Group(groupWindow, shared ? 1 : subscribers / topics))
@@ -27,7 +28,7 @@ export const throughput = async (options, { openAll, open, openPublisher }) => {
   const senders = await openAll(publishers, async (index) => {
     const client = await openPublisher(`${options.run}-p${index}`)
     const topic = topicOf(index % topics)
-    const publisher = new Publisher(client, groupOf(index), { topic, payload, qos, window, chunkMessagesMax })
+    const publisher = new Publisher(client, groupOf(index), { topic, payload, qos, window, chunkMessagesMax, ringPacketsMax })
     groupOf(index).publishers.push(publisher)
     return publisher
   })

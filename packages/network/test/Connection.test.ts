@@ -121,6 +121,27 @@ const suite = (harness: Harness) => {
     })
   )
 
+  if (harness.kind === "tcp") {
+    live(
+      "goes on after a small write that had to wait",
+      Effect.gen(function* () {
+        const { client, peer } = yield* pair(small)
+        const { connection } = peer
+        const chunks: Array<Buffer> = []
+        client.pause()
+        while (!connection.saturated) {
+          chunks.push(Buffer.alloc(4000, chunks.length & 0xff))
+          connection.write(chunks[chunks.length - 1])
+          connection.flush()
+        }
+        client.resume()
+        const written = Buffer.concat(chunks)
+        yield* until("all received", () => peer.drains === 1 && client.received().length === written.length)
+        expect(digest(client.received())).toBe(digest(written))
+      })
+    )
+  }
+
   live(
     "tells of a slow reader and when it has caught up",
     Effect.gen(function* () {

@@ -14,13 +14,14 @@ const throughput = (title, factor, more = {}) => ({
   window: 200,
   among: ["effectmq", "rabbitmq"],
   underWayMax: 4000,
-  durability: "os",
+  durability: "fsync",
   must: { factor },
   ...more
 })
 
 const transientAmong = ["effectmq", "rabbitmq", "bare"]
-const durable = { acks: true, confirms: true, persistent: true }
+const synced = { acks: true, confirms: true, persistent: true }
+const durable = { ...synced, durability: "os" }
 const backlog = { ...durable, window: 2000 }
 
 /** Processor time per message, as a multiple of that of something else in the same run. */
@@ -39,7 +40,13 @@ export const cases = {
     must: { factor: 15, ofBare: 0.5 }
   }),
   persistent: throughput("the same, persistent, confirms (window 200), acks (prefetch 200), durability os", 20, durable),
-  fsync: throughput("the same with fsync; RabbitMQ without it", 12, { ...durable, durability: "fsync" }),
+  fsync: throughput("the same with fsync; RabbitMQ without it", 12, synced),
+  "one-in-flight": throughput("100 pairs with fsync, one unconfirmed message and a prefetch of 1", 10, {
+    ...synced,
+    pairs: 100,
+    window: 1,
+    underWayMax: 10
+  }),
   ids: throughput("as `persistent`, each message with an id of its own", 20, { ...durable, hasIds: true }),
   one: throughput("one queue, one publisher, one consumer, transient", 10, { pairs: 1, among: transientAmong }),
   "fan-out": throughput("fan-out to 50 queues, transient", 10, { pairs: 1, copies: 50, underWayMax: 1000 }),
@@ -67,7 +74,7 @@ export const cases = {
   before: cost("`persistent` against the build of `--before`", "before", 1, durable),
   "before-transient": cost("the same as `transient`", "before", 1),
   latency: {
-    ...throughput("p99 at 5,000 messages a second, persistent, confirmed", 0.2, durable),
+    ...throughput("p99 at 5,000 messages a second, persistent, confirmed, fsync", 0.2, synced),
     kind: "latency",
     unit: "ms",
     higherIsBetter: false,

@@ -10,6 +10,8 @@ import * as frames from "./frames.mjs"
 const options = JSON.parse(process.argv[2])
 const { acks, bodyBytes, confirms, copies = 1, pairs, persistent, port, queueType, underWayMax, window } = options
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
+/** Keeps the queues of several runs on one broker apart. */
+const prefix = `bench${options.run ?? ""}`
 const body = Buffer.alloc(bodyBytes, "x")
 
 class Consumer {
@@ -69,7 +71,7 @@ class Publisher {
     publisher.connection = connection
     publisher.receivedOf = receivedOf
     publisher.one = frames.publish(exchange, key, body, persistent)
-    publisher.chunkCount = Math.max(1, Math.min(confirms ? 50 : 200, Math.floor(65_536 / publisher.one.length)))
+    publisher.chunkCount = Math.max(1, Math.min(confirms ? Math.min(50, window) : 200, Math.floor(65_536 / publisher.one.length)))
     publisher.chunk = Buffer.concat(
       Array.from({ length: publisher.chunkCount }, () =>
         options.hasIds ? frames.publish(exchange, key, body, persistent, randomUUID()) : publisher.one
@@ -114,9 +116,9 @@ const measured = async (received) => {
 const throughput = async () => {
   const publishers = []
   const consumers = []
-  const exchange = copies > 1 ? "bench-fan" : ""
+  const exchange = copies > 1 ? `${prefix}-fan` : ""
   for (let index = 0; index < pairs; index++) {
-    const queues = Array.from({ length: copies }, (_, copy) => `bench-${index}-${copy}`)
+    const queues = Array.from({ length: copies }, (_, copy) => `${prefix}-${index}-${copy}`)
     const own = []
     for (const queue of queues) {
       const connection = await declare(queue)
@@ -143,7 +145,7 @@ const throughput = async () => {
 /** So many messages a second, each with the time at which it was sent. */
 const latency = async () => {
   const times = []
-  const queue = "bench-latency"
+  const queue = `${prefix}-latency`
   await declare(queue)
   let isMeasuring = false
   await Consumer.open(queue, (bytes, start) => {

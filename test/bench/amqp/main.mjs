@@ -4,7 +4,7 @@
 import { fileURLToPath } from "node:url"
 import { median, number, table, writePage } from "../report.mjs"
 import { cases } from "./cases.mjs"
-import { measure } from "./measure.mjs"
+import { measure, stopShared } from "./measure.mjs"
 import { peers } from "./peers.mjs"
 import { benchVersion10 } from "./version10.mjs"
 
@@ -101,6 +101,7 @@ export const benchAmqp = async ({
     const versions = among.map((peer) => `${peers[peer].name} ${peers[peer].version()}`).join(", ")
     if (write) writePage(page, rows.slice(-1), `${about}; ${versions}; ${machine}`, "amqp results")
   }
+  await stopShared()
   if (rows.length > 0) say(`\n${table(rows)}`)
   if (chosen.includes("amqp-1.0")) await benchVersion10({ asked, runs, seconds, write, say, machine })
   return failures === 0 ? 0 : 1

@@ -1,5 +1,5 @@
 /**
- * One run of one case on one broker: starts it afresh, lets the generator work, ends both.
+ * One run of one case on one broker: starts it afresh, lets the generator work, ends both. Only RabbitMQ is shared by runs.
  */
 import { fileURLToPath } from "node:url"
 import { remove, temporaryFolder } from "../peers.mjs"
@@ -96,7 +96,23 @@ const comparisons = {
   }
 }
 
+let rabbit
+let rabbitRuns = 0
+
+/** Ends the RabbitMQ that the runs have shared. */
+export const stopShared = async () => {
+  await rabbit?.stop()
+  rabbit = undefined
+}
+
+/** RabbitMQ takes longer to start than a run lasts, so the runs that leave no backlog share one, with queues of their own. */
+const measureShared = async (options) => {
+  rabbit ??= await peers.rabbitmq.start()
+  return generate(rabbit, { ...options, run: rabbitRuns++ })
+}
+
 export const measure = async (peer, options) => {
+  if (peer === "rabbitmq" && ["throughput", "latency"].includes(options.kind)) return measureShared(options)
   if (options.comparison !== undefined) return comparisons[options.comparison](options)
   if (options.kind === "recovery") return recovery(options)
   const broker = await peers[peer].start(options)

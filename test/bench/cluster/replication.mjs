@@ -13,7 +13,7 @@ import { cases as mqttCases } from "../cases.mjs"
 import { folderUntilExit } from "../kafka/brokers.mjs"
 import { largeBatches, produce } from "../kafka/cases.mjs"
 import { startDriver } from "../kafka/driver.mjs"
-import { cpuSeconds, peakResidentBytes, start } from "../processes.mjs"
+import { cpuSeconds, peakResidentBytes, start, writtenBytes } from "../processes.mjs"
 import { median, number, table, writePage } from "../report.mjs"
 import { withKafka, withNodes, withRabbit } from "./nodes.mjs"
 
@@ -54,6 +54,9 @@ const java = (...words) => {
 const serversOf = (nodes) => nodes.map(({ kafka }) => `127.0.0.1:${kafka}`).join(",")
 const createTopic = (nodes, topic, partitions) => java("create", serversOf(nodes), topic, partitions, 3, "min.insync.replicas", 2)
 
+/** About what three nodes on one core store. */
+const recordsPerSecond = 40_000
+
 /** Each run is so many records of 1 KiB. The first warms up. */
 const produceRuns = async (nodes, records, properties, runs) => {
   const context = { folder: folderUntilExit(), run: java, server: serversOf(nodes), topic: "bench" }
@@ -70,9 +73,9 @@ const produceRuns = async (nodes, records, properties, runs) => {
   return results.slice(1)
 }
 
-const kafkaRate = (runs) => async (nodes) => {
+const kafkaRate = (runs, timing) => async (nodes) => {
   await createTopic(nodes, "bench", 1)
-  return produceRuns(nodes, 300_000, largeBatches, runs)
+  return produceRuns(nodes, Math.ceil((recordsPerSecond * timing.durationMs) / 1000), largeBatches, runs)
 }
 
 /** All partitions hold a record; those of the first topic are busy. */
@@ -86,8 +89,13 @@ const shardsRate = (topics, partitions, runs) =>
     return produceRuns(nodes, 100_000, [], runs)
   })
 
-const quorumRate = (timing) => (nodes) =>
-  generate(nodes, "../amqp/load.mjs", { ...amqpCases.fsync, ...timing, queueType: "quorum", port: nodes[0].amqp })
+/** Each run has queues of its own. The first warms up for longer. */
+const quorumRate = (runs, timing) => (nodes) =>
+  repeat(runs, (run) => {
+    const warmUpMs = run === 0 ? 3 * timing.warmUpMs : timing.warmUpMs
+    const options = { ...amqpCases.fsync, ...timing, warmUpMs, run, queueType: "quorum", port: nodes[0].amqp }
+    return generate(nodes, "../amqp/load.mjs", options)
+  })
 
 const mqttRate = (timing) => (nodes) => {
   const one = Object.values(mqttCases).find(({ persistent }) => persistent)
@@ -96,7 +104,7 @@ const mqttRate = (timing) => (nodes) => {
 
 const repeat = async (runs, run) => {
   const results = []
-  while (results.length < runs) results.push(await run())
+  while (results.length < runs) results.push(await run(results.length))
   return results
 }
 
@@ -107,15 +115,15 @@ const rates = {
     must: 0.8,
     mustUnsynced: 1.2,
     peer: "kafka",
-    ours: (runs) => withNodes(3, {}, kafkaRate(runs)),
-    beside: (runs) => withKafka(kafkaRate(runs))
+    ours: (runs, timing) => withNodes(3, {}, kafkaRate(runs, timing)),
+    beside: (runs, timing) => withKafka(kafkaRate(runs, timing))
   },
   amqp: {
     title: "AMQP: 10 quorum queues with confirms and acks; beside RabbitMQ",
     must: 10,
     peer: "rabbitmq",
-    ours: (runs, timing) => repeat(runs, () => withNodes(3, {}, quorumRate(timing))),
-    beside: (_, timing) => repeat(1, () => withRabbit(quorumRate(timing)))
+    ours: (runs, timing) => withNodes(3, {}, quorumRate(runs, timing)),
+    beside: (runs, timing) => withRabbit(quorumRate(runs, timing))
   },
   mqtt: {
     title: "MQTT: QoS 1 into persistent sessions; beside one node",
@@ -224,12 +232,48 @@ const pauses = {
   sessions: { title: "MQTT: pause after `kill -9` of the owner of 100,000 sessions", msMax: 10_000, ours: pauseWithSessions }
 }
 
-export const replicationCases = Object.keys({ ...rates, ...pauses })
-const rateRunsMax = 3
+const writes = {
+  "written-64k": {
+    title: "bytes that a replica writes for a payload byte, batches of 64 KiB",
+    batchBytes: 65_536,
+    ratioMax: 2.1
+  },
+  "written-1m": { title: "the same, batches of 1 MB", batchBytes: 1_000_000, ratioMax: 1.15 }
+}
 
-const rateRow = async ({ beside, mebibytesMax, must, mustUnsynced, ours }, hasBeside, runs, timing) => {
-  const own = await ours(Math.min(runs, rateRunsMax), timing)
-  const other = hasBeside ? await beside(Math.min(runs, rateRunsMax), timing) : []
+/** The first records are not counted, so that about as much waits for a checkpoint at the beginning as at the end. */
+const writeRow = ({ batchBytes, ratioMax }, _hasBeside, _runs, timing) =>
+  withNodes(3, {}, async (nodes) => {
+    await createTopic(nodes, "bench", 1)
+    const context = { folder: folderUntilExit(), run: java, server: serversOf(nodes), topic: "bench" }
+    const send = (count) => produce(count, 1024, [`batch.size=${batchBytes}`, "linger.ms=10"])(context)
+    const written = () => nodes.reduce((sum, { pid }) => sum + writtenBytes(pid), 0)
+    const records = Math.ceil((2 * recordsPerSecond * timing.durationMs) / 1000)
+    await send(records / 4)
+    const before = written()
+    await send(records)
+    const ratio = (written() - before) / nodes.length / (records * 1024)
+    return {
+      EffectMQ: ratio.toFixed(2),
+      beside: "",
+      ratio: "",
+      goal: `${ratioMax} or less`,
+      met: ratio <= ratioMax ? "yes" : "no"
+    }
+  })
+
+export const replicationCases = Object.keys({ ...rates, ...writes, ...pauses })
+
+const rateRow = async (
+  { beside, mebibytesMax, must, mustUnsynced, ours, peer = "beside" },
+  hasBeside,
+  runs,
+  timing,
+  onResults
+) => {
+  const own = await ours(runs, timing)
+  const other = hasBeside ? await beside(runs, timing) : []
+  onResults({ effectmq: own, [peer]: other })
   const of = (results, key) => median(results.map((result) => result[key]))
   const cell = (results) => `${number(of(results, "value"))} msg/s (arrived ${number(of(results, "arrived"))})`
   const ratio = (key) => of(own, key) / of(other, key)
@@ -257,7 +301,7 @@ const pauseRow = async ({ beside, msMax, ours, runsMax }, hasBeside, runs) => {
   }
 }
 
-export const benchReplication = async ({ chosen = replicationCases, asked, runs, seconds, write, say, machine }) => {
+export const benchReplication = async ({ chosen = replicationCases, asked, onCase, runs, seconds, write, say, machine }) => {
   const unknown = chosen.filter((name) => !replicationCases.includes(name))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${replicationCases.join(", ")}`)
@@ -266,10 +310,16 @@ export const benchReplication = async ({ chosen = replicationCases, asked, runs,
   const timing = { warmUpMs: 2000, durationMs: seconds * 1000 }
   const rows = []
   for (const name of chosen) {
-    const one = rates[name] ?? pauses[name]
+    const one = rates[name] ?? writes[name] ?? pauses[name]
     const hasBeside = one.beside !== undefined && (one.peer === undefined || asked?.includes(one.peer) !== false)
     try {
-      const row = await (name in rates ? rateRow : pauseRow)(one, hasBeside, runs, timing)
+      const row = await (name in rates ? rateRow : name in writes ? writeRow : pauseRow)(
+        one,
+        hasBeside,
+        runs,
+        timing,
+        (results) => onCase?.(name, results)
+      )
       rows.push({ case: name, what: one.title, ...row })
       say(`${name}: ${row.EffectMQ}${hasBeside ? `; beside it ${row.beside}` : ""}`)
     } catch (error) {

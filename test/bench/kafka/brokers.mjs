@@ -58,7 +58,6 @@ export const startKafkaNodes = async (count) => {
 const kafka = {
   name: "Apache Kafka",
   version: () => /kafka_[\d.]+-([\d.]+)\.jar/.exec(readdirSync(dirname(classPath())).join())[1],
-  topicConfigs: [],
   start: async () => {
     const [node] = await startKafkaNodes(1)
     return { ...node, port: node.kafka }
@@ -68,7 +67,6 @@ const kafka = {
 const effectmq = {
   name: "EffectMQ",
   version: peers.effectmq.version,
-  topicConfigs: ["effectmq.durability", "os"],
   start: async () => {
     const port = await freePort()
     const settings = {

@@ -1,5 +1,6 @@
 /**
  * The cases of `npm run bench -- kafka`. `measure` gives one figure; a case with `fill` reads one topic in all its runs.
+ * Counts are multiplied by `scale`, which is `--seconds`.
  * `must`: the ratio to Apache Kafka to reach, or with `isLower` to stay below. `orWork`: or at most this share of its processor time.
  */
 import { randomBytes } from "node:crypto"
@@ -10,8 +11,9 @@ export const largeBatches = ["batch.size=1000000", "linger.ms=10"]
 
 /** The payload comes from a file: the tool takes longer to make up a record than to send it. */
 export const produce =
-  (records, recordBytes, properties = []) =>
-  async ({ folder, run, server, topic }) => {
+  (count, recordBytes, properties = []) =>
+  async ({ folder, run, scale = 1, server, topic }) => {
+    const records = Math.ceil(count * scale)
     const file = join(folder, "payload")
     writeFileSync(file, randomBytes(recordBytes / 2).toString("hex"))
     const load = ["--num-records", records, "--throughput", -1, "--payload-file", file]
@@ -33,8 +35,9 @@ let groups = 0
 
 /** Without the time that joining the group takes. */
 const consume =
-  (records) =>
-  async ({ run, server, topic }) => {
+  (count) =>
+  async ({ run, scale, server, topic }) => {
+    const records = Math.ceil(count * scale)
     const what = ["--topic", topic, "--num-records", records, "--group", `group-${groups++}`]
     const output = await run("ConsumerPerformance", "--bootstrap-server", server, ...what)
     const columns = columnsOf(output)
@@ -44,55 +47,55 @@ const consume =
 
 const loop =
   (command, count) =>
-  async ({ run, server, topic }) =>
-    Number((await run(command, server, topic, count)).at(-1))
+  async ({ run, scale, server, topic }) =>
+    Number((await run(command, server, topic, Math.ceil(count * scale))).at(-1))
 
 export const cases = {
   "produce-large": {
-    title: "produce 300 MB of 1 KiB records, batches of 1 MB",
+    title: "produce 1 KiB records, batches of 1 MB",
     unit: "records/s",
     must: 1.3,
-    measure: produce(300_000, 1024, largeBatches)
+    measure: produce(150_000, 1024, largeBatches)
   },
   "produce-small": {
     title: "produce 100-byte records, default batching",
     unit: "records/s",
     must: 1.5,
     orWork: 0.5,
-    measure: produce(1_000_000, 100)
+    measure: produce(350_000, 100)
   },
   "consume-large": {
-    title: "consume 500 MB of 1 KiB records",
+    title: "consume 1 KiB records",
     unit: "records/s",
     must: 1,
-    fill: produce(500_000, 1024, largeBatches),
-    measure: consume(500_000)
+    fill: produce(250_000, 1024, largeBatches),
+    measure: consume(250_000)
   },
   "consume-small": {
-    title: "consume 200 MB of 100-byte records",
+    title: "consume 100-byte records",
     unit: "records/s",
     must: 1,
-    fill: produce(2_000_000, 100),
-    measure: consume(2_000_000)
+    fill: produce(750_000, 100),
+    measure: consume(750_000)
   },
   latency: {
     title: "from producer to consumer, one record at a time, p99",
     unit: "ms",
     must: 1,
     isLower: true,
-    measure: loop("latency", 2000)
+    measure: loop("latency", 500)
   },
   transactions: {
     title: "transactions of 100 records of 100 bytes, one producer",
     unit: "transactions/s",
     must: 1.2,
-    measure: loop("transactions", 100)
+    measure: loop("transactions", 50)
   },
   "share-group": {
     title: "a share group of 10 accepts 100-byte records",
     unit: "records/s",
     must: 1.2,
-    fill: produce(150_000, 100),
-    measure: loop("shares", 150_000)
+    fill: produce(40_000, 100),
+    measure: loop("shares", 40_000)
   }
 }

@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- kafka`: EffectMQ beside Apache Kafka, driven by Kafka's own perf tools. Both stay up for all cases and take turns.
- * A case is a fixed amount of work, so `--seconds` has no say. `--write` replaces each row as its case ends, and keeps the others.
+ * A run is a fixed amount of work, in proportion to `--seconds`. `--write` replaces each row as its case ends, and keeps the others.
  */
 import { spawnSync } from "node:child_process"
 import { fileURLToPath } from "node:url"
@@ -12,20 +12,20 @@ import { cases } from "./cases.mjs"
 import { startDriver } from "./driver.mjs"
 
 const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
-const warmUpRuns = 2
+const warmUpRuns = 1
 const memory = { title: "peak resident memory over all cases", unit: "MiB", must: 0.5, isLower: true }
 
-/** The medians of a case for each broker: its figure, and the broker's processor time for a run. */
-const measureCase = async (name, running, { folder, run, runs, say }) => {
+/** The runs of a case for each broker: the figure, and the broker's processor time. */
+const measureCase = async (name, running, { folder, run, runs, say, scale }) => {
   const one = cases[name]
   const results = running.map(() => [])
   for (let round = -warmUpRuns; round < runs; round++) {
     for (const [index, broker] of running.entries()) {
       const server = `127.0.0.1:${broker.port}`
       const topic = one.fill === undefined ? `${name}-${round + warmUpRuns}` : name
-      const context = { folder, run, server, topic }
+      const context = { folder, run, scale, server, topic }
       if (one.fill === undefined || round === -warmUpRuns) {
-        await run("create", server, topic, 1, 1, ...broker.topicConfigs)
+        await run("create", server, topic, 1, 1)
         await one.fill?.(context)
       }
       // Nobody is measured while the system writes what the other left in its cache.
@@ -39,15 +39,14 @@ const measureCase = async (name, running, { folder, run, runs, say }) => {
       if (one.fill === undefined || round === runs - 1) await run("delete", server, topic)
     }
   }
-  return results.map((all) => ({
-    value: median(all.map(({ value }) => value)),
-    seconds: median(all.map(({ seconds }) => seconds))
-  }))
+  return results
 }
+
+const mediansOf = (all) => ({ value: median(all.map(({ value }) => value)), seconds: median(all.map(({ seconds }) => seconds)) })
 
 const rowOf = (name, { isLower, must, orWork, title, unit }, running, results) => {
   const [ours, theirs] = [brokers.effectmq, brokers.kafka].map(
-    (broker) => results[running.findIndex((one) => one.name === broker.name)]
+    (broker) => results.map(mediansOf)[running.findIndex((one) => one.name === broker.name)]
   )
   const [ratio, work] = [ours?.value / theirs?.value, ours?.seconds / theirs?.seconds]
   const isMet = isLower ? ratio < must : ratio >= must || work <= orWork
@@ -70,6 +69,7 @@ export const benchKafka = async ({
   asked = Object.keys(brokers),
   onCase,
   runs,
+  seconds,
   write,
   say,
   machine
@@ -86,15 +86,15 @@ export const benchKafka = async ({
     rows.push(row)
     if (write) writePage(page, [row], about, "kafka")
   }
-  const byBroker = (results) => Object.fromEntries(asked.map((name, index) => [name, [results[index]]]))
+  const byBroker = (results) => Object.fromEntries(asked.map((name, index) => [name, results[index]]))
   try {
     for (const name of asked) running.push({ ...brokers[name], ...(await brokers[name].start()) })
     for (const name of chosen) {
-      const results = await measureCase(name, running, { folder, run: driver.run, runs, say })
+      const results = await measureCase(name, running, { folder, run: driver.run, runs, say, scale: seconds })
       onCase?.(name, byBroker(results))
       report(rowOf(name, cases[name], running, results))
     }
-    const peaks = running.map(({ pid }) => ({ value: peakResidentBytes(pid) / 1024 / 1024 }))
+    const peaks = running.map(({ pid }) => [{ value: peakResidentBytes(pid) / 1024 / 1024 }])
     onCase?.("memory", byBroker(peaks))
     const peak = rowOf("memory", memory, running, peaks)
     if (Object.keys(cases).every((name) => chosen.includes(name))) report(peak)

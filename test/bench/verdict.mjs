@@ -1,0 +1,32 @@
+/**
+ * Compares the runs of two brokers, and summarizes a table of such comparisons.
+ */
+import { median, number } from "./report.mjs"
+
+/** A smaller difference is level, however steady the runs were. */
+const factorMin = 1.05
+
+/** The median and the range of some runs. */
+export const figureOf = (values) => {
+  if (values.length === 0) return "-"
+  const range = values.length > 1 ? ` (${number(Math.min(...values))} to ${number(Math.max(...values))})` : ""
+  return `${number(median(values))}${range}`
+}
+
+/** `lead` is above 1 where our median is better, and exactly 1 where the ranges overlap. A loss is bold in `text`. */
+export const compare = (ours, theirs, { isLower = false, words: [better, worse] }) => {
+  if (ours.length === 0 || theirs.length === 0) return { lead: Number.NaN, text: "-" }
+  const lead = isLower ? median(theirs) / median(ours) : median(ours) / median(theirs)
+  const factor = Math.max(lead, 1 / lead)
+  const overlaps = Math.min(...ours) <= Math.max(...theirs) && Math.min(...theirs) <= Math.max(...ours)
+  if (overlaps || factor < factorMin) return { lead: 1, text: "level" }
+  const text = `${factor.toFixed(factor < 10 ? 1 : 0)}x`
+  return { lead, text: lead > 1 ? `${text} ${better}` : `**${text} ${worse}**` }
+}
+
+/** The best and the worst of some comparisons, each with its `name`. */
+export const extremesOf = (comparisons) => {
+  const sorted = comparisons.toSorted((one, other) => other.lead - one.lead)
+  const [best, worst] = [sorted[0], sorted.at(-1)]
+  return `at best ${best.text} (${best.name}), at worst ${worst.text} (${worst.name})`
+}

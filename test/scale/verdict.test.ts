@@ -1,0 +1,30 @@
+/** How the benchmarks turn runs into the words of docs/benchmarks.md and the README. */
+import { expect, it } from "vitest"
+import { compare, extremesOf, figureOf } from "../bench/verdict.mjs"
+
+const rate = { words: ["faster", "slower"] } as const
+const time = { isLower: true, words: ["lower", "higher"] } as const
+
+it("shows the median and the range", () => {
+  expect(figureOf([3000, 1000, 1500])).toBe("1,500 (1,000 to 3,000)")
+  expect(figureOf([])).toBe("-")
+})
+
+it("calls a ratio level when the ranges overlap or the medians are close", () => {
+  expect(compare([100, 150, 160], [90, 95, 101], rate).text).toBe("level")
+  expect(compare([103, 103, 103], [100, 100, 100], rate).text).toBe("level")
+  expect(compare([102, 150, 160], [90, 100, 101], rate).text).toBe("1.5x faster")
+})
+
+it("marks a loss, whether more or less is better", () => {
+  expect(compare([50, 51], [100, 102], rate).text).toBe("**2.0x slower**")
+  expect(compare([50, 51], [100, 102], time).text).toBe("2.0x lower")
+  expect(compare([100, 102], [50, 51], time).text).toBe("**2.0x higher**")
+})
+
+it("puts the worst case beside the best", () => {
+  const named = (name: string, ours: number) => ({ name, ...compare([ours], [100], rate) })
+  expect(extremesOf([named("plain", 100), named("TLS", 80), named("fan-out", 2500)])).toBe(
+    "at best 25x faster (fan-out), at worst **1.3x slower** (TLS)"
+  )
+})
