@@ -11,8 +11,9 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { Kafka, logLevel } from "kafkajs"
-import { describe, it } from "vitest"
+import kafkajs, { Kafka, logLevel } from "kafkajs"
+import { uncompress } from "snappy"
+import { describe, it, vi } from "vitest"
 import { eventually, onTestBroker, range } from "./kit.js"
 
 const read = <A>(topic: Topic<A>, group: string, count: number, options: SubscribeOptions = {}) =>
@@ -90,6 +91,34 @@ describe.concurrent("a topic", () => {
     }).pipe(onTestBroker)
   )
 
+  it("ignores a commit that arrives after its topic was created again, but not an offset that an operator has set", ({
+    expect
+  }) =>
+    Effect.gen(function* () {
+      const open = Client.topic("late", Schema.Int, { partitions: 1 })
+      const old = yield* open
+      yield* old.publishBatch(range(5))
+      yield* read(old, "a", 3)
+      const kafka = new Kafka({ brokers: [(yield* TestBroker).kafka], logLevel: logLevel.NOTHING })
+      const [admin, groupId] = [kafka.admin(), "a@late"]
+      yield* Effect.addFinalizer(() => Effect.promise(() => admin.disconnect()))
+      const [{ partitions }] = yield* Effect.promise(() => admin.fetchOffsets({ groupId, topics: ["late"] }))
+      expect(partitions).toMatchObject([{ offset: "3" }])
+      yield* Effect.promise(() => admin.deleteTopics({ topics: ["late"] }))
+      const topic = yield* open
+      yield* topic.publishBatch(range(5, 100))
+      yield* Effect.promise(async () => {
+        const member = kafka.consumer({ groupId, maxWaitTimeInMs: 50 })
+        await member.subscribe({ topic: "late" })
+        await member.run({ autoCommit: false, eachBatch: async () => {} })
+        await member.commitOffsets([{ topic: "late", ...partitions[0] }])
+        await member.disconnect()
+      })
+      expect(yield* read(topic, "a", 2, { from: "latest" })).toEqual([100, 101])
+      yield* Effect.promise(() => admin.setOffsets({ groupId, topic: "late", partitions: [{ partition: 0, offset: "4" }] }))
+      expect(yield* read(topic, "a", 1)).toEqual([104])
+    }).pipe(onTestBroker))
+
   it("starts a new group at an offset, at a time or at the end", ({ expect }) =>
     Effect.gen(function* () {
       const topic = yield* Client.topic("numbers", Schema.Int)
@@ -156,3 +185,23 @@ describe.concurrent("a topic", () => {
       expect(tags).toEqual(["Refused", "Refused", "Refused", "Refused", "ParseError", "SchemaRejected", "SchemaRejected"])
     }).pipe(onTestBroker))
 })
+
+it("reads framed snappy although the application has registered a codec that reads only raw snappy", ({
+  expect,
+  onTestFinished
+}) =>
+  Effect.gen(function* () {
+    const topic = yield* Client.topic("framed", Schema.Int, { configs: { "compression.type": "snappy" } })
+    const { CompressionCodecs, CompressionTypes } = kafkajs
+    const before = CompressionCodecs[CompressionTypes.Snappy]
+    onTestFinished(() => {
+      CompressionCodecs[CompressionTypes.Snappy] = before
+    })
+    const decompress = vi.fn(uncompress)
+    CompressionCodecs[CompressionTypes.Snappy] = () => ({ decompress })
+    yield* topic.publishBatch(range(50))
+    expect(yield* read(topic, "a", 50)).toEqual(range(50))
+    expect(decompress.mock.settledResults[0].type).toBe("rejected")
+    const unreadable = CompressionCodecs[CompressionTypes.Snappy]().decompress(Buffer.from("not snappy"))
+    yield* Effect.promise(() => expect(unreadable).rejects.toMatchObject({ name: "KafkaJSNonRetriableError" }))
+  }).pipe(onTestBroker))

@@ -3,21 +3,29 @@
  *
  * Invariant: a committed offset never passes a record that is not acknowledged.
  *
- * KafkaJS knows no topic ids, so it would continue a topic that was deleted and created again at the old offsets. The broker removes a group's
- * offsets with their topic. The member therefore stores an offset for each of its partitions when it joins, and checks before each commit that
- * these are still there. If one is gone, the member starts again from the first record.
+ * KafkaJS knows no topic ids, so it would continue a topic that was deleted and created again at the old offsets. A session therefore reads
+ * the topic's id before it fetches, and marks its commits with that id (see `storedOffsets`). When the id changes, the session ends, and the
+ * next one starts from the first record.
  */
-import type { Consumer, ConsumerGroupJoinEvent, EachBatchPayload, KafkaMessage } from "kafkajs"
+import kafkajs, {
+  type Cluster,
+  type Consumer,
+  type ConsumerGroupJoinEvent,
+  type EachBatchPayload,
+  type KafkaMessage
+} from "kafkajs"
 import type { ClientError } from "../../ClientError.js"
+import type { StartPosition } from "../../Topic.js"
 import { backoffMs, settledWithin } from "../ClientRuntime.js"
+import { fetchTopicId } from "./fetchTopicId.js"
 import { classifyKafka, type KafkaConnections, KafkaSession } from "./KafkaConnections.js"
-import { type StartOffsets, startOffsets } from "./startOffsets.js"
-import { storedOffsets } from "./storedOffsets.js"
+import { startOffsets } from "./startOffsets.js"
+import { commitMetadataOf, storedOffsets } from "./storedOffsets.js"
 
 const commitDelayMs = 100
 const commitMsMax = 5000
 const heartbeatMs = 1000
-/** How often a member checks its stored offsets while it has nothing to commit. */
+/** How often a member checks the id of its topic while it has nothing to commit. */
 const verifyMs = 5000
 const batchesMax = 2
 
@@ -50,7 +58,7 @@ export interface Records {
 export interface MemberOptions {
   readonly topic: string
   readonly groupId: string
-  readonly starts: StartOffsets
+  readonly from: StartPosition
   readonly unacknowledgedMax: number
 }
 
@@ -73,15 +81,17 @@ export class GroupMember {
   private restartTimer: NodeJS.Timeout | undefined
   private readonly verifyTimer = setInterval(() => void this.verify().catch(() => {}), verifyMs).unref()
   /** For the partitions in which the group has never had a position. */
-  private readonly starts: Map<number, number>
+  private starts = new Map<number, number>()
+  /** The id of the topic that the session reads; empty until the first session has asked for it. */
+  private topicId = ""
+  /** The connections of the session. */
+  private cluster: Cluster | undefined
   private failures = 0
 
   constructor(
     private readonly kafka: KafkaConnections,
     private readonly options: MemberOptions
-  ) {
-    this.starts = new Map(options.starts)
-  }
+  ) {}
 
   start(): void {
     const { groupId, topic } = this.options
@@ -96,6 +106,13 @@ export class GroupMember {
         // After a broker has closed a connection, KafkaJS fetches its partitions again only once it has new metadata.
         metadataMaxAge: 5000,
         allowAutoTopicCreation: false,
+        // KafkaJS shows a consumer's connections only to its assigners.
+        partitionAssigners: [
+          (parts) => {
+            this.cluster = parts.cluster
+            return kafkajs.PartitionAssigners.roundRobin(parts)
+          }
+        ],
         retry: { retries: 3, initialRetryTime: 100, restartOnFailure: async () => false }
       })
     )
@@ -110,6 +127,7 @@ export class GroupMember {
     const run = async () => {
       await consumer.connect()
       await consumer.subscribe({ topic, fromBeginning: true })
+      await this.identify(session)
       if (this.session !== session) return
       await consumer.run({ autoCommit: false, eachBatch: (payload) => this.received(session, payload) })
     }
@@ -189,36 +207,48 @@ export class GroupMember {
     this.positioned = this.position(session.client, assigned).catch((error) => this.crashed(session, error))
   }
 
-  /** Returns the stored offsets; undefined if the session has ended, as it does when one of them is gone. */
-  private async verify(): Promise<ReadonlyMap<number, number> | undefined> {
-    const { session, starts } = this
-    if (session === undefined || this.membership === undefined) return undefined
+  private async currentTopicId(): Promise<string> {
     const { groupId, topic } = this.options
-    const known = [...this.cursors.values()].filter(({ committed }) => committed >= 0)
-    const stored = await this.kafka.withAdmin((admin) => storedOffsets(admin, groupId, topic))
-    if (this.session !== session) return undefined
-    for (const partition of stored.keys()) starts.delete(partition)
-    if (known.every(({ partition }) => stored.has(partition))) return stored
-    starts.clear()
-    this.crashed(session, new Error("the position of the group is gone, as after its topic was deleted"))
-    return undefined
+    return fetchTopicId(await (this.cluster as Cluster).findGroupCoordinator({ groupId }), topic)
+  }
+
+  /** Binds the session to the topic that has the name now. `from` applies only to the first topic that the member finds. */
+  private async identify(session: KafkaSession<Consumer>): Promise<void> {
+    const { from, topic } = this.options
+    const topicId = await this.currentTopicId()
+    const isFirst = this.topicId === "" && from !== "earliest"
+    const starts = isFirst ? await this.kafka.withAdmin((admin) => startOffsets(admin, topic, from)) : []
+    if (this.session !== session || topicId === this.topicId) return
+    this.topicId = topicId
+    this.starts = new Map(starts)
+  }
+
+  /** False if the session has ended, as it does when the topic has another id. */
+  private async verify(): Promise<boolean> {
+    const { session } = this
+    if (session === undefined || this.membership === undefined) return false
+    const topicId = await this.currentTopicId()
+    if (topicId !== this.topicId) this.crashed(session, new Error("the topic was deleted and created again"))
+    return this.session === session
   }
 
   /** Commits the start offsets, so that the group keeps them even if it has read nothing when this member ends. */
   private async position(consumer: Consumer, assigned: ReadonlyArray<number>): Promise<void> {
-    const { cursors, membership, starts } = this
-    const { topic } = this.options
-    const stored = await this.verify()
-    if (stored === undefined) return
+    const { cursors, membership, starts, topicId } = this
+    const { groupId, topic } = this.options
+    const stored = await this.kafka.withAdmin((admin) => storedOffsets(admin, { groupId, topic, topicId }))
+    if (this.session?.client !== consumer || !(await this.verify())) return
+    for (const partition of stored.keys()) starts.delete(partition)
     const positions = new Map(stored)
-    const fresh = assigned.filter((partition) => !stored.has(partition))
+    const fresh = assigned.filter((partition) => stored.get(partition) === undefined)
     if (fresh.length > 0) {
       const first = await this.kafka.withAdmin((admin) => startOffsets(admin, topic, { offset: 0 }))
       for (const partition of fresh) positions.set(partition, starts.get(partition) ?? first.get(partition) ?? 0)
-      const offsets = fresh.map((partition) => ({ topic, partition, offset: String(positions.get(partition)) }))
+      const metadata = commitMetadataOf(topicId)
+      const offsets = fresh.map((partition) => ({ topic, partition, offset: String(positions.get(partition)), metadata }))
       if (this.membership !== membership) return
       await consumer.commitOffsets(offsets)
-      for (const offset of offsets) if (starts.delete(offset.partition)) consumer.seek(offset)
+      for (const offset of offsets) if (starts.delete(offset.partition) || stored.has(offset.partition)) consumer.seek(offset)
     }
     if (this.membership !== membership || this.session?.client !== consumer) return
     for (const partition of assigned) {
@@ -285,10 +315,11 @@ export class GroupMember {
     const { session } = this
     if (this.uncommitted().length === 0 || session === undefined) return
     try {
-      if ((await this.verify()) === undefined) return
+      if (!(await this.verify())) return
       const moved = this.uncommitted()
+      const metadata = commitMetadataOf(this.topicId)
       await session.client.commitOffsets(
-        moved.map(({ cursor, position }) => ({ topic, partition: cursor.partition, offset: String(position) }))
+        moved.map(({ cursor, position }) => ({ topic, partition: cursor.partition, offset: String(position), metadata }))
       )
       for (const { cursor, position } of moved) cursor.committed = position
     } catch (error) {

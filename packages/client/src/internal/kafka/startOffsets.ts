@@ -6,13 +6,11 @@ import { Refused } from "../../ClientError.js"
 import type { StartPosition } from "../../Topic.js"
 
 /** By partition. A partition that is absent starts at its first record. */
-export type StartOffsets = ReadonlyMap<number, number>
-
 export const startOffsets = async (
   admin: Admin,
   topic: string,
   from: Exclude<StartPosition, "earliest">
-): Promise<StartOffsets> => {
+): Promise<ReadonlyMap<number, number>> => {
   if (from !== "latest" && "time" in from) {
     if (Number.isNaN(from.time.getTime())) throw new Refused({ message: "the start time is not a valid date" })
     // Negative timestamps have special meanings in Kafka.

@@ -15,8 +15,7 @@ import type { Delivery, InvalidRecordHandler, SubscribeOptions } from "../../Top
 import { checkedCount } from "../ClientRuntime.js"
 import { parentOf } from "../traceContext.js"
 import { type Cursor, GroupMember, type Records } from "./GroupMember.js"
-import { classifyKafka, type KafkaConnections } from "./KafkaConnections.js"
-import { startOffsets } from "./startOffsets.js"
+import type { KafkaConnections } from "./KafkaConnections.js"
 
 /** The deliveries of a larger chunk would survive collections of the young generation. */
 const chunkRecordsMax = 256
@@ -126,14 +125,8 @@ export const subscribe = <A, E, R>(
     Effect.gen(function* () {
       const { runtime } = kafka
       yield* checkedCount("unacknowledgedMax", unacknowledgedMax, 10_000_000)
-      const starts =
-        from === "earliest"
-          ? new Map<number, number>()
-          : yield* runtime.retrying(`find the start in ${topic}`, classifyKafka, () =>
-              kafka.withAdmin((admin) => startOffsets(admin, topic, from))
-            )
       // KafkaJS assigns only the topics of the group's leader, so each topic needs its own group. No topic name has an @.
-      const member = new GroupMember(kafka, { topic, groupId: `${group}@${topic}`, starts, unacknowledgedMax })
+      const member = new GroupMember(kafka, { topic, groupId: `${group}@${topic}`, from, unacknowledgedMax })
       // The member ends with the stream or with the client, whichever is first.
       const scope = yield* Effect.acquireRelease(Scope.fork(runtime.scope, ExecutionStrategy.sequential), Scope.close)
       yield* Scope.addFinalizer(
