@@ -9,6 +9,7 @@ import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEng
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import { expect, it, onTestFinished } from "vitest"
 import { LocalLink } from "../../packages/cluster/src/internal/LocalLink.js"
 import { suite } from "@effectmq/testing/EngineSuite"
@@ -63,4 +64,19 @@ it("fails what is open when the link ends, and takes nothing more", async () => 
   const open = outcomeOf(shard, "a")
   link.close("the primary is gone")
   expect([await open, await outcomeOf(shard, "b")]).toEqual(["not-owner", "not-owner"])
+})
+
+it("logs the cause when an invalid message of the owner ends the link", async () => {
+  const warnings: Array<object> = []
+  const logger = Logger.make(({ annotations }) => warnings.push(Object.fromEntries(annotations)))
+  const server = new ShardServer(new LocalLink(1), {
+    groupId: 7,
+    epoch: 1,
+    engines: [],
+    run: (effect) => run(Effect.provide(effect, Logger.replace(Logger.defaultLogger, logger))),
+    changed: () => {}
+  })
+  server.link.onFrame(Buffer.from('{"is":"call","id":"1"}'))
+  await expect.poll(() => warnings).toEqual([{ group: 7, cause: expect.stringMatching(/the field \w+ is missing or invalid/) }])
+  expect(server.link.isClosed).toBe(true)
 })

@@ -21,6 +21,7 @@ import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
 import { keyOf, placeOf, type Run, toFailure } from "./internal/calls.js"
 import { MessageLink } from "./internal/MessageLink.js"
 
@@ -104,7 +105,9 @@ export class ShardServer {
     nodeLink: NodeLink,
     private readonly options: ShardServerOptions
   ) {
-    const closed = () => {
+    const closed = (problem?: string) => {
+      const warning = Effect.logWarning("the link to the owner of a shard group ends")
+      if (problem !== undefined) void options.run(Effect.annotateLogs(warning, { group: options.groupId, cause: problem }))
       this.timer.stop()
       options.changed()
     }

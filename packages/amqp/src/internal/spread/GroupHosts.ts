@@ -6,7 +6,6 @@ import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { Controller } from "@effectmq/metadata/Controller"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { streamed } from "@effectmq/network/NodeStream"
 import type { WritePressure } from "@effectmq/queues/WritePressure"
 import { hostLinkChannel } from "@effectmq/schemas/rpc/HostLink"
 import * as Deferred from "effect/Deferred"
@@ -21,6 +20,7 @@ import { HomeHost } from "./HomeHost.js"
 import { MirrorHost } from "./MirrorHost.js"
 import { MirrorSession } from "./MirrorSession.js"
 import type { PlacingPorts } from "./PlacingHost.js"
+import { loggedStream } from "./loggedStream.js"
 
 export interface SpreadPorts {
   readonly locator: () => string
@@ -78,7 +78,7 @@ export class GroupHosts extends VirtualHosts {
       }
       yield* transport.accept(
         hostLinkChannel,
-        streamed((stream) => new MirrorSession(stream, { time, open, reply: spread.reply }).wire)
+        loggedStream(run, (stream) => new MirrorSession(stream, { time, open, reply: spread.reply }).wire)
       )
       return hosts
     })
