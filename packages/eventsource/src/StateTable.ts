@@ -54,9 +54,9 @@ export class StateTable<V> {
   private changeCount = 0
   private answeredCount = 0
   /** Each is called once `count` changes have been answered. */
-  private waiters: Array<{ count: number; readonly durable: () => void }> = []
-  /** True once a refused change will not be retried. */
-  private hasLostChange = false
+  private waiters: Array<{ count: number; readonly done: Written }> = []
+  /** The error of the first refused change that will not be retried. */
+  private loss: StorageError | undefined
 
   constructor(
     private readonly shard: Shard,
@@ -121,12 +121,12 @@ export class StateTable<V> {
     if (this.changes.push(change) === 1) this.time.afterTick(this.flushTask)
   }
 
-  /** Calls back once all changes so far are durable, after as many retries as that takes. Never calls back if one of them is lost. */
-  whenDurable(durable: () => void): void {
-    if (this.hasLostChange) return
+  /** Calls back once all changes so far are durable, after as many retries as that takes. Passes an error if one of them is lost. */
+  whenDurable(done: Written): void {
+    if (this.loss !== undefined) return done(this.loss)
     const count = this.refusedAtMsByKey.size > 0 ? afterRetries : this.changeCount
-    if (count <= this.answeredCount) durable()
-    else this.waiters.push({ count, durable })
+    if (count <= this.answeredCount) done(undefined)
+    else this.waiters.push({ count, done })
   }
 
   /** Appends the changes of this tick now. */
@@ -181,20 +181,20 @@ export class StateTable<V> {
     if (this.waiters.length > 0) this.wake(error !== undefined)
   }
 
-  private retryLater(key: string, atMs: number | undefined, { reason }: StorageError): void {
-    const mayPass = reason === "full" || reason === "io"
+  private retryLater(key: string, atMs: number | undefined, error: StorageError): void {
+    const mayPass = error.reason === "full" || error.reason === "io"
     if (mayPass && this.refusedAtMsByKey.size < refusedKeysMax) this.refusedAtMsByKey.set(key, atMs)
-    else this.hasLostChange = true
+    else this.loss ??= error
   }
 
   private wake(wasRefused: boolean): void {
-    if (this.hasLostChange) this.waiters = []
+    if (this.loss !== undefined) for (const { done } of this.waiters.splice(0)) done(this.loss)
     for (const waiter of this.waiters) {
       // A retry or a later change takes the place of a refused change, so the waiter needs those too.
       if (wasRefused || waiter.count === afterRetries)
         waiter.count = this.refusedAtMsByKey.size > 0 ? afterRetries : this.changeCount
     }
     const firstWaiting = this.waiters.findIndex(({ count }) => count > this.answeredCount)
-    for (const { durable } of this.waiters.splice(0, firstWaiting < 0 ? this.waiters.length : firstWaiting)) durable()
+    for (const { done } of this.waiters.splice(0, firstWaiting < 0 ? this.waiters.length : firstWaiting)) done(undefined)
   }
 }

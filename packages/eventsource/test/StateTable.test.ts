@@ -93,7 +93,7 @@ describe("a refused change", () => {
     expect(durable).toHaveBeenCalledOnce()
   })
 
-  it("is not retried if the fault cannot pass, and nothing counts as durable afterwards", () => {
+  it("is not retried if the fault cannot pass, and `whenDurable` reports the error from then on", () => {
     const { refuse, retry, shard, table } = open()
     const durable = vi.fn()
     shard.failure = new StorageError({ reason: "not-owner", message: "moved" })
@@ -102,7 +102,7 @@ describe("a refused change", () => {
     refuse()
     retry()
     table.whenDurable(durable)
-    expect([linesOf(shard), durable.mock.calls]).toEqual(["", []])
+    expect([linesOf(shard), durable.mock.calls]).toEqual(["", [[shard.failure], [shard.failure]]])
   })
 })
 

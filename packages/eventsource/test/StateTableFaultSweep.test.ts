@@ -76,7 +76,8 @@ const workload = async (disk: SimulatedDisk) => {
       yield* Effect.forEach(changed, (key) => set(key, random.int(0, 3) === 0 ? undefined : round), { concurrency: "unbounded" })
       if (round % 5 === 0) yield* Effect.ignore(engine.clean)
     }
-    table.whenDurable(() => {
+    table.whenDurable((error) => {
+      if (error !== undefined) return
       outcome.isDurable = true
       for (const key of keys) possible.set(key, [rows.get(key)])
     })

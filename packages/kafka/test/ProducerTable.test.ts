@@ -8,8 +8,11 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { replayShard } from "@effectmq/storage/replayShard"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as LogLevel from "effect/LogLevel"
 import { describe, expect, it } from "vitest"
 import { defaultProducerLimits, ProducerSequences } from "../src/producers/ProducerSequences.js"
+import { encodeNextProducerId, producerIdsKey } from "../src/producers/ProducerRecords.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
 import { type ProducerTable, SequenceRefused } from "../src/producers/ProducerTable.js"
 
@@ -108,6 +111,27 @@ describe("producer table", () => {
       store = store.afterCrash(0)
     }
     expect(given).toEqual([5000, 5001, 6000, 6001, 7000, 7001])
+  })
+
+  it.for([
+    ["cut off", Buffer.of(2)],
+    ["of a later version", Buffer.of(4, 2)]
+  ] as const)("gives no id while the newest record of used ids is %s", async ([, unreadable]) => {
+    const store = new ManualShard(producersShard)
+    const nextIdAfter = (value: Buffer) => {
+      const builder = new RecordBatchBuilder()
+      builder.append(0, producerIdsKey, value)
+      store.append(builder.finish(), () => {})
+      store.commit()
+      const opened = Effect.runSync(Logger.withMinimumLogLevel(ProducerStore.open(store, new ManualTime()), LogLevel.None))
+      const next = Effect.runPromise(Effect.merge(opened.giveProducerId))
+      return Promise.resolve()
+        .then(() => store.commit())
+        .then(() => next)
+    }
+    expect(await nextIdAfter(encodeNextProducerId(1000))).toBe(1000)
+    expect(await nextIdAfter(unreadable)).toMatchObject({ reason: "corrupt" })
+    expect(await nextIdAfter(encodeNextProducerId(5000))).toBe(5000)
   })
 
   it("stores every record once and in order, whatever fails", async () => {

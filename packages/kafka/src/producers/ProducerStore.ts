@@ -7,15 +7,17 @@
  * A partition in a shared store also keeps its snapshot there, for a node that takes it over without this topic.
  *
  * Invariants
- * - An id is given once, ever: a range of ids is marked as used, durably, before the first of them is given.
+ * - An id is given once, ever: a range of ids is marked as used, durably, before the first of them is given. If the newest mark cannot
+ *   be read, no id is given, because a partition would drop the records of a producer with a reused id as duplicates.
  * - Between a snapshot and the end of the log lie `bytesPerSnapshot`, and what other protocols appended since the last `maintain`.
  */
+import { BytesError } from "@effectmq/bytes/BytesError"
 import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
-import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { abridgeSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
 import {
@@ -45,6 +47,7 @@ const bytesPerSnapshot = 64 * 1024 * 1024
 const recordsPerSnapshot = 100_000
 const batchBytesMax = 1024 * 1024
 const tierPauseMs = 5000
+const unreadableMark = "the record of used producer ids cannot be read, so no producer gets a new id"
 
 export interface ProducerStoreOptions {
   readonly limits?: ProducerLimits
@@ -89,6 +92,7 @@ export class ProducerStore implements ProducerTableHost {
   private nextId: number
   /** One past the last id that is marked as used. */
   private idsEnd: number
+  private isMarkUnreadable = false
   private tierRetryMs = Number.NEGATIVE_INFINITY
 
   private constructor(
@@ -110,6 +114,7 @@ export class ProducerStore implements ProducerTableHost {
       const { limits = defaultProducerLimits, firstProducerId = 0 } = options
       const store = new ProducerStore(shard, time, limits, firstProducerId)
       yield* replayState(shard, (record) => store.take(recordKeyOf(record), record.value))
+      if (store.isMarkUnreadable) yield* Effect.annotateLogs(Effect.logError(unreadableMark), { tenant: shard.id.tenant })
       return store
     })
   }
@@ -147,6 +152,7 @@ export class ProducerStore implements ProducerTableHost {
   /** An id that no producer ever had. */
   readonly giveProducerId: Effect.Effect<number, StorageError> = this.giving(
     Effect.suspend(() => {
+      if (this.isMarkUnreadable) return Effect.fail(new StorageError({ reason: "corrupt", message: unreadableMark }))
       if (this.nextId < this.idsEnd) return Effect.succeed(this.nextId++)
       const end = this.idsEnd + idsPerRange
       return Effect.map(this.appendRecord(producerIdsKey, encodeNextProducerId(end)), () => {
@@ -314,11 +320,12 @@ export class ProducerStore implements ProducerTableHost {
 
   private take(key: string, value: Buffer | undefined): void {
     if (key === producerIdsKey) {
+      this.isMarkUnreadable = true
       const next = value === undefined ? undefined : decodeNextProducerId(value)
-      if (next !== undefined) {
-        this.nextId = next
-        this.idsEnd = next
-      }
+      if (next === undefined) throw new BytesError("the record of used producer ids has an unknown version")
+      this.isMarkUnreadable = false
+      this.nextId = next
+      this.idsEnd = next
     } else if (value === undefined) {
       this.snapshotsByKey.delete(key)
     } else {

@@ -204,7 +204,7 @@ export class Retained {
     return this.get(entry.message.topic) === entry
   }
 
-  whenDurable(done: () => void): void {
+  whenDurable(done: (error: StorageError | undefined) => void): void {
     this.table.whenDurable(done)
   }
 

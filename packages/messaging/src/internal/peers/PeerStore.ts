@@ -90,9 +90,9 @@ export class PeerStore {
     this.replace(heardKey(groupId), heard)
   }
 
-  /** Calls back when all that was written until now is durable. */
+  /** Calls back when all that was written until now is durable. After a lost change the gate stays shut, because opening it could lose messages. */
   whenWritten(open: () => void): void {
-    this.table.whenDurable(open)
+    this.table.whenDurable((error) => error === undefined && open())
   }
 
   flush(): void {

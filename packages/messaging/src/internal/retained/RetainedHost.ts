@@ -53,7 +53,7 @@ export class RetainedHost implements NodeLinkHandler {
       if (word.layout !== parts.layoutId) return this.close("the groups disagree about the owners of retained messages")
       if (word.is === "write") return this.write(retained, word.number, batch)
       retained.merge(batch, true)
-      retained.whenDurable(() => this.say({ is: "written", number: word.number }))
+      retained.whenDurable((error) => this.written(word.number, error))
     })
   }
 
@@ -77,12 +77,7 @@ export class RetainedHost implements NodeLinkHandler {
     let failure: StorageError | undefined
     const done = (error: StorageError | undefined) => {
       failure ??= error
-      if (--open > 0) return
-      if (failure === undefined) return this.say({ is: "written", number, refused: refused.length === 0 ? undefined : refused })
-      const { isOutcomeUnknown, message, reason } = failure
-      // The caller sends the batch again on its next link, which may lead to a new owner.
-      if (isOutcomeUnknown === true || reason === "not-owner" || reason === "closed") return this.close(message)
-      this.say({ is: "written", number, failure: { reason: reason === "full" ? reason : "io", message } })
+      if (--open === 0) this.written(number, failure, refused.length === 0 ? undefined : refused)
     }
     readMessages(batch, undefined, (message, index) => {
       open++
@@ -90,6 +85,14 @@ export class RetainedHost implements NodeLinkHandler {
     })
     // Refusals are answered at once, and must be in the list by then.
     done(undefined)
+  }
+
+  private written(number: number, failure: StorageError | undefined, refused?: ReadonlyArray<number>): void {
+    if (failure === undefined) return this.say({ is: "written", number, refused })
+    const { isOutcomeUnknown, message, reason } = failure
+    // The caller sends the batch again on its next link, which may lead to a new owner.
+    if (isOutcomeUnknown === true || reason === "not-owner" || reason === "closed") return this.close(message)
+    this.say({ is: "written", number, failure: { reason: reason === "full" ? reason : "io", message } })
   }
 
   private read([number, tenant, filter, position, version]: RetainedRead): void {
