@@ -40,8 +40,9 @@ export const make = <A, I>(schema: Schema.Schema<A, I>): JsonCodec<A> => {
   return {
     encode: (value) => ParseResult.mapError(ParseResult.flatMap(encode(value), write), ParseResult.parseError),
     decode: (payload) => {
-      const text = payload.toString("utf8", frameBytesOf(payload))
-      // This runs for every record, where each combinator of `ParseResult` has a measurable cost.
+      // This runs for every record, where each combinator of `ParseResult` and even the arguments of `toString` have a measurable cost.
+      const frameBytes = frameBytesOf(payload)
+      const text = frameBytes === 0 ? payload.toString() : payload.toString("utf8", frameBytes)
       let parsed: unknown
       try {
         parsed = JSON.parse(text)

@@ -17,6 +17,7 @@ import kafkajs, {
 import type { ClientError } from "../../ClientError.js"
 import type { StartPosition } from "../../Topic.js"
 import { backoffMs, settledWithin } from "../ClientRuntime.js"
+import { Cursor, type OpenChunk } from "./Cursor.js"
 import { fetchTopicId } from "./fetchTopicId.js"
 import { classifyKafka, type KafkaConnections, KafkaSession } from "./KafkaConnections.js"
 import { startOffsets } from "./startOffsets.js"
@@ -29,29 +30,8 @@ const heartbeatMs = 1000
 const verifyMs = 5000
 const batchesMax = 2
 
-/** The progress in one partition, for as long as it is assigned to this member. */
-export class Cursor {
-  /** Handed out and not acknowledged, in the order of their offsets. */
-  readonly open = new Set<number>()
-  /** The offset after the last record that was handed out. */
-  next = -1
-  /** The offset after the last record that was fetched. */
-  fetched = -1
-  /** Like `fetched`, but since the last join, after which KafkaJS fetches from the committed offset again. */
-  expected = -1
-
-  constructor(
-    readonly partition: number,
-    public committed = -1
-  ) {}
-
-  get position(): number {
-    return this.open.values().next().value ?? this.next
-  }
-}
-
 export interface Records {
-  readonly cursor: Cursor
+  readonly chunk: OpenChunk
   readonly messages: ReadonlyArray<KafkaMessage>
 }
 
@@ -69,7 +49,7 @@ export class GroupMember {
   /** Called when `take` may have records, or the member has ended. */
   onChange: (() => void) | undefined
   private readonly cursors = new Map<number, Cursor>()
-  private batches: Array<{ readonly cursor: Cursor; readonly messages: Array<KafkaMessage> }> = []
+  private batches: Array<{ readonly cursor: Cursor; readonly messages: ReadonlyArray<KafkaMessage>; takenCount: number }> = []
   private onRoom: (() => void) | undefined
   private session: KafkaSession<Consumer> | undefined
   private membership: { readonly memberId: string; readonly assigned: ReadonlyArray<number> } | undefined
@@ -138,23 +118,19 @@ export class GroupMember {
   take(countMax: number): Records | undefined {
     const [batch] = this.batches
     let room = this.options.unacknowledgedMax
-    for (const { open } of this.cursors.values()) room -= open.size
+    for (const { openCount } of this.cursors.values()) room -= openCount
     if (batch === undefined || room <= 0) return undefined
-    const { cursor } = batch
-    const messages = batch.messages.splice(0, Math.min(countMax, room))
-    for (const { offset } of messages) {
-      cursor.open.add(Number(offset))
-      cursor.next = Number(offset) + 1
-    }
-    if (batch.messages.length === 0) {
+    const messages = batch.messages.slice(batch.takenCount, batch.takenCount + Math.min(countMax, room))
+    batch.takenCount += messages.length
+    if (batch.takenCount === batch.messages.length) {
       this.batches.shift()
       this.onRoom?.()
     }
-    return { cursor, messages }
+    return { chunk: batch.cursor.handOut(messages), messages }
   }
 
-  ack(cursor: Cursor, offset: number): void {
-    if (!cursor.open.delete(offset)) return
+  ack(chunk: OpenChunk, index: number): void {
+    if (!chunk.ack(index)) return
     this.scheduleCommit()
     this.onChange?.()
   }
@@ -276,10 +252,10 @@ export class GroupMember {
     if (batch.messages.length === 0) return
     cursor.expected = last + 1
     const { fetched } = cursor
-    const messages = first >= fetched ? batch.messages.slice() : batch.messages.filter(({ offset }) => Number(offset) >= fetched)
+    const messages = first >= fetched ? batch.messages : batch.messages.filter(({ offset }) => Number(offset) >= fetched)
     if (messages.length === 0) return
     cursor.fetched = last + 1
-    this.batches.push({ cursor, messages })
+    this.batches.push({ cursor, messages, takenCount: 0 })
     this.onChange?.()
   }
 

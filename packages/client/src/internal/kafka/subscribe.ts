@@ -9,16 +9,16 @@ import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { IHeaders, KafkaMessage } from "kafkajs"
+import type { IHeaders } from "kafkajs"
 import { type ClientError, InvalidRecord } from "../../ClientError.js"
 import type { Delivery, InvalidRecordHandler, SubscribeOptions } from "../../Topic.js"
 import { checkedCount } from "../ClientRuntime.js"
 import { parentOf } from "../traceContext.js"
-import { type Cursor, GroupMember, type Records } from "./GroupMember.js"
+import { GroupMember, type Records } from "./GroupMember.js"
 import type { KafkaConnections } from "./KafkaConnections.js"
 
-/** The deliveries of a larger chunk would survive collections of the young generation. */
-const chunkRecordsMax = 256
+/** Each chunk costs about a hundred steps of the stream, and the deliveries of a much larger one would survive garbage collections. */
+const chunkRecordsMax = 1024
 /** Records of a chunk cannot be taken back when their partition moves to another member, so a chunk holds about this much work. */
 const chunkMs = 50
 
@@ -55,33 +55,39 @@ const deliveries = <A, E, R>(
   let countMax = 1
   let handedOutAtMs = 0
   /** The rest of a chunk, from a record that does not decode. The records before it are delivered first. */
-  let rest: Records | undefined
+  let rest: (Records & { readonly start: number }) | undefined
+  /** Records that were sent together have equal timestamps, and parsing one is slow. */
+  let timestamp = "0"
+  let timestampMs = 0
 
-  const deliveryOf = (cursor: Cursor, message: KafkaMessage, value: A): Delivery<A> => {
-    const offset = Number(message.offset)
+  const deliveryOf = ({ chunk, messages }: Records, index: number, value: A): Delivery<A> => {
+    const message = messages[index]
+    if (message.timestamp !== timestamp) {
+      timestamp = message.timestamp
+      timestampMs = Number(timestamp)
+    }
     const headers = textOf(message.headers)
     return {
       value,
       key: message.key?.toString(),
       headers,
-      partition: cursor.partition,
-      offset,
-      timestampMs: Number(message.timestamp),
+      partition: chunk.cursor.partition,
+      offset: chunk.offsets[index],
+      timestampMs,
       parent: parentOf(headers["traceparent"]),
-      ack: Effect.sync(() => member.ack(cursor, offset))
+      ack: Effect.sync(() => member.ack(chunk, index))
     }
   }
 
   /** Adds deliveries up to the first record that does not decode at once, and returns that. V8 runs this loop faster outside a generator. */
-  const decodeFrom = ({ cursor, messages }: Records, start: number, chunk: Array<Delivery<A>>) => {
-    for (let index = start; index < messages.length; index++) {
-      const message = messages[index]
-      const payload = message.value
-      if (payload === null) member.ack(cursor, Number(message.offset))
+  const decodeFrom = (records: Records, start: number, decoded: Array<Delivery<A>>) => {
+    for (let index = start; index < records.messages.length; index++) {
+      const payload = records.messages[index].value
+      if (payload === null) member.ack(records.chunk, index)
       else {
         const decoding = decode(payload)
-        if (!isRight(decoding)) return { index, message, payload, decoding }
-        chunk.push(deliveryOf(cursor, message, decoding.right))
+        if (!isRight(decoding)) return { index, payload, decoding }
+        decoded.push(deliveryOf(records, index, decoding.right))
       }
     }
     return undefined
@@ -89,27 +95,37 @@ const deliveries = <A, E, R>(
 
   const pull = Effect.gen(function* () {
     countMax = Date.now() - handedOutAtMs < chunkMs ? Math.min(chunkRecordsMax, 2 * countMax) : Math.ceil(countMax / 4)
-    const records = rest ?? (yield* nextRecords(member, countMax))
+    const start = rest?.start ?? 0
+    const { chunk, messages } = rest ?? (yield* nextRecords(member, countMax))
+    const records = { chunk, messages }
     rest = undefined
-    const { cursor, messages } = records
-    const chunk: Array<Delivery<A>> = []
-    for (let slow = decodeFrom(records, 0, chunk); slow !== undefined; slow = decodeFrom(records, slow.index + 1, chunk)) {
-      const { decoding, index, message, payload } = slow
-      const decoded = yield* Effect.either(decoding)
-      if (Either.isRight(decoded)) chunk.push(deliveryOf(cursor, message, decoded.right))
-      else if (chunk.length > 0) {
-        rest = { cursor, messages: messages.slice(index) }
+    const decoded: Array<Delivery<A>> = []
+    for (
+      let slow = decodeFrom(records, start, decoded);
+      slow !== undefined;
+      slow = decodeFrom(records, slow.index + 1, decoded)
+    ) {
+      const { decoding, index, payload } = slow
+      const result = yield* Effect.either(decoding)
+      if (Either.isRight(result)) decoded.push(deliveryOf(records, index, result.right))
+      else if (decoded.length > 0) {
+        rest = { ...records, start: index }
         break
       } else {
-        const place = { topic, partition: cursor.partition, offset: Number(message.offset), key: message.key?.toString() }
-        yield* Effect.asSomeError(onInvalid(new InvalidRecord({ ...place, payload, cause: decoded.left })))
-        member.ack(cursor, place.offset)
+        const place = {
+          topic,
+          partition: chunk.cursor.partition,
+          offset: chunk.offsets[index],
+          key: messages[index].key?.toString()
+        }
+        yield* Effect.asSomeError(onInvalid(new InvalidRecord({ ...place, payload, cause: result.left })))
+        member.ack(chunk, index)
       }
     }
     // A small chunk that is handled quickly says nothing about a large one.
-    countMax = messages.length
+    countMax = messages.length - start
     handedOutAtMs = Date.now()
-    return Chunk.unsafeFromArray(chunk)
+    return Chunk.unsafeFromArray(decoded)
   })
   return Stream.repeatEffectChunkOption<Delivery<A>, ClientError | E, R>(pull)
 }
