@@ -3,10 +3,7 @@
  *
  *     const table = new ApiTable({ key: 18, name: "ApiVersions", ... })
  *
- *     export const apiVersions = api(
- *       table,
- *       Effect.map(Topics, (topics): Handler<typeof table> => (request, call) => ({ ... }))
- *     )
+ *     export const apiVersions = apiWith(table, Topics, (request, call, topics) => ({ ... }))
  *
  * The handler is made once for each server, from the services it needs; what all of them need together is what the server's Layer needs.
  */
@@ -68,6 +65,17 @@ export const plainApi = <Req extends Fields, Res extends Fields>(
   handler: Handler<ApiTable<Req, Res>>,
   options: ApiOptions = {}
 ): Api<never> => api(table, Effect.succeed(handler), options)
+
+/** A handler that also needs services, which are looked up once for each server. */
+export const apiWith = <Req extends Fields, Res extends Fields, Services, R>(
+  table: ApiTable<Req, Res>,
+  lookUp: Effect.Effect<Services, never, R>,
+  handler: (request: RequestOf<ApiTable<Req, Res>>, call: Call, services: Services) => ReturnType<Handler<ApiTable<Req, Res>>>
+): Api<R> =>
+  api(
+    table,
+    Effect.map(lookUp, (services) => (request, call) => handler(request, call, services))
+  )
 
 /** All that the server answers; the server itself gives it to the handlers. */
 export class KnownApis extends Context.Tag("@effectmq/kafka/KnownApis")<

@@ -2,7 +2,7 @@
  * AddOffsetsToTxn: with protocol 1, a producer names a group before it commits offsets for it.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { int16, int32, int64, optional, string } from "../codec/Field.js"
@@ -19,18 +19,10 @@ const table = new ApiTable({
   response: { throttleTimeMs: optional(int32), errorCode: int16 }
 })
 
-export const addOffsetsToTxn = api(
-  table,
-  Effect.map(
-    Transactions,
-    (transactions): Handler<typeof table> =>
-      ({ groupId, transactionalId, ...producer }, call) => {
-        if (!mayUseTransactionalId(call.client, transactionalId))
-          return { errorCode: ErrorCode.transactionalIdAuthorizationFailed }
-        if (!mayUseGroup(call.client, groupId)) return { errorCode: ErrorCode.groupAuthorizationFailed }
-        const command = { kind: "add", producer, participants: [{ groupId }] } as const
-        const adding = coordinate(transactions, call, { transactionalId, fencedSince: 2 }, command)
-        return Effect.map(adding, (result) => ({ errorCode: errorCodeOf(result) }))
-      }
-  )
-)
+export const addOffsetsToTxn = apiWith(table, Transactions, ({ groupId, transactionalId, ...producer }, call, transactions) => {
+  if (!mayUseTransactionalId(call.client, transactionalId)) return { errorCode: ErrorCode.transactionalIdAuthorizationFailed }
+  if (!mayUseGroup(call.client, groupId)) return { errorCode: ErrorCode.groupAuthorizationFailed }
+  const command = { kind: "add", producer, participants: [{ groupId }] } as const
+  const adding = coordinate(transactions, call, { transactionalId, fencedSince: 2 }, command)
+  return Effect.map(adding, (result) => ({ errorCode: errorCodeOf(result) }))
+})

@@ -3,7 +3,7 @@
  * are for calls between Kafka's brokers.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, bool, int16, int32, int64, optional, since, string } from "../codec/Field.js"
@@ -34,41 +34,29 @@ const table = new ApiTable({
   }
 })
 
-export const addPartitionsToTxn = api(
-  table,
-  Effect.map(
-    Transactions,
-    (transactions): Handler<typeof table> =>
-      (request, call) => {
-        const { client } = call
-        const { v3AndBelowTopics: wanted, v3AndBelowTransactionalId: transactionalId } = request
-        const answerWith = (errorCodeOf: (topicIndex: number, partition: number) => number) => ({
-          resultsByTopicV3AndBelow: wanted.map(({ name, partitions }, at) => ({
-            name,
-            resultsByPartition: partitions.map((index) => ({ partitionIndex: index, partitionErrorCode: errorCodeOf(at, index) }))
-          }))
-        })
-        if (!mayUseTransactionalId(client, transactionalId)) return answerWith(() => ErrorCode.transactionalIdAuthorizationFailed)
-        const found = wanted.map(({ name }) => client.topics.get(name))
-        const isDenied = found.map((topic, at) =>
-          topic === undefined ? isRefusedByName(client, "write", wanted[at].name) : !mayWrite(client, topic)
-        )
-        const problemOf = (at: number, index: number): number | undefined => {
-          if (isDenied[at]) return ErrorCode.topicAuthorizationFailed
-          return index < 0 || index >= (found[at]?.partitions ?? 0) ? ErrorCode.unknownTopicOrPartition : undefined
-        }
-        if (wanted.some(({ partitions }, at) => partitions.some((index) => problemOf(at, index) !== undefined))) {
-          return answerWith((at, index) => problemOf(at, index) ?? ErrorCode.operationNotAttempted)
-        }
-        const producer = { producerId: request.v3AndBelowProducerId, producerEpoch: request.v3AndBelowProducerEpoch }
-        const participants = wanted.flatMap(({ name, partitions }) => partitions.map((partition) => ({ topic: name, partition })))
-        const adding = coordinate(
-          transactions,
-          call,
-          { transactionalId, fencedSince: 2 },
-          { kind: "add", producer, participants }
-        )
-        return Effect.map(adding, (result) => answerWith(() => errorCodeOf(result)))
-      }
+export const addPartitionsToTxn = apiWith(table, Transactions, (request, call, transactions) => {
+  const { client } = call
+  const { v3AndBelowTopics: wanted, v3AndBelowTransactionalId: transactionalId } = request
+  const answerWith = (errorCodeOf: (topicIndex: number, partition: number) => number) => ({
+    resultsByTopicV3AndBelow: wanted.map(({ name, partitions }, at) => ({
+      name,
+      resultsByPartition: partitions.map((index) => ({ partitionIndex: index, partitionErrorCode: errorCodeOf(at, index) }))
+    }))
+  })
+  if (!mayUseTransactionalId(client, transactionalId)) return answerWith(() => ErrorCode.transactionalIdAuthorizationFailed)
+  const found = wanted.map(({ name }) => client.topics.get(name))
+  const isDenied = found.map((topic, at) =>
+    topic === undefined ? isRefusedByName(client, "write", wanted[at].name) : !mayWrite(client, topic)
   )
-)
+  const problemOf = (at: number, index: number): number | undefined => {
+    if (isDenied[at]) return ErrorCode.topicAuthorizationFailed
+    return index < 0 || index >= (found[at]?.partitions ?? 0) ? ErrorCode.unknownTopicOrPartition : undefined
+  }
+  if (wanted.some(({ partitions }, at) => partitions.some((index) => problemOf(at, index) !== undefined))) {
+    return answerWith((at, index) => problemOf(at, index) ?? ErrorCode.operationNotAttempted)
+  }
+  const producer = { producerId: request.v3AndBelowProducerId, producerEpoch: request.v3AndBelowProducerEpoch }
+  const participants = wanted.flatMap(({ name, partitions }) => partitions.map((partition) => ({ topic: name, partition })))
+  const adding = coordinate(transactions, call, { transactionalId, fencedSince: 2 }, { kind: "add", producer, participants })
+  return Effect.map(adding, (result) => answerWith(() => errorCodeOf(result)))
+})

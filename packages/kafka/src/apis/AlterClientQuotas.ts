@@ -3,7 +3,7 @@
  */
 import { type QuotaEntity, quotaName } from "@effectmq/schemas/metadata/Configs"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, float64, int16, int32, nullable, optional, string } from "../codec/Field.js"
@@ -42,28 +42,21 @@ const problemOf = (entry: Entry): string | undefined => {
   return undefined
 }
 
-export const alterClientQuotas = api(
-  table,
-  Effect.map(
-    Administration,
-    (admin): Handler<typeof table> =>
-      ({ entries, validateOnly }, call) => {
-        const alter = (entry: Entry): Effect.Effect<Outcome> => {
-          if (!admin.mayAdministerTenant(call.client, "alter-configs")) return Effect.succeed(notAdministrator)
-          const problem = problemOf(entry)
-          if (problem !== undefined) return Effect.succeed(failed(ErrorCode.invalidRequest, problem))
-          if (validateOnly) return Effect.succeed(succeeded)
-          const name = quotaName(entityOf(entry))
-          const values = entry.ops.flatMap(({ key, remove, value }) => (remove ? [] : [{ key, value: String(value) }]))
-          const removed = entry.ops.flatMap(({ key, remove }) => (remove ? [key] : []))
-          return admin.submit(
-            call,
-            { _tag: "ChangeConfigs", tenant: call.client.principal.tenant, kind: "quota", name, values, removed },
-            { change: "quota-set", target: name, detail: JSON.stringify({ values, removed }) }
-          )
-        }
-        const each = (entry: Entry) => Effect.map(alter(entry), (outcome) => ({ ...outcome, entity: entry.entity }))
-        return answerList(call, table, { field: "entries", rest: {}, items: entries, each })
-      }
-  )
-)
+export const alterClientQuotas = apiWith(table, Administration, ({ entries, validateOnly }, call, admin) => {
+  const alter = (entry: Entry): Effect.Effect<Outcome> => {
+    if (!admin.mayAdministerTenant(call.client, "alter-configs")) return Effect.succeed(notAdministrator)
+    const problem = problemOf(entry)
+    if (problem !== undefined) return Effect.succeed(failed(ErrorCode.invalidRequest, problem))
+    if (validateOnly) return Effect.succeed(succeeded)
+    const name = quotaName(entityOf(entry))
+    const values = entry.ops.flatMap(({ key, remove, value }) => (remove ? [] : [{ key, value: String(value) }]))
+    const removed = entry.ops.flatMap(({ key, remove }) => (remove ? [key] : []))
+    return admin.submit(
+      call,
+      { _tag: "ChangeConfigs", tenant: call.client.principal.tenant, kind: "quota", name, values, removed },
+      { change: "quota-set", target: name, detail: JSON.stringify({ values, removed }) }
+    )
+  }
+  const each = (entry: Entry) => Effect.map(alter(entry), (outcome) => ({ ...outcome, entity: entry.entity }))
+  return answerList(call, table, { field: "entries", rest: {}, items: entries, each })
+})

@@ -4,7 +4,7 @@
 import { randomUUID } from "node:crypto"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { apiWith, type Call } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -69,47 +69,37 @@ const matchedNamesOf = ({ groupId, memberEpoch, memberId, subscribedTopicRegex }
   })
 }
 
-export const consumerGroupHeartbeat = api(
-  table,
-  Effect.zipWith(
-    Broker,
-    Metadata,
-    ({ options }, metadata): Handler<typeof table> =>
-      (request, call) => {
-        const { groupId, memberEpoch, rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex } = request
-        const refused = accessRefusal(call, groupId, subscribedTopicNames)
-        if (refused !== undefined) return refused
-        const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
-        const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "consumer")
-        const needsId = call.version === 0 && request.memberId === "" && memberEpoch === memberEpochs.join
-        const hasSubscription = subscribedTopicNames !== null || subscribedTopicRegex !== null
-        return Effect.matchEffect(matchedNamesOf(request, call), {
-          onFailure: (problem) =>
-            Effect.succeed(
-              refuseHeartbeat(call, groupId, ErrorCode.invalidRegularExpression, `the pattern is refused: ${problem}`)
-            ),
-          onSuccess: (matchedNames) =>
-            answerHeartbeat(
-              call,
-              groupId,
-              {
-                type: "consumer",
-                memberId: needsId ? randomUUID() : request.memberId,
-                instanceId: request.instanceId ?? undefined,
-                epoch: memberEpoch,
-                sessionTimeoutMs,
-                isFull: rebalanceTimeoutMs !== -1 && hasSubscription && request.topicPartitions !== null,
-                rackId: request.rackId ?? undefined,
-                rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? undefined : rebalanceTimeoutMs,
-                topicNames: subscribedTopicNames ?? undefined,
-                pattern: subscribedTopicRegex ?? undefined,
-                matchedNames,
-                assignor: request.serverAssignor ?? undefined,
-                owned: ownedOf(request, call)
-              },
-              heartbeatIntervalMs
-            )
-        })
-      }
-  )
-)
+export const consumerGroupHeartbeat = apiWith(table, Effect.all([Broker, Metadata]), (request, call, [{ options }, metadata]) => {
+  const { groupId, memberEpoch, rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex } = request
+  const refused = accessRefusal(call, groupId, subscribedTopicNames)
+  if (refused !== undefined) return refused
+  const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
+  const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "consumer")
+  const needsId = call.version === 0 && request.memberId === "" && memberEpoch === memberEpochs.join
+  const hasSubscription = subscribedTopicNames !== null || subscribedTopicRegex !== null
+  return Effect.matchEffect(matchedNamesOf(request, call), {
+    onFailure: (problem) =>
+      Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode.invalidRegularExpression, `the pattern is refused: ${problem}`)),
+    onSuccess: (matchedNames) =>
+      answerHeartbeat(
+        call,
+        groupId,
+        {
+          type: "consumer",
+          memberId: needsId ? randomUUID() : request.memberId,
+          instanceId: request.instanceId ?? undefined,
+          epoch: memberEpoch,
+          sessionTimeoutMs,
+          isFull: rebalanceTimeoutMs !== -1 && hasSubscription && request.topicPartitions !== null,
+          rackId: request.rackId ?? undefined,
+          rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? undefined : rebalanceTimeoutMs,
+          topicNames: subscribedTopicNames ?? undefined,
+          pattern: subscribedTopicRegex ?? undefined,
+          matchedNames,
+          assignor: request.serverAssignor ?? undefined,
+          owned: ownedOf(request, call)
+        },
+        heartbeatIntervalMs
+      )
+  })
+})

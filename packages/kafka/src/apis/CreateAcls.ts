@@ -4,7 +4,7 @@
 import { aclRulesOf } from "@effectmq/metadata/core/Image"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
@@ -33,25 +33,18 @@ const table = new ApiTable({
 
 const positionStep = 10
 
-export const createAcls = api(
-  table,
-  Effect.map(
-    Administration,
-    (admin): Handler<typeof table> =>
-      ({ creations }, call) => {
-        const { tenant } = call.client.principal
-        const each = (creation: (typeof creations)[number]) => {
-          if (!admin.mayAdministerTenant(call.client, "alter")) return notAdministrator
-          const rule = ruleOf({ ...creation, patternType: creation.resourcePatternType })
-          if (typeof rule === "string") return failed(ErrorCode.invalidRequest, rule)
-          const rules = aclRulesOf(admin.image(), tenant)
-          if (rules.some(({ id }) => id === rule.id)) return succeeded
-          const position =
-            rule.effect === "deny" ? (rules[0]?.position ?? 0) - positionStep : (rules.at(-1)?.position ?? 0) + positionStep
-          const detail = `${rule.effect} ${aclTarget(rule)} for ${creation.principal} at ${creation.host}`
-          return admin.submit(call, { _tag: "PutAcl", tenant, position, ...rule }, { change: "acl-put", target: rule.id, detail })
-        }
-        return Effect.zipRight(admin.freshImage, answerList(call, table, { field: "results", rest: {}, items: creations, each }))
-      }
-  )
-)
+export const createAcls = apiWith(table, Administration, ({ creations }, call, admin) => {
+  const { tenant } = call.client.principal
+  const each = (creation: (typeof creations)[number]) => {
+    if (!admin.mayAdministerTenant(call.client, "alter")) return notAdministrator
+    const rule = ruleOf({ ...creation, patternType: creation.resourcePatternType })
+    if (typeof rule === "string") return failed(ErrorCode.invalidRequest, rule)
+    const rules = aclRulesOf(admin.image(), tenant)
+    if (rules.some(({ id }) => id === rule.id)) return succeeded
+    const position =
+      rule.effect === "deny" ? (rules[0]?.position ?? 0) - positionStep : (rules.at(-1)?.position ?? 0) + positionStep
+    const detail = `${rule.effect} ${aclTarget(rule)} for ${creation.principal} at ${creation.host}`
+    return admin.submit(call, { _tag: "PutAcl", tenant, position, ...rule }, { change: "acl-put", target: rule.id, detail })
+  }
+  return Effect.zipRight(admin.freshImage, answerList(call, table, { field: "results", rest: {}, items: creations, each }))
+})

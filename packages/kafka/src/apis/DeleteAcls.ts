@@ -3,7 +3,7 @@
  */
 import { aclRulesOf } from "@effectmq/metadata/core/Image"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
 import { Administration, notAdministrator, type Outcome, succeeded } from "../internal/admin/Administration.js"
@@ -45,33 +45,26 @@ const table = new ApiTable({
   }
 })
 
-export const deleteAcls = api(
-  table,
-  Effect.map(
-    Administration,
-    (admin): Handler<typeof table> =>
-      ({ filters }, call) =>
-        Effect.flatMap(admin.freshImage, (image) => {
-          const { tenant } = call.client.principal
-          const isAllowed = admin.mayAdministerTenant(call.client, "alter")
-          const rules = isAllowed ? boundRules(aclRulesOf(image, tenant)) : []
-          // Several filters may match one rule.
-          const outcomesById = new Map<string, Outcome>()
-          const remove = Effect.fnUntraced(function* ({ binding, id }: (typeof rules)[number]) {
-            const outcome =
-              outcomesById.get(id) ??
-              (yield* admin.submit(call, { _tag: "DeleteAcl", tenant, id }, { change: "acl-delete", target: id }))
-            outcomesById.set(id, outcome)
-            return { ...binding, ...logged(call, table, outcome) }
-          })
-          const each = Effect.fnUntraced(function* (filter: BindingFilter) {
-            if (!isAllowed || isUnknownFilter(filter))
-              return { ...(isAllowed ? unknownFilter : notAdministrator), matchingAcls: [] }
-            yield* charge(call, rules.length)
-            const matching = rules.filter(({ binding }) => matchesBinding(filter, binding))
-            return { ...succeeded, matchingAcls: yield* Effect.forEach(matching, remove, { concurrency: 64 }) }
-          })
-          return answerList(call, table, { field: "filterResults", rest: {}, items: filters, each })
-        })
-  )
+export const deleteAcls = apiWith(table, Administration, ({ filters }, call, admin) =>
+  Effect.flatMap(admin.freshImage, (image) => {
+    const { tenant } = call.client.principal
+    const isAllowed = admin.mayAdministerTenant(call.client, "alter")
+    const rules = isAllowed ? boundRules(aclRulesOf(image, tenant)) : []
+    // Several filters may match one rule.
+    const outcomesById = new Map<string, Outcome>()
+    const remove = Effect.fnUntraced(function* ({ binding, id }: (typeof rules)[number]) {
+      const outcome =
+        outcomesById.get(id) ??
+        (yield* admin.submit(call, { _tag: "DeleteAcl", tenant, id }, { change: "acl-delete", target: id }))
+      outcomesById.set(id, outcome)
+      return { ...binding, ...logged(call, table, outcome) }
+    })
+    const each = Effect.fnUntraced(function* (filter: BindingFilter) {
+      if (!isAllowed || isUnknownFilter(filter)) return { ...(isAllowed ? unknownFilter : notAdministrator), matchingAcls: [] }
+      yield* charge(call, rules.length)
+      const matching = rules.filter(({ binding }) => matchesBinding(filter, binding))
+      return { ...succeeded, matchingAcls: yield* Effect.forEach(matching, remove, { concurrency: 64 }) }
+    })
+    return answerList(call, table, { field: "filterResults", rest: {}, items: filters, each })
+  })
 )

@@ -2,7 +2,7 @@
  * DeleteGroups: groups that nobody is in go, with their offsets.
  */
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { apiWith, type Call } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
@@ -39,14 +39,14 @@ const remove = (groupId: string, call: Call, audit: AuditChange, transactions: T
     if (problem !== undefined) resume(Effect.succeed(ErrorCode[problem]))
   })
 
-const handler =
-  ([audit, transactions]: readonly [AuditChange, TransactionsService]): Handler<typeof table> =>
-  ({ groupsNames }, call) =>
+export const deleteGroups = apiWith(
+  table,
+  Effect.all([auditChanges, Transactions]),
+  ({ groupsNames }, call, [audit, transactions]) =>
     forEachInTurns(
       call,
       new Set(groupsNames),
       (groupId) => Effect.map(remove(groupId, call, audit, transactions), (errorCode) => ({ groupId, errorCode })),
       groupsAtOnce
     ).pipe(Effect.map((results) => ({ results })))
-
-export const deleteGroups = api(table, Effect.map(Effect.all([auditChanges, Transactions]), handler))
+)

@@ -3,7 +3,7 @@
  */
 import { compacts, retains } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
@@ -84,17 +84,14 @@ const trim = (
   )
 }
 
-const handler =
-  (audit: AuditChange): Handler<typeof table> =>
-  ({ topics }, call) =>
-    Effect.map(
-      forEachInTurns(call, topics, ({ name, partitions }) =>
-        Effect.map(
-          forEachInTurns(call, partitions, (wanted) => trim(name, wanted, call, audit)),
-          (answers) => ({ name, partitions: answers })
-        )
-      ),
-      (answers) => ({ topics: answers })
-    )
-
-export const deleteRecords = api(table, Effect.map(auditChanges, handler))
+export const deleteRecords = apiWith(table, auditChanges, ({ topics }, call, audit) =>
+  Effect.map(
+    forEachInTurns(call, topics, ({ name, partitions }) =>
+      Effect.map(
+        forEachInTurns(call, partitions, (wanted) => trim(name, wanted, call, audit)),
+        (answers) => ({ name, partitions: answers })
+      )
+    ),
+    (answers) => ({ topics: answers })
+  )
+)

@@ -1,12 +1,11 @@
 /**
  * DeleteShareGroupOffsets: a share group without members forgets topics. It begins there anew by `share.auto.offset.reset`.
  */
-import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, string, uuid, zeroUuid } from "../codec/Field.js"
-import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
+import { auditChanges } from "../internal/admin/auditChanges.js"
 import { failed, succeeded } from "../internal/admin/Administration.js"
 import { logged } from "../internal/logged.js"
 import { idleShareGroup, notStored, topicOutcome } from "../internal/shares/idleShareGroup.js"
@@ -29,29 +28,25 @@ const table = new ApiTable({
 
 const notRead = failed(ErrorCode.unknownTopicOrPartition, "the group has no offsets of the topic")
 
-const handler =
-  (audit: AuditChange): Handler<typeof table> =>
-  ({ groupId, topics }, call) => {
-    const { client } = call
-    const group = idleShareGroup(client, groupId, "delete")
-    if ("errorCode" in group) return { ...logged(call, table, group), responses: [] }
-    const names = new Set<string>()
-    const responses = topics.map(({ topicName }) => {
-      const topic = client.topics.get(topicName)
-      const allowed = topicOutcome(client, topic)
-      const outcome = allowed === succeeded && !group.offsets.topics().has(topicName) ? notRead : allowed
-      if (topic === undefined || outcome !== succeeded) return { topicName, topicId: zeroUuid, ...logged(call, table, outcome) }
-      names.add(topicName)
-      return { topicName, topicId: client.topics.uuidOf(topic), ...outcome }
-    })
-    const places = group.offsets.places((topic) => names.has(topic))
-    const answer = new PendingAnswer<ResponseOf<typeof table>>()
-    fenceShares(group, places)
-    client.groups.removeOffsets(group, places, (error) => {
-      if (error === undefined && names.size > 0) audit(call, "offsets-delete", groupId, [...names].join(", "))
-      answer.settle(error === undefined ? { ...succeeded, responses } : { ...notStored, responses: [] })
-    })
-    return answer
-  }
-
-export const deleteShareGroupOffsets = api(table, Effect.map(auditChanges, handler))
+export const deleteShareGroupOffsets = apiWith(table, auditChanges, ({ groupId, topics }, call, audit) => {
+  const { client } = call
+  const group = idleShareGroup(client, groupId, "delete")
+  if ("errorCode" in group) return { ...logged(call, table, group), responses: [] }
+  const names = new Set<string>()
+  const responses = topics.map(({ topicName }) => {
+    const topic = client.topics.get(topicName)
+    const allowed = topicOutcome(client, topic)
+    const outcome = allowed === succeeded && !group.offsets.topics().has(topicName) ? notRead : allowed
+    if (topic === undefined || outcome !== succeeded) return { topicName, topicId: zeroUuid, ...logged(call, table, outcome) }
+    names.add(topicName)
+    return { topicName, topicId: client.topics.uuidOf(topic), ...outcome }
+  })
+  const places = group.offsets.places((topic) => names.has(topic))
+  const answer = new PendingAnswer<ResponseOf<typeof table>>()
+  fenceShares(group, places)
+  client.groups.removeOffsets(group, places, (error) => {
+    if (error === undefined && names.size > 0) audit(call, "offsets-delete", groupId, [...names].join(", "))
+    answer.settle(error === undefined ? { ...succeeded, responses } : { ...notStored, responses: [] })
+  })
+  return answer
+})

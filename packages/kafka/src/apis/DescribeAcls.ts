@@ -3,7 +3,7 @@
  */
 import { aclRulesOf } from "@effectmq/metadata/core/Image"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
 import { Administration, notAdministrator, succeeded } from "../internal/admin/Administration.js"
@@ -36,26 +36,18 @@ const table = new ApiTable({
   }
 })
 
-export const describeAcls = api(
-  table,
-  Effect.map(
-    Administration,
-    (admin): Handler<typeof table> =>
-      (filter, call) => {
-        if (!admin.mayAdministerTenant(call.client, "describe"))
-          return { ...logged(call, table, notAdministrator), resources: [] }
-        if (isUnknownFilter(filter)) return { ...logged(call, table, unknownFilter), resources: [] }
-        return Effect.map(admin.freshImage, (image) => {
-          const byResource = new Map<string, Binding & { readonly acls: Array<Binding> }>()
-          for (const { binding } of boundRules(aclRulesOf(image, call.client.principal.tenant))) {
-            if (!matchesBinding(filter, binding)) continue
-            const key = `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`
-            const resource = byResource.get(key) ?? { ...binding, acls: [] }
-            byResource.set(key, resource)
-            resource.acls.push(binding)
-          }
-          return { ...succeeded, resources: [...byResource.values()] }
-        })
-      }
-  )
-)
+export const describeAcls = apiWith(table, Administration, (filter, call, admin) => {
+  if (!admin.mayAdministerTenant(call.client, "describe")) return { ...logged(call, table, notAdministrator), resources: [] }
+  if (isUnknownFilter(filter)) return { ...logged(call, table, unknownFilter), resources: [] }
+  return Effect.map(admin.freshImage, (image) => {
+    const byResource = new Map<string, Binding & { readonly acls: Array<Binding> }>()
+    for (const { binding } of boundRules(aclRulesOf(image, call.client.principal.tenant))) {
+      if (!matchesBinding(filter, binding)) continue
+      const key = `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`
+      const resource = byResource.get(key) ?? { ...binding, acls: [] }
+      byResource.set(key, resource)
+      resource.acls.push(binding)
+    }
+    return { ...succeeded, resources: [...byResource.values()] }
+  })
+})

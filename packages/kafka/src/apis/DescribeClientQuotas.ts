@@ -3,7 +3,7 @@
  */
 import { quotaEntityOf } from "@effectmq/schemas/metadata/Configs"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, float64, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
@@ -45,33 +45,26 @@ const problemOf = ({ components }: RequestOf<typeof table>) => {
     : undefined
 }
 
-export const describeClientQuotas = api(
-  table,
-  Effect.map(
-    Administration,
-    (admin): Handler<typeof table> =>
-      (request, call) => {
-        const problem = admin.mayAdministerTenant(call.client, "describe-configs") ? problemOf(request) : notAdministrator
-        if (problem !== undefined) return { ...logged(call, table, problem), entries: null }
-        return Effect.flatMap(admin.freshImage, ({ configsByKey }) =>
-          answerList(call, table, {
-            field: "entries",
-            rest: succeeded,
-            items: configsByKey.values(),
-            each: ({ kind, name, tenant, values }) => {
-              if (kind !== "quota" || tenant !== call.client.principal.tenant) return undefined
-              const { clientId, user } = quotaEntityOf(name)
-              const entity = Object.entries({ user, "client-id": clientId }).flatMap(([entityType, entityName]) =>
-                entityName === undefined ? [] : [{ entityType, entityName }]
-              )
-              const matches = request.components.every(({ entityType, match, matchType }) =>
-                entity.some((one) => one.entityType === entityType && (matchType === matching.any || one.entityName === match))
-              )
-              if (!matches || (request.strict && entity.length !== request.components.length)) return undefined
-              return { entity, values: values.map(({ key, value }) => ({ key, value: Number(value) })) }
-            }
-          })
+export const describeClientQuotas = apiWith(table, Administration, (request, call, admin) => {
+  const problem = admin.mayAdministerTenant(call.client, "describe-configs") ? problemOf(request) : notAdministrator
+  if (problem !== undefined) return { ...logged(call, table, problem), entries: null }
+  return Effect.flatMap(admin.freshImage, ({ configsByKey }) =>
+    answerList(call, table, {
+      field: "entries",
+      rest: succeeded,
+      items: configsByKey.values(),
+      each: ({ kind, name, tenant, values }) => {
+        if (kind !== "quota" || tenant !== call.client.principal.tenant) return undefined
+        const { clientId, user } = quotaEntityOf(name)
+        const entity = Object.entries({ user, "client-id": clientId }).flatMap(([entityType, entityName]) =>
+          entityName === undefined ? [] : [{ entityType, entityName }]
         )
+        const matches = request.components.every(({ entityType, match, matchType }) =>
+          entity.some((one) => one.entityType === entityType && (matchType === matching.any || one.entityName === match))
+        )
+        if (!matches || (request.strict && entity.length !== request.components.length)) return undefined
+        return { entity, values: values.map(({ key, value }) => ({ key, value: Number(value) })) }
       }
+    })
   )
-)
+})

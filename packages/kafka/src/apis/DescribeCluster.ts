@@ -1,8 +1,7 @@
 /**
  * DescribeCluster: the brokers of the cluster.
  */
-import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -43,23 +42,20 @@ const controllerEndpoints = 2
 const refusalOf = (endpointType: number): number =>
   endpointType === controllerEndpoints ? ErrorCode.mismatchedEndpointType : ErrorCode.unsupportedEndpointType
 
-export const describeCluster = api(
+export const describeCluster = apiWith(
   table,
-  Effect.map(
-    Broker,
-    ({ brokers, clusterId, nodeId }): Handler<typeof table> =>
-      ({ endpointType, includeClusterAuthorizedOperations, includeFencedBrokers }, call) => {
-        const isKnown = endpointType === brokerEndpoints
-        const found = brokers(call.session.connection).filter(({ isFenced }) => includeFencedBrokers || !isFenced)
-        return {
-          errorCode: isKnown ? ErrorCode.none : refusalOf(endpointType),
-          errorMessage: isKnown ? null : "only the broker endpoint type is supported",
-          endpointType,
-          clusterId: clusterId(),
-          controllerId: nodeId,
-          brokers: isKnown ? found.map(({ nodeId, ...address }) => ({ brokerId: nodeId, ...address })) : [],
-          clusterAuthorizedOperations: includeClusterAuthorizedOperations ? clusterOperations(call.client) : notAsked
-        }
-      }
-  )
+  Broker,
+  ({ endpointType, includeClusterAuthorizedOperations, includeFencedBrokers }, call, { brokers, clusterId, nodeId }) => {
+    const isKnown = endpointType === brokerEndpoints
+    const found = brokers(call.session.connection).filter(({ isFenced }) => includeFencedBrokers || !isFenced)
+    return {
+      errorCode: isKnown ? ErrorCode.none : refusalOf(endpointType),
+      errorMessage: isKnown ? null : "only the broker endpoint type is supported",
+      endpointType,
+      clusterId: clusterId(),
+      controllerId: nodeId,
+      brokers: isKnown ? found.map(({ nodeId, ...address }) => ({ brokerId: nodeId, ...address })) : [],
+      clusterAuthorizedOperations: includeClusterAuthorizedOperations ? clusterOperations(call.client) : notAsked
+    }
+  }
 )

@@ -2,8 +2,8 @@
  * DescribeLogDirs: how much is stored of each partition. Every storage engine is told as a directory of its name.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
-import { Broker, type BrokerService } from "../Broker.js"
+import { apiWith } from "../Api.js"
+import { Broker } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
@@ -51,48 +51,45 @@ type TopicAnswer = ResponseOf<typeof table>["results"][number]["topics"][number]
 
 const unknownSize = -1
 
-const handlerOf =
-  ({ options }: BrokerService): Handler<typeof table> =>
-  ({ topics }, call) =>
-    Effect.gen(function* () {
-      const { client } = call
-      if (!mayAskCluster(client, "describe")) {
-        client.auditDenial?.(table.name)
-        return { errorCode: ErrorCode.clusterAuthorizationFailed, results: [] }
-      }
-      const seesAll = mayOnCluster(client, "describe")
-      const indexesByName = new Map(topics?.map(({ partitions, topic }) => [topic, partitions]))
-      const wanted =
-        topics === null ? client.topics.list() : [...indexesByName.keys()].flatMap((name) => client.topics.get(name) ?? [])
-      const looking = topics === null ? quietly(client) : client
-      const storedByName = yield* client.topics.stored(wanted)
-      const byEngine = new Map<string, Array<TopicAnswer>>()
-      for (const topic of wanted) {
+export const describeLogDirs = apiWith(table, Broker, ({ topics }, call, { options }) =>
+  Effect.gen(function* () {
+    const { client } = call
+    if (!mayAskCluster(client, "describe")) {
+      client.auditDenial?.(table.name)
+      return { errorCode: ErrorCode.clusterAuthorizationFailed, results: [] }
+    }
+    const seesAll = mayOnCluster(client, "describe")
+    const indexesByName = new Map(topics?.map(({ partitions, topic }) => [topic, partitions]))
+    const wanted =
+      topics === null ? client.topics.list() : [...indexesByName.keys()].flatMap((name) => client.topics.get(name) ?? [])
+    const looking = topics === null ? quietly(client) : client
+    const storedByName = yield* client.topics.stored(wanted)
+    const byEngine = new Map<string, Array<TopicAnswer>>()
+    for (const topic of wanted) {
+      yield* charge(call)
+      if (!seesAll && !maySee(looking, topic)) continue
+      const stored = storedByName.get(topic.name)
+      const indexes = [...new Set(indexesByName.get(topic.name) ?? stored)].filter((index) => stored?.has(index))
+      const partitions: Array<TopicAnswer["partitions"][number]> = []
+      for (const partitionIndex of indexes.sort((a, b) => a - b)) {
         yield* charge(call)
-        if (!seesAll && !maySee(looking, topic)) continue
-        const stored = storedByName.get(topic.name)
-        const indexes = [...new Set(indexesByName.get(topic.name) ?? stored)].filter((index) => stored?.has(index))
-        const partitions: Array<TopicAnswer["partitions"][number]> = []
-        for (const partitionIndex of indexes.sort((a, b) => a - b)) {
-          yield* charge(call)
-          const partitionSize = (yield* client.topics.openOrLog(topic, partitionIndex))?.shard.sizeBytes()
-          if (partitionSize !== undefined) partitions.push({ partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false })
-        }
-        const answers = byEngine.get(topic.engine) ?? []
-        byEngine.set(topic.engine, answers)
-        answers.push({ name: topic.name, partitions })
+        const partitionSize = (yield* client.topics.openOrLog(topic, partitionIndex))?.shard.sizeBytes()
+        if (partitionSize !== undefined) partitions.push({ partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false })
       }
-      // The Java client takes an answer without a directory for a failed authorization.
-      if (byEngine.size === 0) byEngine.set(options.current.engine, [])
-      const results = Array.from(byEngine, ([engine, answers]) => ({
-        errorCode: ErrorCode.none,
-        logDir: `/${engine}`,
-        topics: answers,
-        totalBytes: unknownSize,
-        usableBytes: unknownSize,
-        isCordoned: false
-      }))
-      return { errorCode: ErrorCode.none, results }
-    }).pipe(Effect.catchAll((error) => Effect.succeed({ errorCode: storageErrorCode(error), results: [] })))
-
-export const describeLogDirs = api(table, Effect.map(Broker, handlerOf))
+      const answers = byEngine.get(topic.engine) ?? []
+      byEngine.set(topic.engine, answers)
+      answers.push({ name: topic.name, partitions })
+    }
+    // The Java client takes an answer without a directory for a failed authorization.
+    if (byEngine.size === 0) byEngine.set(options.current.engine, [])
+    const results = Array.from(byEngine, ([engine, answers]) => ({
+      errorCode: ErrorCode.none,
+      logDir: `/${engine}`,
+      topics: answers,
+      totalBytes: unknownSize,
+      usableBytes: unknownSize,
+      isCordoned: false
+    }))
+    return { errorCode: ErrorCode.none, results }
+  }).pipe(Effect.catchAll((error) => Effect.succeed({ errorCode: storageErrorCode(error), results: [] })))
+)

@@ -2,7 +2,7 @@
  * DescribeTopicPartitions: the partitions of topics, by pages.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -75,50 +75,46 @@ const missing = (name: string, isRefused: boolean): TopicAnswer => ({
   topicAuthorizedOperations: notAsked
 })
 
-export const describeTopicPartitions = api(
-  table,
-  Effect.map(Broker, ({ leaders }): Handler<typeof table> => {
-    return ({ cursor, responsePartitionLimit, topics }, call) =>
-      Effect.gen(function* () {
-        const { client, session } = call
-        const all = topics.length === 0 ? client.topics.list().map(({ name }) => name) : topics.map(({ name }) => name)
-        const looking = topics.length === 0 ? quietly(client) : client
-        const names = [...new Set(all)].sort().filter((name) => cursor === null || name >= cursor.topicName)
-        let left = Math.min(Math.max(responsePartitionLimit, 1), partitionsMax)
-        const answers: Array<TopicAnswer> = []
-        for (const name of names) {
-          if (session.budget.charge(stepUnits)) yield* nextTurn(call)
-          const topic = client.topics.get(name)
-          const isShown = topic !== undefined && maySee(looking, topic)
-          if (!isShown && topics.length === 0) continue
-          const first = cursor?.topicName === name ? Math.max(cursor.partitionIndex, 0) : 0
-          if (left === 0) return { topics: answers, nextCursor: { topicName: name, partitionIndex: first } }
-          if (!isShown) {
-            answers.push(missing(name, isRefusedByName(client, "describe", name)))
-            continue
-          }
-          const end = Math.min(topic.partitions, first + left)
-          answers.push({
-            errorCode: ErrorCode.none,
-            name,
-            topicId: client.topics.uuidOf(topic),
-            isInternal: false,
-            partitions: leaders(topic, session.connection)
-              .slice(first, Math.max(end, first))
-              .map((leader, index) => ({
-                partitionIndex: first + index,
-                leaderEpoch: client.topics.leaderEpoch(topic, first + index),
-                ...leader,
-                // Java's admin client takes no null here.
-                eligibleLeaderReplicas: [],
-                lastKnownElr: []
-              })),
-            topicAuthorizedOperations: authorizedOperations(client, topic)
-          })
-          left -= Math.max(end - first, 0)
-          if (end < topic.partitions) return { topics: answers, nextCursor: { topicName: name, partitionIndex: end } }
-        }
-        return { topics: answers, nextCursor: null }
+export const describeTopicPartitions = apiWith(table, Broker, ({ cursor, responsePartitionLimit, topics }, call, { leaders }) =>
+  Effect.gen(function* () {
+    const { client, session } = call
+    const all = topics.length === 0 ? client.topics.list().map(({ name }) => name) : topics.map(({ name }) => name)
+    const looking = topics.length === 0 ? quietly(client) : client
+    const names = [...new Set(all)].sort().filter((name) => cursor === null || name >= cursor.topicName)
+    let left = Math.min(Math.max(responsePartitionLimit, 1), partitionsMax)
+    const answers: Array<TopicAnswer> = []
+    for (const name of names) {
+      if (session.budget.charge(stepUnits)) yield* nextTurn(call)
+      const topic = client.topics.get(name)
+      const isShown = topic !== undefined && maySee(looking, topic)
+      if (!isShown && topics.length === 0) continue
+      const first = cursor?.topicName === name ? Math.max(cursor.partitionIndex, 0) : 0
+      if (left === 0) return { topics: answers, nextCursor: { topicName: name, partitionIndex: first } }
+      if (!isShown) {
+        answers.push(missing(name, isRefusedByName(client, "describe", name)))
+        continue
+      }
+      const end = Math.min(topic.partitions, first + left)
+      answers.push({
+        errorCode: ErrorCode.none,
+        name,
+        topicId: client.topics.uuidOf(topic),
+        isInternal: false,
+        partitions: leaders(topic, session.connection)
+          .slice(first, Math.max(end, first))
+          .map((leader, index) => ({
+            partitionIndex: first + index,
+            leaderEpoch: client.topics.leaderEpoch(topic, first + index),
+            ...leader,
+            // Java's admin client takes no null here.
+            eligibleLeaderReplicas: [],
+            lastKnownElr: []
+          })),
+        topicAuthorizedOperations: authorizedOperations(client, topic)
       })
+      left -= Math.max(end - first, 0)
+      if (end < topic.partitions) return { topics: answers, nextCursor: { topicName: name, partitionIndex: end } }
+    }
+    return { topics: answers, nextCursor: null }
   })
 )

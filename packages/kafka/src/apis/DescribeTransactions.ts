@@ -6,7 +6,7 @@ import { consumerSlot, offsetsTopic, slotCount } from "@effectmq/metadata/core/P
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
@@ -53,34 +53,31 @@ const topicsOf = ({ participants }: Transaction, client: Client, image: Image) =
   })
 }
 
-export const describeTransactions = api(
+export const describeTransactions = apiWith(
   table,
-  Effect.map(
-    Effect.all([Transactions, Metadata]),
-    ([transactions, metadata]): Handler<typeof table> =>
-      ({ transactionalIds }, call) => {
-        const { client } = call
-        const { tenant } = client.principal
-        const describe = (transactionalId: string) => {
-          const refused = (errorCode: number) => ({ errorCode, transactionalId })
-          if (!maySeeTransactionalId(client, transactionalId)) return refused(ErrorCode.transactionalIdAuthorizationFailed)
-          if (transactionalId === "") return refused(ErrorCode.invalidRequest)
-          const host = transactions.hostOf(tenant, transactionalId)
-          if (host === undefined) return refused(ErrorCode.notCoordinator)
-          if (host.isLoading(tenant)) return refused(ErrorCode.coordinatorLoadInProgress)
-          const found = host.openByTenant.get(tenant)?.coordinator.get(transactionalId)
-          if (found === undefined) return refused(ErrorCode.transactionalIdNotFound)
-          return {
-            ...found.producer,
-            errorCode: ErrorCode.none,
-            transactionalId,
-            transactionState: found.phase,
-            transactionTimeoutMs: found.timeoutMs,
-            transactionStartTimeMs: found.startedMs,
-            topics: topicsOf(found, client, metadata.image())
-          }
-        }
-        return answerList(call, table, { field: "transactionStates", rest: {}, items: transactionalIds, each: describe })
+  Effect.all([Transactions, Metadata]),
+  ({ transactionalIds }, call, [transactions, metadata]) => {
+    const { client } = call
+    const { tenant } = client.principal
+    const describe = (transactionalId: string) => {
+      const refused = (errorCode: number) => ({ errorCode, transactionalId })
+      if (!maySeeTransactionalId(client, transactionalId)) return refused(ErrorCode.transactionalIdAuthorizationFailed)
+      if (transactionalId === "") return refused(ErrorCode.invalidRequest)
+      const host = transactions.hostOf(tenant, transactionalId)
+      if (host === undefined) return refused(ErrorCode.notCoordinator)
+      if (host.isLoading(tenant)) return refused(ErrorCode.coordinatorLoadInProgress)
+      const found = host.openByTenant.get(tenant)?.coordinator.get(transactionalId)
+      if (found === undefined) return refused(ErrorCode.transactionalIdNotFound)
+      return {
+        ...found.producer,
+        errorCode: ErrorCode.none,
+        transactionalId,
+        transactionState: found.phase,
+        transactionTimeoutMs: found.timeoutMs,
+        transactionStartTimeMs: found.startedMs,
+        topics: topicsOf(found, client, metadata.image())
       }
-  )
+    }
+    return answerList(call, table, { field: "transactionStates", rest: {}, items: transactionalIds, each: describe })
+  }
 )

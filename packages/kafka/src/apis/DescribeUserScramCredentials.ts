@@ -4,7 +4,7 @@
 import { userOf } from "@effectmq/metadata/core/Image"
 import type { User } from "@effectmq/schemas/metadata/User"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
@@ -36,32 +36,25 @@ const table = new ApiTable({
 const credentialsOf = (user: User | undefined) =>
   scramMechanisms.flatMap(({ field, mechanism }) => (user?.[field] ? [{ mechanism, iterations: user[field].iterations }] : []))
 
-export const describeUserScramCredentials = api(
-  table,
-  Effect.map(
-    Administration,
-    (admin): Handler<typeof table> =>
-      ({ users }, call) => {
-        if (!admin.mayAdministerTenant(call.client, "describe")) return { ...logged(call, table, notAdministrator), results: [] }
-        const { tenant } = call.client.principal
-        const named = users?.map(({ name }) => name) ?? []
-        const isRepeated = repeatsIn(named, (name) => name)
-        return Effect.flatMap(admin.freshImage, (image) => {
-          const all = () => [...image.usersByName.values()].flatMap((user) => (user.tenant === tenant ? [user.name] : []))
-          const each = (user: string) => {
-            const refused = (code: number, message: string) => ({ user, ...failed(code, message), credentialInfos: [] })
-            if (isRepeated(user)) return refused(ErrorCode.duplicateResource, "duplicate user in the request")
-            const credentialInfos = credentialsOf(userOf(image, tenant, user))
-            if (credentialInfos.length > 0) return { user, ...succeeded, credentialInfos }
-            return named.length === 0 ? undefined : refused(ErrorCode.resourceNotFound, "the user has no SCRAM credentials")
-          }
-          return answerList(call, table, {
-            field: "results",
-            rest: succeeded,
-            items: named.length > 0 ? new Set(named) : all(),
-            each
-          })
-        })
-      }
-  )
-)
+export const describeUserScramCredentials = apiWith(table, Administration, ({ users }, call, admin) => {
+  if (!admin.mayAdministerTenant(call.client, "describe")) return { ...logged(call, table, notAdministrator), results: [] }
+  const { tenant } = call.client.principal
+  const named = users?.map(({ name }) => name) ?? []
+  const isRepeated = repeatsIn(named, (name) => name)
+  return Effect.flatMap(admin.freshImage, (image) => {
+    const all = () => [...image.usersByName.values()].flatMap((user) => (user.tenant === tenant ? [user.name] : []))
+    const each = (user: string) => {
+      const refused = (code: number, message: string) => ({ user, ...failed(code, message), credentialInfos: [] })
+      if (isRepeated(user)) return refused(ErrorCode.duplicateResource, "duplicate user in the request")
+      const credentialInfos = credentialsOf(userOf(image, tenant, user))
+      if (credentialInfos.length > 0) return { user, ...succeeded, credentialInfos }
+      return named.length === 0 ? undefined : refused(ErrorCode.resourceNotFound, "the user has no SCRAM credentials")
+    }
+    return answerList(call, table, {
+      field: "results",
+      rest: succeeded,
+      items: named.length > 0 ? new Set(named) : all(),
+      each
+    })
+  })
+})

@@ -1,9 +1,8 @@
 /**
  * ElectLeaders: a shard group returns to its preferred owner by itself, as soon as that is in sync. So this only says where that has not happened.
  */
-import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
-import { Broker, type BrokerService, type PartitionLeader } from "../Broker.js"
+import { apiWith } from "../Api.js"
+import { Broker, type PartitionLeader } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
@@ -49,27 +48,23 @@ const outcomeOf = (leader: PartitionLeader | undefined, electionType: number): n
   return electionType === preferredElection ? ErrorCode.preferredLeaderNotAvailable : ErrorCode.eligibleLeadersNotAvailable
 }
 
-const handlerOf =
-  (broker: BrokerService): Handler<typeof table> =>
-  ({ electionType, topicPartitions }, call) => {
-    const { client, session } = call
-    if (!mayOnCluster(client, "alter")) {
-      client.auditDenial?.(table.name)
-      return { errorCode: ErrorCode.clusterAuthorizationFailed, replicaElectionResults: [] }
-    }
-    const elect = ({ partitions, topic: name }: { readonly topic: string; readonly partitions?: ReadonlyArray<number> }) => {
-      const topic = client.topics.get(name)
-      const leaders = topic === undefined ? [] : broker.leaders(topic, session.connection)
-      // Who asks for all partitions is told only of those that need a leader.
-      const told = partitions ?? leaders.flatMap(({ errorCode }, index) => (errorCode === ErrorCode.none ? [] : [index]))
-      const partitionResult = told.map((partitionId) => ({
-        partitionId,
-        errorCode: outcomeOf(leaders[partitionId], electionType)
-      }))
-      return { topic: name, partitionResult }
-    }
-    const items = topicPartitions ?? client.topics.list().map(({ name }) => ({ topic: name }))
-    return answerList(call, table, { field: "replicaElectionResults", rest: { errorCode: ErrorCode.none }, items, each: elect })
+export const electLeaders = apiWith(table, Broker, ({ electionType, topicPartitions }, call, broker) => {
+  const { client, session } = call
+  if (!mayOnCluster(client, "alter")) {
+    client.auditDenial?.(table.name)
+    return { errorCode: ErrorCode.clusterAuthorizationFailed, replicaElectionResults: [] }
   }
-
-export const electLeaders = api(table, Effect.map(Broker, handlerOf))
+  const elect = ({ partitions, topic: name }: { readonly topic: string; readonly partitions?: ReadonlyArray<number> }) => {
+    const topic = client.topics.get(name)
+    const leaders = topic === undefined ? [] : broker.leaders(topic, session.connection)
+    // Who asks for all partitions is told only of those that need a leader.
+    const told = partitions ?? leaders.flatMap(({ errorCode }, index) => (errorCode === ErrorCode.none ? [] : [index]))
+    const partitionResult = told.map((partitionId) => ({
+      partitionId,
+      errorCode: outcomeOf(leaders[partitionId], electionType)
+    }))
+    return { topic: name, partitionResult }
+  }
+  const items = topicPartitions ?? client.topics.list().map(({ name }) => ({ topic: name }))
+  return answerList(call, table, { field: "replicaElectionResults", rest: { errorCode: ErrorCode.none }, items, each: elect })
+})

@@ -2,7 +2,7 @@
  * EndTxn: commits or aborts. It is answered when the outcome is durable; the markers follow.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, int16, int32, int64, optional, since, string } from "../codec/Field.js"
@@ -25,24 +25,14 @@ const table = new ApiTable({
 
 const protocol2Since = 5
 
-export const endTxn = api(
-  table,
-  Effect.map(
-    Transactions,
-    (transactions): Handler<typeof table> =>
-      ({ committed, transactionalId, ...producer }, call) => {
-        const command = { kind: "end", producer, isCommit: committed, protocol: call.version >= protocol2Since ? 2 : 1 } as const
-        return Effect.map(coordinate(transactions, call, { transactionalId, fencedSince: 2 }, command), (result) => {
-          if (typeof result !== "number") return { errorCode: ErrorCode.none, ...result.producer }
-          // The coordinator takes no EndTxn by a connection that is older than the producer's newest.
-          if (
-            result === ErrorCode.notCoordinator &&
-            transactions.hostOf(call.client.principal.tenant, transactionalId) !== undefined
-          ) {
-            call.session.endsAfterAnswer = true
-          }
-          return { errorCode: result }
-        })
-      }
-  )
-)
+export const endTxn = apiWith(table, Transactions, ({ committed, transactionalId, ...producer }, call, transactions) => {
+  const command = { kind: "end", producer, isCommit: committed, protocol: call.version >= protocol2Since ? 2 : 1 } as const
+  return Effect.map(coordinate(transactions, call, { transactionalId, fencedSince: 2 }, command), (result) => {
+    if (typeof result !== "number") return { errorCode: ErrorCode.none, ...result.producer }
+    // The coordinator takes no EndTxn by a connection that is older than the producer's newest.
+    if (result === ErrorCode.notCoordinator && transactions.hostOf(call.client.principal.tenant, transactionalId) !== undefined) {
+      call.session.endsAfterAnswer = true
+    }
+    return { errorCode: result }
+  })
+})

@@ -4,7 +4,7 @@
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { transactionsSince } from "@effectmq/schemas/rpc/TransactionRpcs"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -54,36 +54,35 @@ const transactionKey = 1
 
 const tooOld = `transactions are refused until every node runs ${transactionsSince}`
 
-export const findCoordinator = api(
+export const findCoordinator = apiWith(
   table,
-  Effect.map(Effect.all([Broker, Metadata]), ([broker, metadata]): Handler<typeof table> => {
-    return ({ coordinatorKeys, key, keyType }, call) => {
-      const { client, session, version } = call
-      const refused = (key: string, errorCode: number, errorMessage: string | null): Coordinator => {
-        return { key, nodeId: -1, host: "", port: -1, errorCode, errorMessage }
-      }
-      const find = (key: string): Coordinator => {
-        if (keyType === transactionKey) {
-          if (!maySeeTransactionalId(client, key)) return refused(key, ErrorCode.transactionalIdAuthorizationFailed, null)
-          if (!hasTransactions(metadata.image())) {
-            call.log("warn", tooOld, { transactionalId: key })
-            // librdkafka gives up at once only for want of rights: after other errors it asks again until its time is over.
-            return refused(key, ErrorCode.transactionalIdAuthorizationFailed, tooOld)
-          }
-        } else if (keyType !== groupKey) {
-          return refused(key, ErrorCode.unsupportedVersion, "this broker has coordinators only for groups and transactions")
-        } else if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
-        const nodeId = broker.coordinatorOf(client.principal.tenant, key)
-        const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
-        if (found === undefined) {
-          const lost = nodeId === undefined ? "no coordinator is assigned yet" : `the coordinator, node ${nodeId}, is offline`
-          return refused(key, ErrorCode.coordinatorNotAvailable, lost)
-        }
-        return { key, nodeId: found.nodeId, host: found.host, port: found.port, errorCode: ErrorCode.none }
-      }
-      return version >= 4
-        ? answerList(call, table, { field: "coordinators", rest: {}, items: coordinatorKeys, each: find })
-        : find(key)
+  Effect.all([Broker, Metadata]),
+  ({ coordinatorKeys, key, keyType }, call, [broker, metadata]) => {
+    const { client, session, version } = call
+    const refused = (key: string, errorCode: number, errorMessage: string | null): Coordinator => {
+      return { key, nodeId: -1, host: "", port: -1, errorCode, errorMessage }
     }
-  })
+    const find = (key: string): Coordinator => {
+      if (keyType === transactionKey) {
+        if (!maySeeTransactionalId(client, key)) return refused(key, ErrorCode.transactionalIdAuthorizationFailed, null)
+        if (!hasTransactions(metadata.image())) {
+          call.log("warn", tooOld, { transactionalId: key })
+          // librdkafka gives up at once only for want of rights: after other errors it asks again until its time is over.
+          return refused(key, ErrorCode.transactionalIdAuthorizationFailed, tooOld)
+        }
+      } else if (keyType !== groupKey) {
+        return refused(key, ErrorCode.unsupportedVersion, "this broker has coordinators only for groups and transactions")
+      } else if (!mayDoWithGroup(client, "describe", key)) return refused(key, ErrorCode.groupAuthorizationFailed, null)
+      const nodeId = broker.coordinatorOf(client.principal.tenant, key)
+      const found = broker.brokers(session.connection).find((one) => one.nodeId === nodeId && !one.isFenced)
+      if (found === undefined) {
+        const lost = nodeId === undefined ? "no coordinator is assigned yet" : `the coordinator, node ${nodeId}, is offline`
+        return refused(key, ErrorCode.coordinatorNotAvailable, lost)
+      }
+      return { key, nodeId: found.nodeId, host: found.host, port: found.port, errorCode: ErrorCode.none }
+    }
+    return version >= 4
+      ? answerList(call, table, { field: "coordinators", rest: {}, items: coordinatorKeys, each: find })
+      : find(key)
+  }
 )

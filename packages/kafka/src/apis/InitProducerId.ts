@@ -3,7 +3,7 @@
  * its predecessor and aborts what that has left open.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
@@ -36,35 +36,28 @@ const table = new ApiTable({
 
 const refused = (errorCode: number) => ({ errorCode, producerEpoch: -1 })
 
-export const initProducerId = api(
-  table,
-  Effect.map(
-    Transactions,
-    (transactions): Handler<typeof table> =>
-      (request, call) => {
-        const { client } = call
-        const { producerEpoch, producerId, transactionalId, transactionTimeoutMs: timeoutMs } = request
-        if (transactionalId === null) {
-          if (!mayProduceIdempotently(client)) {
-            client.auditDenial?.(table.name)
-            return refused(ErrorCode.clusterAuthorizationFailed)
-          }
-          return Effect.match(client.topics.newProducerId, {
-            onSuccess: (given) => ({ errorCode: ErrorCode.none, producerId: given, producerEpoch: 0 }),
-            onFailure: () => refused(ErrorCode.coordinatorNotAvailable)
-          })
-        }
-        if (!mayUseTransactionalId(client, transactionalId)) return refused(ErrorCode.transactionalIdAuthorizationFailed)
-        if (transactionalId === "" || producerId < 0 !== producerEpoch < 0) return refused(ErrorCode.invalidRequest)
-        const { timeoutMsMax } = transactions.options()
-        if (timeoutMs <= 0 || timeoutMs > timeoutMsMax) {
-          call.log("info", "a producer's transaction timeout is refused", { transactionalId, timeoutMs, timeoutMsMax })
-          return refused(ErrorCode.invalidTransactionTimeout)
-        }
-        const command = { kind: "init", timeoutMs, producer: producerId < 0 ? undefined : { producerId, producerEpoch } } as const
-        return Effect.map(coordinate(transactions, call, { transactionalId, fencedSince: 4 }, command), (result) =>
-          typeof result === "number" ? refused(result) : { errorCode: ErrorCode.none, ...result.producer }
-        )
-      }
+export const initProducerId = apiWith(table, Transactions, (request, call, transactions) => {
+  const { client } = call
+  const { producerEpoch, producerId, transactionalId, transactionTimeoutMs: timeoutMs } = request
+  if (transactionalId === null) {
+    if (!mayProduceIdempotently(client)) {
+      client.auditDenial?.(table.name)
+      return refused(ErrorCode.clusterAuthorizationFailed)
+    }
+    return Effect.match(client.topics.newProducerId, {
+      onSuccess: (given) => ({ errorCode: ErrorCode.none, producerId: given, producerEpoch: 0 }),
+      onFailure: () => refused(ErrorCode.coordinatorNotAvailable)
+    })
+  }
+  if (!mayUseTransactionalId(client, transactionalId)) return refused(ErrorCode.transactionalIdAuthorizationFailed)
+  if (transactionalId === "" || producerId < 0 !== producerEpoch < 0) return refused(ErrorCode.invalidRequest)
+  const { timeoutMsMax } = transactions.options()
+  if (timeoutMs <= 0 || timeoutMs > timeoutMsMax) {
+    call.log("info", "a producer's transaction timeout is refused", { transactionalId, timeoutMs, timeoutMsMax })
+    return refused(ErrorCode.invalidTransactionTimeout)
+  }
+  const command = { kind: "init", timeoutMs, producer: producerId < 0 ? undefined : { producerId, producerEpoch } } as const
+  return Effect.map(coordinate(transactions, call, { transactionalId, fencedSince: 4 }, command), (result) =>
+    typeof result === "number" ? refused(result) : { errorCode: ErrorCode.none, ...result.producer }
   )
-)
+})

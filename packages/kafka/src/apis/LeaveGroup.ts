@@ -3,13 +3,12 @@
  *
  * The last one is answered when the group is stored as empty. Else a crash would bring it back, and the next would wait out its session.
  */
-import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { groupProblem } from "../groups/groupRights.js"
-import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
+import { auditChanges } from "../internal/admin/auditChanges.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 
 const table = new ApiTable({
@@ -39,30 +38,24 @@ const table = new ApiTable({
 /** The reason that Java's admin client gives by default. */
 const byAdmin = "member was removed by an admin"
 
-const handler =
-  (audit: AuditChange): Handler<typeof table> =>
-  ({ groupId, memberId, members }, call) => {
-    const { client, version } = call
-    const problem = groupProblem(client, groupId)
-    if (problem !== undefined) return { errorCode: problem }
-    const leaving = version >= 3 ? members : [{ memberId, groupInstanceId: null }]
-    const identities = leaving.map(({ groupInstanceId, memberId }) => ({ memberId, instanceId: groupInstanceId ?? undefined }))
-    const codes = client.groups
-      .leave(groupId, identities)
-      .map((error) => (error === undefined ? ErrorCode.none : ErrorCode[error]))
-    const told = leaving.map(({ groupInstanceId, memberId }, at) => {
-      return { memberId, groupInstanceId, errorCode: codes[at] ?? ErrorCode.none }
-    })
-    // A member that leaves by itself comes alone, and with its member id.
-    const removed = (version >= 3 ? members : []).filter(
-      (one, at) => codes[at] === ErrorCode.none && (members.length > 1 || one.memberId === "" || one.reason === byAdmin)
-    )
-    if (removed.length > 0)
-      audit(call, "members-remove", groupId, removed.map((one) => one.groupInstanceId ?? one.memberId).join(", "))
-    const response = version < 3 ? { errorCode: codes[0] ?? ErrorCode.none } : { errorCode: ErrorCode.none, members: told }
-    const answer = new PendingAnswer<ResponseOf<typeof table>>()
-    client.groups.whenWritten(groupId, () => answer.settle(response))
-    return answer
-  }
-
-export const leaveGroup = api(table, Effect.map(auditChanges, handler))
+export const leaveGroup = apiWith(table, auditChanges, ({ groupId, memberId, members }, call, audit) => {
+  const { client, version } = call
+  const problem = groupProblem(client, groupId)
+  if (problem !== undefined) return { errorCode: problem }
+  const leaving = version >= 3 ? members : [{ memberId, groupInstanceId: null }]
+  const identities = leaving.map(({ groupInstanceId, memberId }) => ({ memberId, instanceId: groupInstanceId ?? undefined }))
+  const codes = client.groups.leave(groupId, identities).map((error) => (error === undefined ? ErrorCode.none : ErrorCode[error]))
+  const told = leaving.map(({ groupInstanceId, memberId }, at) => {
+    return { memberId, groupInstanceId, errorCode: codes[at] ?? ErrorCode.none }
+  })
+  // A member that leaves by itself comes alone, and with its member id.
+  const removed = (version >= 3 ? members : []).filter(
+    (one, at) => codes[at] === ErrorCode.none && (members.length > 1 || one.memberId === "" || one.reason === byAdmin)
+  )
+  if (removed.length > 0)
+    audit(call, "members-remove", groupId, removed.map((one) => one.groupInstanceId ?? one.memberId).join(", "))
+  const response = version < 3 ? { errorCode: codes[0] ?? ErrorCode.none } : { errorCode: ErrorCode.none, members: told }
+  const answer = new PendingAnswer<ResponseOf<typeof table>>()
+  client.groups.whenWritten(groupId, () => answer.settle(response))
+  return answer
+})

@@ -3,7 +3,7 @@
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -31,45 +31,37 @@ const table = new ApiTable({
   }
 })
 
-export const listConfigResources = api(
+export const listConfigResources = apiWith(
   table,
-  Effect.zipWith(
-    Broker,
-    Metadata,
-    ({ nodeId }, metadata): Handler<typeof table> =>
-      ({ resourceTypes }, call) => {
-        const { client, version } = call
-        if (!mayAskCluster(client, "describe-configs")) {
-          client.auditDenial?.(table.name)
-          return { errorCode: ErrorCode.clusterAuthorizationFailed, configResources: [] }
+  Effect.all([Broker, Metadata]),
+  ({ resourceTypes }, call, [{ nodeId }, metadata]) => {
+    const { client, version } = call
+    if (!mayAskCluster(client, "describe-configs")) {
+      client.auditDenial?.(table.name)
+      return { errorCode: ErrorCode.clusterAuthorizationFailed, configResources: [] }
+    }
+    const seesAll = mayOnCluster(client, "describe-configs")
+    // Version 0 asks for the metrics that clients are to send: none.
+    if (version === 0) return { errorCode: ErrorCode.none, configResources: [] }
+    const wants = (type: number) => resourceTypes.length === 0 || resourceTypes.includes(type)
+    const looking = quietly(client)
+    const configured = wants(resource.group) ? [...metadata.image().configsByKey.values()] : []
+    const groupIds = configured.flatMap(({ kind, name, tenant }) =>
+      kind === "group" && tenant === client.principal.tenant ? [name] : []
+    )
+    return answerList(call, table, {
+      field: "configResources",
+      rest: { errorCode: ErrorCode.none },
+      items: [...(wants(resource.topic) ? client.topics.list() : []), ...(wants(resource.broker) ? [nodeId] : []), ...groupIds],
+      each: (one) => {
+        if (typeof one === "number") return { resourceName: String(one), resourceType: resource.broker }
+        if (typeof one === "string") {
+          return seesAll || mayDoWithGroup(looking, "describe", one)
+            ? { resourceName: one, resourceType: resource.group }
+            : undefined
         }
-        const seesAll = mayOnCluster(client, "describe-configs")
-        // Version 0 asks for the metrics that clients are to send: none.
-        if (version === 0) return { errorCode: ErrorCode.none, configResources: [] }
-        const wants = (type: number) => resourceTypes.length === 0 || resourceTypes.includes(type)
-        const looking = quietly(client)
-        const configured = wants(resource.group) ? [...metadata.image().configsByKey.values()] : []
-        const groupIds = configured.flatMap(({ kind, name, tenant }) =>
-          kind === "group" && tenant === client.principal.tenant ? [name] : []
-        )
-        return answerList(call, table, {
-          field: "configResources",
-          rest: { errorCode: ErrorCode.none },
-          items: [
-            ...(wants(resource.topic) ? client.topics.list() : []),
-            ...(wants(resource.broker) ? [nodeId] : []),
-            ...groupIds
-          ],
-          each: (one) => {
-            if (typeof one === "number") return { resourceName: String(one), resourceType: resource.broker }
-            if (typeof one === "string") {
-              return seesAll || mayDoWithGroup(looking, "describe", one)
-                ? { resourceName: one, resourceType: resource.group }
-                : undefined
-            }
-            return seesAll || maySee(looking, one) ? { resourceName: one.name, resourceType: resource.topic } : undefined
-          }
-        })
+        return seesAll || maySee(looking, one) ? { resourceName: one.name, resourceType: resource.topic } : undefined
       }
-  )
+    })
+  }
 )

@@ -3,8 +3,7 @@
  */
 import { groupsOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, string } from "../codec/Field.js"
@@ -44,30 +43,23 @@ const table = new ApiTable({
   }
 })
 
-export const listPartitionReassignments = api(
-  table,
-  Effect.map(
-    Metadata,
-    (metadata): Handler<typeof table> =>
-      ({ topics: asked }, { client }) => {
-        if (!mayOnCluster(client, "describe")) {
-          client.auditDenial?.(table.name)
-          return { errorCode: ErrorCode.clusterAuthorizationFailed, topics: [] }
-        }
-        const image = metadata.image()
-        const isAnyGroupMoving = groupsOf(image).some(isReassigned)
-        const wanted = asked && new Map(asked.map(({ name, partitionIndexes }) => [name, new Set(partitionIndexes)]))
-        const topics = client.topics.list().flatMap((topic) => {
-          const { copies, name, owners = [] } = topic
-          if (!isAnyGroupMoving && copies === undefined) return []
-          const partitions = owners.flatMap((_, partitionIndex) => {
-            const isAsked = wanted === null || wanted.get(name)?.has(partitionIndex) === true
-            const moving = isAsked ? reassignmentOf(image, topic, partitionIndex) : undefined
-            return moving === undefined ? [] : [{ partitionIndex, ...moving }]
-          })
-          return partitions.length === 0 ? [] : [{ name, partitions }]
-        })
-        return { errorCode: ErrorCode.none, topics }
-      }
-  )
-)
+export const listPartitionReassignments = apiWith(table, Metadata, ({ topics: asked }, { client }, metadata) => {
+  if (!mayOnCluster(client, "describe")) {
+    client.auditDenial?.(table.name)
+    return { errorCode: ErrorCode.clusterAuthorizationFailed, topics: [] }
+  }
+  const image = metadata.image()
+  const isAnyGroupMoving = groupsOf(image).some(isReassigned)
+  const wanted = asked && new Map(asked.map(({ name, partitionIndexes }) => [name, new Set(partitionIndexes)]))
+  const topics = client.topics.list().flatMap((topic) => {
+    const { copies, name, owners = [] } = topic
+    if (!isAnyGroupMoving && copies === undefined) return []
+    const partitions = owners.flatMap((_, partitionIndex) => {
+      const isAsked = wanted === null || wanted.get(name)?.has(partitionIndex) === true
+      const moving = isAsked ? reassignmentOf(image, topic, partitionIndex) : undefined
+      return moving === undefined ? [] : [{ partitionIndex, ...moving }]
+    })
+    return partitions.length === 0 ? [] : [{ name, partitions }]
+  })
+  return { errorCode: ErrorCode.none, topics }
+})

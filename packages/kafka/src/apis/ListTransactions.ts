@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { RE2JS } from "re2js"
-import { api, type Call, type Handler } from "../Api.js"
+import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
@@ -62,21 +62,14 @@ const list = (transactions: TransactionsService, request: RequestOf<typeof table
   })
 }
 
-export const listTransactions = api(
-  table,
-  Effect.map(
-    Transactions,
-    (transactions): Handler<typeof table> =>
-      (request, call) => {
-        const { transactionalIdPattern } = request
-        if (transactionalIdPattern === null || transactionalIdPattern === "") return list(transactions, request, undefined, call)
-        return Effect.matchEffect(compilePattern(transactionalIdPattern), {
-          onSuccess: (pattern) => list(transactions, request, pattern, call),
-          onFailure: (problem) => {
-            call.log("info", "a pattern of transactional ids is refused", { problem })
-            return Effect.succeed(refused(ErrorCode.invalidRegularExpression))
-          }
-        })
-      }
-  )
-)
+export const listTransactions = apiWith(table, Transactions, (request, call, transactions) => {
+  const { transactionalIdPattern } = request
+  if (transactionalIdPattern === null || transactionalIdPattern === "") return list(transactions, request, undefined, call)
+  return Effect.matchEffect(compilePattern(transactionalIdPattern), {
+    onSuccess: (pattern) => list(transactions, request, pattern, call),
+    onFailure: (problem) => {
+      call.log("info", "a pattern of transactional ids is refused", { problem })
+      return Effect.succeed(refused(ErrorCode.invalidRegularExpression))
+    }
+  })
+})

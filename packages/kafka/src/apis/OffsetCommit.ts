@@ -1,12 +1,11 @@
 /**
  * OffsetCommit: how far a group has read, answered when it is durable.
  */
-import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int64, nullable, optional, since, string, uuid } from "../codec/Field.js"
-import { type AuditCommit, auditCommits } from "../internal/admin/auditCommits.js"
+import { auditCommits } from "../internal/admin/auditCommits.js"
 import { checkOffsets } from "../internal/checkOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { traceCommit } from "../internal/observeConsumer.js"
@@ -49,29 +48,25 @@ const table = new ApiTable({
 const byIdSince = 10
 const groupNotFoundSince = 9
 
-const handler =
-  (auditCommit: AuditCommit | undefined): Handler<typeof table> =>
-  (request, call) => {
-    const { client, version } = call
-    const { generationIdOrMemberEpoch, groupId, groupInstanceId, memberId } = request
-    const checks = { refusal: groupProblem(client, groupId), isById: version >= byIdSince }
-    const { answerWith, commits, reachesGroup } = checkOffsets(request.topics, checks, client)
-    if (!reachesGroup) return answerWith(ErrorCode.none)
-    if (version >= groupNotFoundSince && generationIdOrMemberEpoch >= 0 && client.groups.group(groupId) === undefined) {
-      return answerWith(ErrorCode.groupIdNotFound)
-    }
-    const answer = new PendingAnswer<ResponseOf<typeof table>>()
-    const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationIdOrMemberEpoch }
-    const audit = auditCommit?.(call, groupId, commits, generationIdOrMemberEpoch >= 0)
-    const problem = client.groups.commit(groupId, identity, commits, (error) => {
-      if (error === undefined) audit?.()
-      if (error === undefined) traceCommit(call, groupId, commits)
-      if (error === undefined) answer.settle(answerWith(ErrorCode.none))
-      else if (error.reason === "too-large") answer.settle(answerWith(ErrorCode.invalidCommitOffsetSize))
-      else answer.settle(answerWith(ErrorCode.coordinatorNotAvailable))
-    })
-    if (problem === "invalidCommitOffsetSize") call.log("warn", "a consumer group has no room for offsets", { groupId })
-    return problem === undefined ? answer : answerWith(ErrorCode[problem])
+export const offsetCommit = apiWith(table, auditCommits, (request, call, auditCommit) => {
+  const { client, version } = call
+  const { generationIdOrMemberEpoch, groupId, groupInstanceId, memberId } = request
+  const checks = { refusal: groupProblem(client, groupId), isById: version >= byIdSince }
+  const { answerWith, commits, reachesGroup } = checkOffsets(request.topics, checks, client)
+  if (!reachesGroup) return answerWith(ErrorCode.none)
+  if (version >= groupNotFoundSince && generationIdOrMemberEpoch >= 0 && client.groups.group(groupId) === undefined) {
+    return answerWith(ErrorCode.groupIdNotFound)
   }
-
-export const offsetCommit = api(table, Effect.map(auditCommits, handler))
+  const answer = new PendingAnswer<ResponseOf<typeof table>>()
+  const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationIdOrMemberEpoch }
+  const audit = auditCommit?.(call, groupId, commits, generationIdOrMemberEpoch >= 0)
+  const problem = client.groups.commit(groupId, identity, commits, (error) => {
+    if (error === undefined) audit?.()
+    if (error === undefined) traceCommit(call, groupId, commits)
+    if (error === undefined) answer.settle(answerWith(ErrorCode.none))
+    else if (error.reason === "too-large") answer.settle(answerWith(ErrorCode.invalidCommitOffsetSize))
+    else answer.settle(answerWith(ErrorCode.coordinatorNotAvailable))
+  })
+  if (problem === "invalidCommitOffsetSize") call.log("warn", "a consumer group has no room for offsets", { groupId })
+  return problem === undefined ? answer : answerWith(ErrorCode[problem])
+})

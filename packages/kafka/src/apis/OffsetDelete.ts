@@ -2,17 +2,17 @@
  * OffsetDelete: a group forgets how far it has read, in topics that none of its members reads.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable, neverFlexible, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
-import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
+import { auditChanges } from "../internal/admin/auditChanges.js"
 import type { OffsetPlace } from "../groups/core/GroupOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { distinct } from "../internal/repeats.js"
 import { afterWrites } from "../internal/afterWrites.js"
 import { pendingOf } from "../internal/transactions/pendingOf.js"
-import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
+import { Transactions } from "../internal/transactions/Transactions.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import { isRefusedByName, mayRead } from "../topics/rights.js"
 
@@ -31,9 +31,10 @@ const table = new ApiTable({
 
 const refused = (errorCode: number): ResponseOf<typeof table> => ({ errorCode, topics: [] })
 
-const handler =
-  ([audit, transactions]: readonly [AuditChange, TransactionsService]): Handler<typeof table> =>
-  ({ groupId, topics }, call) => {
+export const offsetDelete = apiWith(
+  table,
+  Effect.all([auditChanges, Transactions]),
+  ({ groupId, topics }, call, [audit, transactions]) => {
     const { client } = call
     const refusal = groupProblem(client, groupId, "delete")
     if (refusal !== undefined) return refused(refusal)
@@ -79,5 +80,4 @@ const handler =
     else pending.remove(groupId, places, written)
     return answer
   }
-
-export const offsetDelete = api(table, Effect.map(Effect.all([auditChanges, Transactions]), handler))
+)

@@ -1,8 +1,7 @@
 /**
  * OffsetFetch: how far groups have read. A group or partition that nothing is known of has offset -1, which is no error.
  */
-import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import {
@@ -172,25 +171,21 @@ const stableOnly = (transactions: TransactionsService, answer: GroupAnswer, { cl
   return { ...answer, topics }
 }
 
-const handlerOf =
-  (transactions: TransactionsService): Handler<typeof table> =>
-  ({ groupId, groups, requireStable, topics }, call) => {
-    const shown = (answer: GroupAnswer) => (requireStable ? stableOnly(transactions, answer, call) : answer)
-    if (call.version >= 8) {
-      return answerList(call, table, {
-        field: "groups",
-        rest: {},
-        items: groups,
-        each: (one) => shown(fetchGroup(one.groupId, one.topics, call, one))
-      })
-    }
-    const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
-    const answer = shown(fetchGroup(groupId, wanted, call))
-    const { errorCode } = answer
-    if (errorCode === undefined || call.version >= 2) return answer
-    // Version 1 has no field for the error of a group.
-    const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
-    return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
+export const offsetFetch = apiWith(table, Transactions, ({ groupId, groups, requireStable, topics }, call, transactions) => {
+  const shown = (answer: GroupAnswer) => (requireStable ? stableOnly(transactions, answer, call) : answer)
+  if (call.version >= 8) {
+    return answerList(call, table, {
+      field: "groups",
+      rest: {},
+      items: groups,
+      each: (one) => shown(fetchGroup(one.groupId, one.topics, call, one))
+    })
   }
-
-export const offsetFetch = api(table, Effect.map(Transactions, handlerOf))
+  const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
+  const answer = shown(fetchGroup(groupId, wanted, call))
+  const { errorCode } = answer
+  if (errorCode === undefined || call.version >= 2) return answer
+  // Version 1 has no field for the error of a group.
+  const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
+  return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
+})

@@ -2,7 +2,7 @@
  * ShareAcknowledge: a member of a share group accepts, releases, rejects or renews records. It is answered when that is durable.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string, uuid } from "../codec/Field.js"
@@ -40,22 +40,15 @@ const table = new ApiTable({
 
 const notOpening = failed(ErrorCode.invalidShareSessionEpoch, "only ShareFetch opens a session")
 
-export const shareAcknowledge = api(
-  table,
-  Effect.map(
-    Shares,
-    (shares): Handler<typeof table> =>
-      (request, call) => {
-        const refuse = (outcome: Outcome) => ({ ...logged(call, table, outcome), responses: [] })
-        const session = request.shareSessionEpoch === sessionEpochs.open ? notOpening : sessionOf(shares, request, call)
-        if (!(session instanceof ShareSession)) return refuse(session)
-        if (!session.update([], [])) return refuse(sessionTooLarge)
-        const settings = shares.settings(call.client.principal.tenant, session.groupId)
-        return Effect.gen(function* () {
-          const storing = yield* acknowledgeAll(session, request, settings, call, table)
-          if (request.shareSessionEpoch === sessionEpochs.close) session.close()
-          return { ...succeeded, acquisitionLockTimeoutMs: settings.lockMs, responses: byTopicId(yield* storing) }
-        })
-      }
-  )
-)
+export const shareAcknowledge = apiWith(table, Shares, (request, call, shares) => {
+  const refuse = (outcome: Outcome) => ({ ...logged(call, table, outcome), responses: [] })
+  const session = request.shareSessionEpoch === sessionEpochs.open ? notOpening : sessionOf(shares, request, call)
+  if (!(session instanceof ShareSession)) return refuse(session)
+  if (!session.update([], [])) return refuse(sessionTooLarge)
+  const settings = shares.settings(call.client.principal.tenant, session.groupId)
+  return Effect.gen(function* () {
+    const storing = yield* acknowledgeAll(session, request, settings, call, table)
+    if (request.shareSessionEpoch === sessionEpochs.close) session.close()
+    return { ...succeeded, acquisitionLockTimeoutMs: settings.lockMs, responses: byTopicId(yield* storing) }
+  })
+})

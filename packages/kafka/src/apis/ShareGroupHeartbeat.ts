@@ -3,7 +3,7 @@
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int32, nullable, optional, string } from "../codec/Field.js"
@@ -25,28 +25,24 @@ const table = new ApiTable({
   response: heartbeatResponse
 })
 
-export const shareGroupHeartbeat = api(
+export const shareGroupHeartbeat = apiWith(
   table,
-  Effect.zipWith(
-    Broker,
-    Metadata,
-    ({ options }, metadata): Handler<typeof table> =>
-      ({ groupId, memberEpoch, memberId, rackId, subscribedTopicNames }, call) => {
-        const refused = accessRefusal(call, groupId, subscribedTopicNames)
-        if (refused !== undefined) return refused
-        const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
-        const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "share")
-        const request = {
-          type: "share",
-          memberId,
-          instanceId: undefined,
-          epoch: memberEpoch,
-          sessionTimeoutMs,
-          isFull: subscribedTopicNames !== null,
-          rackId: rackId ?? undefined,
-          topicNames: subscribedTopicNames ?? undefined
-        } as const
-        return answerHeartbeat(call, groupId, request, heartbeatIntervalMs)
-      }
-  )
+  Effect.all([Broker, Metadata]),
+  ({ groupId, memberEpoch, memberId, rackId, subscribedTopicNames }, call, [{ options }, metadata]) => {
+    const refused = accessRefusal(call, groupId, subscribedTopicNames)
+    if (refused !== undefined) return refused
+    const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
+    const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "share")
+    const request = {
+      type: "share",
+      memberId,
+      instanceId: undefined,
+      epoch: memberEpoch,
+      sessionTimeoutMs,
+      isFull: subscribedTopicNames !== null,
+      rackId: rackId ?? undefined,
+      topicNames: subscribedTopicNames ?? undefined
+    } as const
+    return answerHeartbeat(call, groupId, request, heartbeatIntervalMs)
+  }
 )

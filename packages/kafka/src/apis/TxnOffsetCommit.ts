@@ -2,7 +2,7 @@
  * TxnOffsetCommit: offsets that a group gets if the producer's transaction commits. Sent to the group's coordinator.
  */
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
@@ -91,26 +91,19 @@ const store = Effect.fnUntraced(function* (
   })
 })
 
-export const txnOffsetCommit = api(
-  table,
-  Effect.map(
-    Transactions,
-    (transactions): Handler<typeof table> =>
-      (request, call) => {
-        const { client } = call
-        const { groupId, transactionalId } = request
-        const isAllowed = mayUseTransactionalId(client, transactionalId)
-        const refusal = isAllowed ? groupProblem(client, groupId) : ErrorCode.transactionalIdAuthorizationFailed
-        const { answerWith, commits, reachesGroup } = checkOffsets(request.topics, { refusal, isById: false }, client)
-        if (!reachesGroup) return answerWith(ErrorCode.none)
-        return store(transactions, request, commits, call).pipe(
-          Effect.orElseSucceed(() => ErrorCode.coordinatorNotAvailable),
-          Effect.map((errorCode) => {
-            if (errorCode !== ErrorCode.none)
-              call.log("info", "offsets of a transaction are refused", { transactionalId, groupId, errorCode })
-            return answerWith(errorCode)
-          })
-        )
-      }
+export const txnOffsetCommit = apiWith(table, Transactions, (request, call, transactions) => {
+  const { client } = call
+  const { groupId, transactionalId } = request
+  const isAllowed = mayUseTransactionalId(client, transactionalId)
+  const refusal = isAllowed ? groupProblem(client, groupId) : ErrorCode.transactionalIdAuthorizationFailed
+  const { answerWith, commits, reachesGroup } = checkOffsets(request.topics, { refusal, isById: false }, client)
+  if (!reachesGroup) return answerWith(ErrorCode.none)
+  return store(transactions, request, commits, call).pipe(
+    Effect.orElseSucceed(() => ErrorCode.coordinatorNotAvailable),
+    Effect.map((errorCode) => {
+      if (errorCode !== ErrorCode.none)
+        call.log("info", "offsets of a transaction are refused", { transactionalId, groupId, errorCode })
+      return answerWith(errorCode)
+    })
   )
-)
+})

@@ -3,7 +3,7 @@
  * one whose coordinator's data are lost. Coordinators use `TransactionRpcs`.
  */
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, int8, since, string } from "../codec/Field.js"
@@ -75,12 +75,9 @@ const write = (marker: Marker, call: Call, audit: AuditChange) =>
     (topics) => ({ producerId: marker.producerId, topics })
   )
 
-const handler =
-  (audit: AuditChange): Handler<typeof table> =>
-  (request, call) =>
-    Effect.map(
-      forEachInTurns(call, request.markers, (marker) => write(marker, call, audit)),
-      (markers) => ({ markers })
-    )
-
-export const writeTxnMarkers = api(table, Effect.map(auditChanges, handler))
+export const writeTxnMarkers = apiWith(table, auditChanges, (request, call, audit) =>
+  Effect.map(
+    forEachInTurns(call, request.markers, (marker) => write(marker, call, audit)),
+    (markers) => ({ markers })
+  )
+)
