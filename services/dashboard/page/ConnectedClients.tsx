@@ -7,7 +7,7 @@ import { call } from "./api.js"
 import { Act } from "./ask.js"
 import { useLive } from "./live.js"
 import { short } from "./text.js"
-import { Ago, Field, Name, Problem, Table, useSettled } from "./ui.js"
+import { actionsColumn, Ago, InputField, Name, Problem, Table, useSettled } from "./ui.js"
 
 const limit = 100
 
@@ -26,9 +26,12 @@ export const ConnectedClients = ({
   return (
     <>
       <div class="row">
-        <Field label="Client id contains">
-          <input type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        </Field>
+        <InputField
+          label="Client id contains"
+          type="search"
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
       </div>
       <Problem of={connections} />
       <Table<ConnectionSummary>
@@ -51,18 +54,14 @@ export const ConnectedClients = ({
           { head: "User", cell: (each) => <Name text={each.user} /> },
           { head: "Address", cell: (each) => each.address },
           { head: "Connected", cell: (each) => <Ago ms={each.sinceMs} /> },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Disconnect"
-                question={`Disconnect ${short(each.clientId)}? It can reconnect.`}
-                act={() => call(["connections", each.id], { method: "DELETE" })}
-                done={connections.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Disconnect"
+              question={`Disconnect ${short(each.clientId)}? It can reconnect.`}
+              act={() => call(["connections", each.id], { method: "DELETE" })}
+              done={connections.reload}
+            />
+          ))
         ]}
       />
       {connections.data?.more === true ? <p class="quiet">Showing the first {limit}. Search to narrow the list.</p> : null}

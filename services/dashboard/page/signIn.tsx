@@ -7,7 +7,7 @@ import { call, keepToken, signInWanted, tenant, token } from "./api.js"
 import { caller, Needs } from "./rights.js"
 import { beginSignOn, signOnProblem } from "./signOn.js"
 import { date } from "./text.js"
-import { Field, Form, Problem } from "./ui.js"
+import { Form, InputField, Problem } from "./ui.js"
 
 /** Asks once who looks, and again when another token is there. */
 export const useCaller = (): Caller | undefined => {
@@ -65,20 +65,14 @@ export const SignIn = () => (
       <SignOn />
       <section class="card" aria-label="Sign in as a user">
         <Form label="Sign in" send={(field) => signIn({ user: field("user"), password: field("password") })}>
-          <Field label="User">
-            <input name="user" autocomplete="username" required />
-          </Field>
-          <Field label="Password">
-            <input name="password" type="password" autocomplete="current-password" required />
-          </Field>
+          <InputField label="User" name="user" autocomplete="username" required />
+          <InputField label="Password" name="password" type="password" autocomplete="current-password" required />
         </Form>
       </section>
       <p class="quiet">or with the admin token:</p>
       <section class="card" aria-label="Sign in with the admin token">
         <Form label="Use token" send={(field) => signIn({ token: field("token") })}>
-          <Field label="Admin token">
-            <input name="token" type="password" autocomplete="off" required />
-          </Field>
+          <InputField label="Admin token" name="token" type="password" autocomplete="off" required />
         </Form>
       </section>
     </Needs>

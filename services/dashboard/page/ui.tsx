@@ -1,7 +1,7 @@
 /**
  * What all pages are made of: names, tables, forms, searches and pages of long lists.
  */
-import type { ComponentChildren } from "preact"
+import type { ComponentChildren, ComponentProps } from "preact"
 import { useEffect, useState } from "preact/hooks"
 import type { Live } from "./live.js"
 import { useMayChange } from "./rights.js"
@@ -88,6 +88,9 @@ export interface Column<A> {
   /** The heading is for those who hear the page. */
   readonly unseen?: boolean
 }
+
+/** The last column, with the buttons of a row. */
+export const actionsColumn = <A,>(cell: Column<A>["cell"]): Column<A> => ({ head: "Actions", unseen: true, cell })
 
 const classOf = ({ right, unseen, wide }: Column<never>) => (unseen ? "last" : right ? "right" : wide ? "wide" : "")
 
@@ -189,6 +192,26 @@ export const Field = ({ label, children }: { readonly label: string; readonly ch
   </label>
 )
 
+export const InputField = ({ label, ...input }: { readonly label: string } & ComponentProps<"input">) => (
+  <Field label={label}>
+    <input {...input} />
+  </Field>
+)
+
+export const ChoiceField = (field: {
+  readonly label: string
+  readonly name: string
+  readonly choices: ReadonlyArray<string>
+}) => (
+  <Field label={field.label}>
+    <select name={field.name}>
+      {field.choices.map((choice) => (
+        <option key={choice}>{choice}</option>
+      ))}
+    </select>
+  </Field>
+)
+
 /** The value after it has stood still for a moment: a search asks once, not with every letter. */
 export const useSettled = (value: string): string => {
   const [settled, setSettled] = useState(value)
@@ -228,9 +251,7 @@ export const useSearch = (first = ""): Search => {
 }
 
 export const SearchField = ({ label, search }: { readonly label: string; readonly search: Search }) => (
-  <Field label={label}>
-    <input type="search" value={search.text} onInput={(event) => search.set(event.currentTarget.value)} />
-  </Field>
+  <InputField label={label} type="search" value={search.text} onInput={(event) => search.set(event.currentTarget.value)} />
 )
 
 /** The first of a list that was asked for with one more than a page has. */

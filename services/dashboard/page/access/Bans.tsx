@@ -6,7 +6,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { date, short } from "../text.js"
-import { Field, Form, More, Name, Problem, Table } from "../ui.js"
+import { actionsColumn, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 
 const hourMs = 3_600_000
 
@@ -26,18 +26,14 @@ export const Bans = () => {
           { head: "Value", cell: (each) => <Name text={each.value} /> },
           { head: "Reason", cell: (each) => <Name text={each.reason} /> },
           { head: "Until", cell: (each) => (each.untilMs === undefined ? "forever" : date(each.untilMs)) },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Remove the ban of ${short(each.value)}?`}
-                act={() => call(["bans", each.kind, each.value], { method: "DELETE" })}
-                done={bans.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Remove the ban of ${short(each.value)}?`}
+              act={() => call(["bans", each.kind, each.value], { method: "DELETE" })}
+              done={bans.reload}
+            />
+          ))
         ]}
       />
       <More label="Add a ban">
@@ -58,15 +54,9 @@ export const Bans = () => {
               <option value="pattern">client id pattern</option>
             </select>
           </Field>
-          <Field label="Value">
-            <input name="value" required autocomplete="off" />
-          </Field>
-          <Field label="Reason">
-            <input name="reason" autocomplete="off" />
-          </Field>
-          <Field label="Duration (hours)">
-            <input name="hours" type="number" min="0" step="any" placeholder="forever" />
-          </Field>
+          <InputField label="Value" name="value" required autocomplete="off" />
+          <InputField label="Reason" name="reason" autocomplete="off" />
+          <InputField label="Duration (hours)" name="hours" type="number" min="0" step="any" placeholder="forever" />
         </Form>
       </More>
     </section>

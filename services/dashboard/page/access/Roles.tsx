@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { Act } from "../ask.js"
 import { useLive } from "../live.js"
 import { short } from "../text.js"
-import { Field, Form, More, Name, Problem, Table } from "../ui.js"
+import { actionsColumn, ChoiceField, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 import { ValidityFields, validityOf } from "./ValidityFields.js"
 
 const whenOf = ({ isInForce, validity }: RoleSummary | GrantSummary) =>
@@ -34,18 +34,14 @@ export const Roles = () => {
           { head: "Grants", cell: (each) => each.grantCount },
           { head: "Admin role", cell: (each) => each.adminRole ?? "none" },
           { head: "When", cell: whenOf },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Delete the role ${short(each.name)} and its grants?`}
-                act={() => call(["roles", each.name], { method: "DELETE" })}
-                done={roles.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Delete the role ${short(each.name)} and its grants?`}
+              act={() => call(["roles", each.name], { method: "DELETE" })}
+              done={roles.reload}
+            />
+          ))
         ]}
       />
       <More label="Add or change a role">
@@ -57,9 +53,7 @@ export const Roles = () => {
             roles.reload()
           }}
         >
-          <Field label="Role name">
-            <input name="name" required maxLength={256} autocomplete="off" />
-          </Field>
+          <InputField label="Role name" name="name" required maxLength={256} autocomplete="off" />
           <Field label="Admin role">
             <select name="adminRole">
               <option value="">nothing</option>
@@ -82,18 +76,14 @@ export const Roles = () => {
               { head: "Role", cell: (each) => <Name text={each.role} /> },
               { head: "Granted to", cell: (each) => <Name text={`${each.kind} ${each.name}`} /> },
               { head: "When", cell: whenOf },
-              {
-                head: "Actions",
-                unseen: true,
-                cell: ({ kind, name, role }) => (
-                  <Act
-                    label="Revoke"
-                    question={`Revoke ${short(role)} from the ${kind} ${short(name)}?`}
-                    act={() => call(["roles", role, "grants", kind, name], { method: "DELETE" })}
-                    done={roles.reload}
-                  />
-                )
-              }
+              actionsColumn(({ kind, name, role }) => (
+                <Act
+                  label="Revoke"
+                  question={`Revoke ${short(role)} from the ${kind} ${short(name)}?`}
+                  act={() => call(["roles", role, "grants", kind, name], { method: "DELETE" })}
+                  done={roles.reload}
+                />
+              ))
             ]}
           />
           {isCut ? <p class="quiet">More grants exist: see effectmq role show.</p> : null}
@@ -115,15 +105,8 @@ export const Roles = () => {
                   ))}
                 </select>
               </Field>
-              <Field label="To a">
-                <select name="kind">
-                  <option>user</option>
-                  <option>group</option>
-                </select>
-              </Field>
-              <Field label="Called">
-                <input name="grantee" required maxLength={256} autocomplete="off" />
-              </Field>
+              <ChoiceField label="To a" name="kind" choices={["user", "group"]} />
+              <InputField label="Called" name="grantee" required maxLength={256} autocomplete="off" />
               <ValidityFields />
             </Form>
           </More>

@@ -10,7 +10,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act, ask } from "../ask.js"
 import { short } from "../text.js"
-import { Field, Form, More, Name, Problem, Table } from "../ui.js"
+import { actionsColumn, ChoiceField, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 import { ValidityFields, validityOf } from "./ValidityFields.js"
 
 const whomOf = ({ who }: AclRule) =>
@@ -83,21 +83,10 @@ const Try = () => {
         )
       }}
     >
-      <Field label="Check user">
-        <input name="user" placeholder="anonymous" autocomplete="off" />
-      </Field>
-      <Field label="With client id">
-        <input name="clientId" placeholder="same as the user" autocomplete="off" />
-      </Field>
-      <Field label="Operation">
-        <select name="action">
-          <option>publish</option>
-          <option>subscribe</option>
-        </select>
-      </Field>
-      <Field label="Topic or filter">
-        <input name="target" required placeholder="a/b" />
-      </Field>
+      <InputField label="Check user" name="user" placeholder="anonymous" autocomplete="off" />
+      <InputField label="With client id" name="clientId" placeholder="same as the user" autocomplete="off" />
+      <ChoiceField label="Operation" name="action" choices={["publish", "subscribe"]} />
+      <InputField label="Topic or filter" name="target" required placeholder="a/b" />
       <button type="submit">Check</button>
       {verdict === undefined ? null : <Verdict of={verdict} />}
       <Problem of={problem} />
@@ -124,18 +113,14 @@ export const Rules = () => {
           { head: "Filter", cell: (each) => <Name text={aclTarget(each)} /> },
           { head: "Who", cell: (each) => <Name text={whomOf(each) || "everyone"} /> },
           { head: "When", cell: (each) => validityText(each.validity) },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Delete the rule that ${whatOf(each)}?`}
-                act={() => call(["acl", "rules", each.id], { method: "DELETE" })}
-                done={acl.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Delete the rule that ${whatOf(each)}?`}
+              act={() => call(["acl", "rules", each.id], { method: "DELETE" })}
+              done={acl.reload}
+            />
+          ))
         ]}
       />
       <More label="Add a rule">
@@ -170,31 +155,12 @@ export const Rules = () => {
             })
           }}
         >
-          <Field label="Effect">
-            <select name="effect">
-              <option>allow</option>
-              <option>deny</option>
-            </select>
-          </Field>
-          <Field label="Action">
-            <select name="action">
-              <option>publish</option>
-              <option>subscribe</option>
-              <option>all</option>
-            </select>
-          </Field>
-          <Field label="Topic filter">
-            <input name="filter" required placeholder="devices/%c/#" />
-          </Field>
-          <Field label="User">
-            <input name="user" placeholder="everyone" autocomplete="off" />
-          </Field>
-          <Field label="Client id">
-            <input name="clientId" placeholder="any" autocomplete="off" />
-          </Field>
-          <Field label="Role">
-            <input name="role" placeholder="any" autocomplete="off" />
-          </Field>
+          <ChoiceField label="Effect" name="effect" choices={["allow", "deny"]} />
+          <ChoiceField label="Action" name="action" choices={["publish", "subscribe", "all"]} />
+          <InputField label="Topic filter" name="filter" required placeholder="devices/%c/#" />
+          <InputField label="User" name="user" placeholder="everyone" autocomplete="off" />
+          <InputField label="Client id" name="clientId" placeholder="any" autocomplete="off" />
+          <InputField label="Role" name="role" placeholder="any" autocomplete="off" />
           <ValidityFields />
         </Form>
       </More>

@@ -8,7 +8,20 @@ import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { useMayChange } from "../rights.js"
 import { date, short } from "../text.js"
-import { Field, Form, More, Name, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import {
+  actionsColumn,
+  Field,
+  Form,
+  InputField,
+  More,
+  Name,
+  pageOf,
+  Pages,
+  Problem,
+  SearchField,
+  Table,
+  useSearch
+} from "../ui.js"
 
 /** Outside the tenant `default` it is limited to the user's tenant. */
 const Role = ({ now }: { readonly now: UserSummary["role"] }) => (
@@ -55,49 +68,50 @@ export const Users = () => {
           { head: "Superuser", cell: (each) => (each.superuser ? "yes" : "no") },
           { head: "Role", cell: (each) => each.role ?? "no role" },
           { head: "Changed", cell: (each) => date(each.updatedAtMs) },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) =>
-              !mayChange ? null : changed === each.name ? (
-                <Form
-                  label="Save"
-                  send={async (field) => {
-                    const password = field("password")
-                    const role = field("role")
-                    const body = {
-                      ...(password === "" ? {} : { password }),
-                      superuser: field("superuser") === "on",
-                      role: role === "" ? null : role
-                    }
-                    await call(["users", each.name], { method: "PUT", body })
-                    setChanged(undefined)
-                    users.reload()
-                  }}
-                >
-                  <Field label="New password">
-                    <input name="password" type="password" placeholder="unchanged" autocomplete="new-password" />
-                  </Field>
-                  <Role now={each.role} />
-                  <Superuser now={each.superuser} />
-                  <button type="button" onClick={() => setChanged(undefined)}>
-                    Cancel
-                  </button>
-                </Form>
-              ) : (
-                <div class="acts">
-                  <button type="button" class="small" onClick={() => setChanged(each.name)}>
-                    Change
-                  </button>
-                  <Act
-                    label="Delete"
-                    question={`Delete the user ${short(each.name)}? ${isLast ? "It is the last user: after a restart only local clients can connect." : "Its clients are disconnected, and their sessions end."}`}
-                    act={() => call(["users", each.name], { method: "DELETE" })}
-                    done={users.reload}
-                  />
-                </div>
-              )
-          }
+          actionsColumn((each) =>
+            !mayChange ? null : changed === each.name ? (
+              <Form
+                label="Save"
+                send={async (field) => {
+                  const password = field("password")
+                  const role = field("role")
+                  const body = {
+                    ...(password === "" ? {} : { password }),
+                    superuser: field("superuser") === "on",
+                    role: role === "" ? null : role
+                  }
+                  await call(["users", each.name], { method: "PUT", body })
+                  setChanged(undefined)
+                  users.reload()
+                }}
+              >
+                <InputField
+                  label="New password"
+                  name="password"
+                  type="password"
+                  placeholder="unchanged"
+                  autocomplete="new-password"
+                />
+                <Role now={each.role} />
+                <Superuser now={each.superuser} />
+                <button type="button" onClick={() => setChanged(undefined)}>
+                  Cancel
+                </button>
+              </Form>
+            ) : (
+              <div class="acts">
+                <button type="button" class="small" onClick={() => setChanged(each.name)}>
+                  Change
+                </button>
+                <Act
+                  label="Delete"
+                  question={`Delete the user ${short(each.name)}? ${isLast ? "It is the last user: after a restart only local clients can connect." : "Its clients are disconnected, and their sessions end."}`}
+                  act={() => call(["users", each.name], { method: "DELETE" })}
+                  done={users.reload}
+                />
+              </div>
+            )
+          )
         ]}
       />
       <Pages search={search} items={users.data} nameOf={nameOf} />
@@ -115,12 +129,8 @@ export const Users = () => {
             users.reload()
           }}
         >
-          <Field label="Name">
-            <input name="name" required maxLength={256} autocomplete="off" />
-          </Field>
-          <Field label="Password">
-            <input name="password" type="password" required autocomplete="new-password" />
-          </Field>
+          <InputField label="Name" name="name" required maxLength={256} autocomplete="off" />
+          <InputField label="Password" name="password" type="password" required autocomplete="new-password" />
           <Role now={undefined} />
           <Superuser now={false} />
         </Form>

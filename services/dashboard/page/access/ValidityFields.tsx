@@ -2,19 +2,13 @@
  * The fields of a form that say when a rule, a role or a grant is in force, in the browser's time zone.
  */
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
-import { Field } from "../ui.js"
+import { InputField } from "../ui.js"
 
 export const ValidityFields = () => (
   <>
-    <Field label="Starts">
-      <input name="starts" type="datetime-local" />
-    </Field>
-    <Field label="Ends">
-      <input name="ends" type="datetime-local" />
-    </Field>
-    <Field label="Weekly hours">
-      <input name="hours" placeholder="Mon-Fri 08:00-18:00" autocomplete="off" />
-    </Field>
+    <InputField label="Starts" name="starts" type="datetime-local" />
+    <InputField label="Ends" name="ends" type="datetime-local" />
+    <InputField label="Weekly hours" name="hours" placeholder="Mon-Fri 08:00-18:00" autocomplete="off" />
   </>
 )
 

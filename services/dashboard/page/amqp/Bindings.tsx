@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { short } from "../text.js"
-import { Field, Form, More, Name, NameLink, Problem, Table } from "../ui.js"
+import { actionsColumn, ChoiceField, Form, InputField, More, Name, NameLink, Problem, Table } from "../ui.js"
 
 const limit = 1000
 
@@ -36,18 +36,14 @@ export const Bindings = (end: { readonly source: string } | { readonly destinati
             head: "Arguments",
             cell: (each) => <Name text={Object.keys(each.arguments).length === 0 ? "" : stringifyWithBigInts(each.arguments)} />
           },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Unbind"
-                question={`Remove the binding from ${short(each.source)} to ${short(each.destination)}?`}
-                act={() => call(["amqp", "bindings", "delete"], { method: "POST", body: each })}
-                done={bindings.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Unbind"
+              question={`Remove the binding from ${short(each.source)} to ${short(each.destination)}?`}
+              act={() => call(["amqp", "bindings", "delete"], { method: "POST", body: each })}
+              done={bindings.reload}
+            />
+          ))
         ]}
       />
       <More label="New binding">
@@ -62,20 +58,9 @@ export const Bindings = (end: { readonly source: string } | { readonly destinati
             bindings.reload()
           }}
         >
-          {isSource ? (
-            <Field label="To">
-              <select name="kind">
-                <option>queue</option>
-                <option>exchange</option>
-              </select>
-            </Field>
-          ) : null}
-          <Field label={isSource ? "Name" : "Exchange"}>
-            <input name="other" required autocomplete="off" />
-          </Field>
-          <Field label="Routing key">
-            <input name="routingKey" autocomplete="off" />
-          </Field>
+          {isSource ? <ChoiceField label="To" name="kind" choices={["queue", "exchange"]} /> : null}
+          <InputField label={isSource ? "Name" : "Exchange"} name="other" required autocomplete="off" />
+          <InputField label="Routing key" name="routingKey" autocomplete="off" />
         </Form>
       </More>
     </section>

@@ -7,7 +7,21 @@ import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { RouteLink } from "../details.js"
 import { short } from "../text.js"
-import { Field, Form, ItemHead, More, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import {
+  actionsColumn,
+  ChoiceField,
+  Form,
+  InputField,
+  ItemHead,
+  More,
+  NameLink,
+  pageOf,
+  Pages,
+  Problem,
+  SearchField,
+  Table,
+  useSearch
+} from "../ui.js"
 import { Bindings } from "./Bindings.js"
 import { Publish } from "./Publish.js"
 import { tableOf } from "./table.js"
@@ -45,19 +59,16 @@ const List = () => {
           },
           { head: "Type", cell: (each) => each.type },
           { head: "Durable", cell: (each) => (each.durable ? "yes" : "no") },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) =>
-              each.name === "" || each.name.startsWith("amq.") ? null : (
-                <Act
-                  label="Delete"
-                  question={`Delete the exchange ${short(each.name)}? Its bindings are deleted too, and publishing to it will fail.`}
-                  act={() => call(["amqp", "exchanges", each.name], { method: "DELETE" })}
-                  done={exchanges.reload}
-                />
-              )
-          }
+          actionsColumn((each) =>
+            each.name === "" || each.name.startsWith("amq.") ? null : (
+              <Act
+                label="Delete"
+                question={`Delete the exchange ${short(each.name)}? Its bindings are deleted too, and publishing to it will fail.`}
+                act={() => call(["amqp", "exchanges", each.name], { method: "DELETE" })}
+                done={exchanges.reload}
+              />
+            )
+          )
         ]}
       />
       <Pages search={search} items={exchanges.data} nameOf={nameOf} />
@@ -70,20 +81,9 @@ const List = () => {
             exchanges.reload()
           }}
         >
-          <Field label="Name">
-            <input name="name" required maxLength={255} autocomplete="off" />
-          </Field>
-          <Field label="Type">
-            <select name="type">
-              <option>direct</option>
-              <option>fanout</option>
-              <option>topic</option>
-              <option>headers</option>
-            </select>
-          </Field>
-          <Field label="Arguments (JSON)">
-            <input name="arguments" autocomplete="off" />
-          </Field>
+          <InputField label="Name" name="name" required maxLength={255} autocomplete="off" />
+          <ChoiceField label="Type" name="type" choices={["direct", "fanout", "topic", "headers"]} />
+          <InputField label="Arguments (JSON)" name="arguments" autocomplete="off" />
         </Form>
       </More>
     </>

@@ -8,7 +8,7 @@ import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { Needs } from "../rights.js"
 import { short } from "../text.js"
-import { Field, Form, More, Name, Problem, Table } from "../ui.js"
+import { actionsColumn, ChoiceField, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 import { tableOf } from "./table.js"
 
 type Policy = typeof AmqpPolicySummary.Type
@@ -29,18 +29,14 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
           { head: "Applies to", cell: (each) => each.appliesTo },
           { head: "Priority", cell: (each) => each.priority, right: true },
           { head: "Definition", cell: (each) => <Name text={stringifyWithBigInts(each.definition)} /> },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Delete the policy ${short(each.name)}? The next matching policy applies instead, if there is one.`}
-                act={() => call(["amqp", kind, each.name], { method: "DELETE" })}
-                done={policies.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Delete the policy ${short(each.name)}? The next matching policy applies instead, if there is one.`}
+              act={() => call(["amqp", kind, each.name], { method: "DELETE" })}
+              done={policies.reload}
+            />
+          ))
         ]}
       />
       <More label="Add or change a policy">
@@ -57,25 +53,17 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
             policies.reload()
           }}
         >
-          <Field label="Name">
-            <input name="name" required autocomplete="off" />
-          </Field>
-          <Field label="Pattern">
-            <input name="pattern" required placeholder="^orders\." autocomplete="off" />
-          </Field>
-          <Field label="Applies to">
-            <select name="appliesTo">
-              <option>all</option>
-              <option>queues</option>
-              <option>exchanges</option>
-            </select>
-          </Field>
-          <Field label="Priority">
-            <input name="priority" type="number" defaultValue="0" required />
-          </Field>
-          <Field label="Definition (JSON)">
-            <input name="definition" required placeholder='{"message-ttl":60000}' autocomplete="off" />
-          </Field>
+          <InputField label="Name" name="name" required autocomplete="off" />
+          <InputField label="Pattern" name="pattern" required placeholder="^orders\." autocomplete="off" />
+          <ChoiceField label="Applies to" name="appliesTo" choices={["all", "queues", "exchanges"]} />
+          <InputField label="Priority" name="priority" type="number" defaultValue="0" required />
+          <InputField
+            label="Definition (JSON)"
+            name="definition"
+            required
+            placeholder='{"message-ttl":60000}'
+            autocomplete="off"
+          />
         </Form>
       </More>
     </>

@@ -4,7 +4,7 @@
 import { call } from "../api.js"
 import { ContentFields, RepeatForm } from "../details.js"
 import { base64Of } from "../text.js"
-import { Field, More } from "../ui.js"
+import { InputField, More } from "../ui.js"
 import { tableOf } from "./table.js"
 
 export const Publish = (to: { readonly exchange: string; readonly routingKey?: string; readonly done?: () => void }) => (
@@ -29,14 +29,8 @@ export const Publish = (to: { readonly exchange: string; readonly routingKey?: s
         return routed ? "Message published." : "Message dropped: no binding matches."
       }}
     >
-      {to.routingKey === undefined ? (
-        <Field label="Routing key">
-          <input name="routingKey" autocomplete="off" />
-        </Field>
-      ) : null}
-      <Field label="Content type">
-        <input name="contentType" placeholder="none" autocomplete="off" />
-      </Field>
+      {to.routingKey === undefined ? <InputField label="Routing key" name="routingKey" autocomplete="off" /> : null}
+      <InputField label="Content type" name="contentType" placeholder="none" autocomplete="off" />
       <label class="check">
         <input name="persistent" type="checkbox" defaultChecked /> Persistent
       </label>

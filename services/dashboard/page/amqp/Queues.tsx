@@ -6,7 +6,20 @@ import { call } from "../api.js"
 import { SaveCsv } from "../SaveCsv.js"
 import { useLive } from "../live.js"
 import { number, rate, short } from "../text.js"
-import { Field, Form, More, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import {
+  actionsColumn,
+  ChoiceField,
+  Form,
+  InputField,
+  More,
+  NameLink,
+  pageOf,
+  Pages,
+  Problem,
+  SearchField,
+  Table,
+  useSearch
+} from "../ui.js"
 import { OneQueue, QueueActs } from "./OneQueue.js"
 import { tableOf } from "./table.js"
 
@@ -40,15 +53,11 @@ const List = () => {
           { head: "Consumers", cell: (each) => number(each.consumers), right: true },
           { head: "In/s", cell: (each) => rate(each.rates.published), right: true },
           { head: "Out/s", cell: (each) => rate(each.rates.delivered), right: true },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <div class="acts">
-                <QueueActs queue={each} done={queues.reload} />
-              </div>
-            )
-          }
+          actionsColumn((each) => (
+            <div class="acts">
+              <QueueActs queue={each} done={queues.reload} />
+            </div>
+          ))
         ]}
       />
       <Pages search={search} items={queues.data} nameOf={nameOf} />
@@ -62,19 +71,9 @@ const List = () => {
             queues.reload()
           }}
         >
-          <Field label="Name">
-            <input name="name" required maxLength={255} autocomplete="off" />
-          </Field>
-          <Field label="Type">
-            <select name="kind">
-              <option>classic</option>
-              <option>quorum</option>
-              <option>stream</option>
-            </select>
-          </Field>
-          <Field label="Arguments (JSON)">
-            <input name="arguments" placeholder='{"x-max-length":1000}' autocomplete="off" />
-          </Field>
+          <InputField label="Name" name="name" required maxLength={255} autocomplete="off" />
+          <ChoiceField label="Type" name="kind" choices={["classic", "quorum", "stream"]} />
+          <InputField label="Arguments (JSON)" name="arguments" placeholder='{"x-max-length":1000}' autocomplete="off" />
         </Form>
       </More>
     </>

@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { bytes, date, short } from "../text.js"
-import { Field, Name, Payload, Problem, Table, useSettled } from "../ui.js"
+import { actionsColumn, InputField, Name, Payload, Problem, Table, useSettled } from "../ui.js"
 
 interface Listed<A> {
   readonly messages: ReadonlyArray<A>
@@ -59,9 +59,7 @@ export const Messages = () => {
   return (
     <>
       <div class="row">
-        <Field label="Topic filter">
-          <input type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        </Field>
+        <InputField label="Topic filter" type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
       </div>
       <Problem of={retained} />
       <Table<RetainedSummary>
@@ -74,18 +72,14 @@ export const Messages = () => {
           { head: "Message", cell: (each) => <Content path={["retained", each.topic]} size={each.payloadBytes} /> },
           { head: "Published", cell: (each) => date(each.publishedAtMs) },
           { head: "Expires", cell: (each) => date(each.expiresAtMs) },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Delete the retained message of ${short(each.topic)}? New subscribers will not get it.`}
-                act={() => call(["retained", each.topic], { method: "DELETE" })}
-                done={retained.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Delete the retained message of ${short(each.topic)}? New subscribers will not get it.`}
+              act={() => call(["retained", each.topic], { method: "DELETE" })}
+              done={retained.reload}
+            />
+          ))
         ]}
       />
       {retained.data?.more === true ? <p class="quiet">Showing the first {limit}. Narrow the filter to see others.</p> : null}
@@ -100,18 +94,14 @@ export const Messages = () => {
           { head: "Due", cell: (each) => date(each.dueMs) },
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
           { head: "Message", cell: (each) => <Content path={["delayed", each.id]} size={each.payloadBytes} /> },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Cancel this delayed message to ${short(each.topic)}? It will not be published.`}
-                act={() => call(["delayed", each.id], { method: "DELETE" })}
-                done={delayed.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Cancel this delayed message to ${short(each.topic)}? It will not be published.`}
+              act={() => call(["delayed", each.id], { method: "DELETE" })}
+              done={delayed.reload}
+            />
+          ))
         ]}
       />
     </>

@@ -4,7 +4,7 @@
 import type { SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
 import { useState } from "preact/hooks"
 import { useLive } from "../live.js"
-import { type Column, Field, Name, NameLink, Problem, Table, useSettled } from "../ui.js"
+import { type Column, InputField, Name, NameLink, Problem, Table, useSettled } from "../ui.js"
 
 const limit = 200
 
@@ -51,9 +51,12 @@ export const Subscriptions = () => {
   return (
     <>
       <div class="row">
-        <Field label="Filter or client id contains">
-          <input type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        </Field>
+        <InputField
+          label="Filter or client id contains"
+          type="search"
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
         <a class="apart" href="#/routes">
           Find the subscribers of a topic
         </a>

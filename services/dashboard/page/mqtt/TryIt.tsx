@@ -6,7 +6,7 @@ import type { Status } from "@effectmq/schemas/admin/Status"
 import { useEffect, useRef, useState } from "preact/hooks"
 import { useLive } from "../live.js"
 import { payloadText } from "../text.js"
-import { Field, Form, Name, Table, TextLine } from "../ui.js"
+import { Form, InputField, Name, Table, TextLine } from "../ui.js"
 import { MqttClient } from "./MqttClient.js"
 
 interface Seen {
@@ -57,31 +57,21 @@ export const TryIt = () => {
             )
           }}
         >
-          <Field label="User">
-            <input name="user" autocomplete="username" />
-          </Field>
-          <Field label="Password">
-            <input name="password" type="password" autocomplete="current-password" />
-          </Field>
+          <InputField label="User" name="user" autocomplete="username" />
+          <InputField label="Password" name="password" type="password" autocomplete="current-password" />
         </Form>
       )}
       {connected ? (
         <>
           <Form label="Subscribe" send={async (field) => client.current?.subscribe(field("filter"))}>
-            <Field label="Topic filter">
-              <input name="filter" required placeholder="hello/#" />
-            </Field>
+            <InputField label="Topic filter" name="filter" required placeholder="hello/#" />
           </Form>
           <Form
             label="Publish"
             send={async (field) => client.current?.publish(field("topic"), field("payload"), field("retain") === "on")}
           >
-            <Field label="Topic">
-              <input name="topic" required placeholder="hello/world" />
-            </Field>
-            <Field label="Message">
-              <input name="payload" />
-            </Field>
+            <InputField label="Topic" name="topic" required placeholder="hello/world" />
+            <InputField label="Message" name="payload" />
             <label class="check">
               <input name="retain" type="checkbox" /> retain
             </label>

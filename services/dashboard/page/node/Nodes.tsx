@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { Act } from "../ask.js"
 import { useLive } from "../live.js"
 import { number, short, visible } from "../text.js"
-import { Field, Form, More, Problem, Table } from "../ui.js"
+import { actionsColumn, Form, InputField, More, Problem, Table } from "../ui.js"
 
 const standings = {
   alive: "alive",
@@ -42,28 +42,24 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
       ...(acts === undefined || of === undefined || of.nodes.length < 2
         ? []
         : [
-            {
-              head: "Actions",
-              unseen: true,
-              cell: (node: ClusterNode) => (
-                <div class="acts">
-                  {node.part !== "voter" || node.nodeId === of.leaderId ? null : (
-                    <Act
-                      label="Make leader"
-                      question={`Make node ${node.nodeId} the leader? Metadata changes pause briefly.`}
-                      act={() => call(["cluster", "leader"], { method: "POST", body: { nodeId: node.nodeId } })}
-                      done={acts}
-                    />
-                  )}
+            actionsColumn((node: ClusterNode) => (
+              <div class="acts">
+                {node.part !== "voter" || node.nodeId === of.leaderId ? null : (
                   <Act
-                    label="Remove"
-                    question={`Remove node ${node.nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${of.groups?.some(({ replicas }) => String(replicas) === String(node.nodeId)) === true ? " It has the only copy of some data, which would be lost: drain it first." : ""}`}
-                    act={() => call(["cluster", "nodes", String(node.nodeId)], { method: "DELETE" })}
+                    label="Make leader"
+                    question={`Make node ${node.nodeId} the leader? Metadata changes pause briefly.`}
+                    act={() => call(["cluster", "leader"], { method: "POST", body: { nodeId: node.nodeId } })}
                     done={acts}
                   />
-                </div>
-              )
-            }
+                )}
+                <Act
+                  label="Remove"
+                  question={`Remove node ${node.nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${of.groups?.some(({ replicas }) => String(replicas) === String(node.nodeId)) === true ? " It has the only copy of some data, which would be lost: drain it first." : ""}`}
+                  act={() => call(["cluster", "nodes", String(node.nodeId)], { method: "DELETE" })}
+                  done={acts}
+                />
+              </div>
+            ))
           ])
     ]}
   />
@@ -123,12 +119,8 @@ export const Nodes = () => {
             cluster.reload()
           }}
         >
-          <Field label="Node id">
-            <input name="nodeId" type="number" min="1" required />
-          </Field>
-          <Field label="Address">
-            <input name="address" required placeholder="10.0.0.4:9645" autocomplete="off" />
-          </Field>
+          <InputField label="Node id" name="nodeId" type="number" min="1" required />
+          <InputField label="Address" name="address" required placeholder="10.0.0.4:9645" autocomplete="off" />
           <label class="check">
             <input name="voter" type="checkbox" defaultChecked /> Voter
           </label>

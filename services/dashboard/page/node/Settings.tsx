@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { useMayChange } from "../rights.js"
-import { Field, Form, Name, Problem, Table, useSettled } from "../ui.js"
+import { actionsColumn, Form, InputField, Name, Problem, Table, useSettled } from "../ui.js"
 
 const shown = (value: unknown): string => (value === null ? "" : typeof value === "string" ? value : JSON.stringify(value))
 
@@ -88,28 +88,25 @@ const SettingsTable = ({
             )
         },
         { head: "Source", cell: (each) => <Name text={each.source} /> },
-        {
-          head: "Actions",
-          unseen: true,
-          cell: (each) =>
-            !each.dynamic ? (
-              <span class="quiet">needs a restart</span>
-            ) : edited === each.key || !mayChange ? null : (
-              <div class="acts">
-                <button type="button" class="small" onClick={() => setEdited(each.key)}>
-                  Change
-                </button>
-                {each.hidden === undefined ? null : (
-                  <Act
-                    label="Unset"
-                    question={`Unset ${each.key}? Each node returns to its startup value, here ${shown(each.hidden.value) || "none"}.`}
-                    act={() => call(["config", each.key], { method: "DELETE" })}
-                    done={reload}
-                  />
-                )}
-              </div>
-            )
-        }
+        actionsColumn((each) =>
+          !each.dynamic ? (
+            <span class="quiet">needs a restart</span>
+          ) : edited === each.key || !mayChange ? null : (
+            <div class="acts">
+              <button type="button" class="small" onClick={() => setEdited(each.key)}>
+                Change
+              </button>
+              {each.hidden === undefined ? null : (
+                <Act
+                  label="Unset"
+                  question={`Unset ${each.key}? Each node returns to its startup value, here ${shown(each.hidden.value) || "none"}.`}
+                  act={() => call(["config", each.key], { method: "DELETE" })}
+                  done={reload}
+                />
+              )}
+            </div>
+          )
+        )
       ]}
     />
   )
@@ -156,9 +153,7 @@ export const Settings = () => {
   return (
     <>
       <div class="row">
-        <Field label="Find a setting">
-          <input type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
-        </Field>
+        <InputField label="Find a setting" type="search" value={text} onInput={(event) => setText(event.currentTarget.value)} />
       </div>
       <Problem of={config} />
       {words === "" && config.data !== undefined ? (

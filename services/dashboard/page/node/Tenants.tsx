@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { date, number, short } from "../text.js"
-import { Field, Form, More, Name, Problem, Table } from "../ui.js"
+import { actionsColumn, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 
 const limits = [
   ["connectionsMax", "Connections"],
@@ -35,19 +35,16 @@ export const Tenants = () => {
           { head: "Name", cell: (each) => <Name text={each.name} /> },
           ...limits.map(([key, head]) => ({ head, cell: (each: TenantSummary) => shown(each[key]), right: true })),
           { head: "Created", cell: (each) => date(each.createdAtMs) },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) =>
-              each.name === "default" ? null : (
-                <Act
-                  label="Delete"
-                  question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are deleted too. It must have no users or topics.`}
-                  act={() => call(["tenants", each.name], { method: "DELETE" })}
-                  done={tenants.reload}
-                />
-              )
-          }
+          actionsColumn((each) =>
+            each.name === "default" ? null : (
+              <Act
+                label="Delete"
+                question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are deleted too. It must have no users or topics.`}
+                act={() => call(["tenants", each.name], { method: "DELETE" })}
+                done={tenants.reload}
+              />
+            )
+          )
         ]}
       />
       <More label="Create or change a tenant">
@@ -60,15 +57,14 @@ export const Tenants = () => {
             tenants.reload()
           }}
         >
-          <Field label="Name">
-            <input
-              name="name"
-              required
-              maxLength={128}
-              autocomplete="off"
-              onInput={(event) => setName(event.currentTarget.value)}
-            />
-          </Field>
+          <InputField
+            label="Name"
+            name="name"
+            required
+            maxLength={128}
+            autocomplete="off"
+            onInput={(event) => setName(event.currentTarget.value)}
+          />
           {limits.map(([key, label]) => (
             <Field label={label} key={key}>
               <input name={key} type="number" min="0" placeholder="no limit" defaultValue={String(known?.[key] ?? "")} />

@@ -8,7 +8,20 @@ import { Act } from "../ask.js"
 import { ConnectedClients } from "../ConnectedClients.js"
 import { useLive } from "../live.js"
 import { number, short } from "../text.js"
-import { Field, Form, ItemHead, Name, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import {
+  actionsColumn,
+  Form,
+  InputField,
+  ItemHead,
+  Name,
+  NameLink,
+  pageOf,
+  Pages,
+  Problem,
+  SearchField,
+  Table,
+  useSearch
+} from "../ui.js"
 
 const place = "rocketmq-groups"
 
@@ -52,9 +65,7 @@ const One = ({ name }: { readonly name: string }) => {
               group.reload()
             }}
           >
-            <Field label="earliest, latest or an offset">
-              <input name="to" required pattern="earliest|latest|\d{1,15}" />
-            </Field>
+            <InputField label="earliest, latest or an offset" name="to" required pattern="earliest|latest|\d{1,15}" />
           </Form>
         </>
       ) : null}
@@ -84,18 +95,14 @@ const List = () => {
           { head: "Retry limit", cell: (each) => each.retriesMax, right: true },
           { head: "Members", cell: (each) => each.members.length, right: true },
           { head: "Lag", cell: (each) => number(each.lag), right: true },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Delete the group ${short(each.group)}? Its offsets are deleted.`}
-                act={() => call([place, each.group], { method: "DELETE" })}
-                done={groups.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Delete the group ${short(each.group)}? Its offsets are deleted.`}
+              act={() => call([place, each.group], { method: "DELETE" })}
+              done={groups.reload}
+            />
+          ))
         ]}
       />
       <Pages search={search} items={groups.data} nameOf={nameOf} />

@@ -6,7 +6,7 @@ import { useEffect, useState } from "preact/hooks"
 import { call } from "../api.js"
 import { ContentFields, type Fields, RepeatForm, textHeadersOf } from "../details.js"
 import { count, visible } from "../text.js"
-import { Field, Name, NameLink, Problem } from "../ui.js"
+import { Field, InputField, Name, NameLink, Problem } from "../ui.js"
 
 type Protocol = TryRouteBody["protocol"]
 
@@ -131,29 +131,20 @@ export const RouteExplorer = ({ item }: { readonly item: string }) => {
             ))}
           </select>
         </Field>
-        <Field label={words.destination}>
-          <input
-            name="destination"
-            required={protocol !== "amqp"}
-            placeholder={words.example}
-            defaultValue={given?.[1] ?? ""}
-            autocomplete="off"
-          />
-        </Field>
+        <InputField
+          label={words.destination}
+          name="destination"
+          required={protocol !== "amqp"}
+          placeholder={words.example}
+          defaultValue={given?.[1] ?? ""}
+          autocomplete="off"
+        />
         {words.key === undefined ? null : (
-          <Field label={words.key}>
-            <input name="key" defaultValue={given?.[2] ?? ""} autocomplete="off" />
-          </Field>
+          <InputField label={words.key} name="key" defaultValue={given?.[2] ?? ""} autocomplete="off" />
         )}
-        <Field label="As user">
-          <input name="user" placeholder="anonymous" autocomplete="off" />
-        </Field>
-        <Field label="Client id">
-          <input name="clientId" placeholder="same as the user" autocomplete="off" />
-        </Field>
-        <Field label="Address">
-          <input name="address" placeholder="127.0.0.1" autocomplete="off" />
-        </Field>
+        <InputField label="As user" name="user" placeholder="anonymous" autocomplete="off" />
+        <InputField label="Client id" name="clientId" placeholder="same as the user" autocomplete="off" />
+        <InputField label="Address" name="address" placeholder="127.0.0.1" autocomplete="off" />
         {protocol === "mqtt" ? (
           <label class="check">
             <input name="retain" type="checkbox" /> Retain

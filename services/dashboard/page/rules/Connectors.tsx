@@ -7,7 +7,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { visibleLines } from "../text.js"
 import { caller } from "../rights.js"
-import { Field, Form, ItemHead, More, Name, NameLink, Problem, Table } from "../ui.js"
+import { Field, Form, InputField, ItemHead, More, Name, NameLink, Problem, Table } from "../ui.js"
 import { Errors, figure, jobColumns } from "./status.js"
 
 type Input = readonly [path: string, label: string, placeholder?: string]
@@ -59,9 +59,7 @@ const Add = ({ done }: { readonly done: () => void }) => {
   return (
     <More label="Add a connector">
       <Form label="Add" send={send}>
-        <Field label="Name">
-          <input name="name" required autocomplete="off" />
-        </Field>
+        <InputField label="Name" name="name" required autocomplete="off" />
         <Field label="Type">
           <select value={type} onChange={({ currentTarget }) => setType(currentTarget.value)}>
             {Object.keys(inputsByType).map((one) => (

@@ -8,7 +8,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Needs } from "../rights.js"
 import { visibleLines } from "../text.js"
-import { Field, Form, ItemHead, More, Name, NameLink, PayloadLine, Problem, Table } from "../ui.js"
+import { Field, Form, InputField, ItemHead, More, Name, NameLink, PayloadLine, Problem, Table } from "../ui.js"
 import { Errors, figure, jobColumns } from "./status.js"
 
 const example = 'SELECT payload.temp AS temp FROM "sensors/#" WHERE temp > 30'
@@ -44,9 +44,7 @@ const Trial = ({ rule }: { readonly rule?: string }) => {
           <Field label="Payload">
             <textarea rows={3} cols={30} {...bound("payload")} />
           </Field>
-          <Field label="Topic">
-            <input placeholder="any matching topic" autocomplete="off" {...bound("topic")} />
-          </Field>
+          <InputField label="Topic" placeholder="any matching topic" autocomplete="off" {...bound("topic")} />
         </Form>
         <div role="status">
           {trial?.reason === undefined ? null : <p>No output: {visibleLines(trial.reason)}</p>}
@@ -82,9 +80,7 @@ const Add = ({ done }: { readonly done: () => void }) => (
         done()
       }}
     >
-      <Field label="Name">
-        <input name="name" required autocomplete="off" />
-      </Field>
+      <InputField label="Name" name="name" required autocomplete="off" />
       <Field label="SQL">
         <textarea name="sql" required rows={3} cols={50} placeholder={example} spellcheck={false} />
       </Field>
@@ -97,15 +93,9 @@ const Add = ({ done }: { readonly done: () => void }) => (
           <option value="connector">connector</option>
         </select>
       </Field>
-      <Field label="Destination">
-        <input name="destination" required autocomplete="off" />
-      </Field>
-      <Field label="Payload template">
-        <input name="payload" placeholder="the output as JSON" autocomplete="off" />
-      </Field>
-      <Field label="Encode with subject">
-        <input name="schema" autocomplete="off" />
-      </Field>
+      <InputField label="Destination" name="destination" required autocomplete="off" />
+      <InputField label="Payload template" name="payload" placeholder="the output as JSON" autocomplete="off" />
+      <InputField label="Encode with subject" name="schema" autocomplete="off" />
     </Form>
   </More>
 )

@@ -9,7 +9,7 @@ import { ask } from "../ask.js"
 import { ContentFields, Figures, RepeatForm, RouteLink, textHeadersOf } from "../details.js"
 import { useLive } from "../live.js"
 import { bytes, duration, number } from "../text.js"
-import { Field, Form, ItemHead, More, Name, Problem, Table } from "../ui.js"
+import { Form, InputField, ItemHead, More, Name, Problem, Table } from "../ui.js"
 import { Records } from "./Records.js"
 
 const dayMs = 86_400_000
@@ -36,22 +36,31 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
       reload()
     }}
   >
-    <Field label="Retention (days)">
-      <input
-        name="days"
-        type="number"
-        min="0"
-        step="any"
-        placeholder="forever"
-        defaultValue={topic.retentionMs === undefined ? "" : String(topic.retentionMs / dayMs)}
-      />
-    </Field>
-    <Field label="Bytes per partition">
-      <input name="bytes" type="number" min="1" placeholder="unlimited" defaultValue={String(topic.retentionBytes ?? "")} />
-    </Field>
-    <Field label="Partitions">
-      <input name="partitions" type="number" min={topic.partitions} max="1024" defaultValue={String(topic.partitions)} />
-    </Field>
+    <InputField
+      label="Retention (days)"
+      name="days"
+      type="number"
+      min="0"
+      step="any"
+      placeholder="forever"
+      defaultValue={topic.retentionMs === undefined ? "" : String(topic.retentionMs / dayMs)}
+    />
+    <InputField
+      label="Bytes per partition"
+      name="bytes"
+      type="number"
+      min="1"
+      placeholder="unlimited"
+      defaultValue={String(topic.retentionBytes ?? "")}
+    />
+    <InputField
+      label="Partitions"
+      name="partitions"
+      type="number"
+      min={topic.partitions}
+      max="1024"
+      defaultValue={String(topic.partitions)}
+    />
   </Form>
 )
 
@@ -76,12 +85,8 @@ const Produce = ({ topic, done }: { readonly topic: string; readonly done: () =>
       return "Record stored."
     }}
   >
-    <Field label="Key">
-      <input name="key" placeholder="none" autocomplete="off" />
-    </Field>
-    <Field label="Encode with subject">
-      <input name="subject" placeholder="none" autocomplete="off" />
-    </Field>
+    <InputField label="Key" name="key" placeholder="none" autocomplete="off" />
+    <InputField label="Encode with subject" name="subject" placeholder="none" autocomplete="off" />
     <label class="check">
       <input name="tombstone" type="checkbox" /> Tombstone
     </label>

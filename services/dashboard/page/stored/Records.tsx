@@ -7,7 +7,7 @@ import { useEffect, useState } from "preact/hooks"
 import { call, type Query } from "../api.js"
 import { Headers } from "../details.js"
 import { count, instant, payloadText, utf8Of } from "../text.js"
-import { Field, Name, Problem, Table, TextLine, useSettled } from "../ui.js"
+import { Field, InputField, Name, Problem, Table, TextLine, useSettled } from "../ui.js"
 
 const tailMs = 1000
 const tailRowsMax = 200
@@ -124,24 +124,22 @@ export const Records = ({ topic, revision }: { readonly topic: Topic; readonly r
           </select>
         </Field>
         {start === "time" || start === "offset" ? (
-          <Field label={start === "time" ? "From time" : "From offset"}>
-            <input
-              key={start}
-              {...(start === "time" ? { type: "datetime-local" } : { type: "number", min: 0 })}
-              step="1"
-              disabled={isLive}
-              onInput={(event) => setValue(event.currentTarget.value)}
-            />
-          </Field>
-        ) : null}
-        <Field label="Search">
-          <input
-            type="search"
-            placeholder="key, header or value"
-            value={text}
-            onInput={(event) => setText(event.currentTarget.value)}
+          <InputField
+            label={start === "time" ? "From time" : "From offset"}
+            key={start}
+            {...(start === "time" ? { type: "datetime-local" } : { type: "number", min: 0 })}
+            step="1"
+            disabled={isLive}
+            onInput={(event) => setValue(event.currentTarget.value)}
           />
-        </Field>
+        ) : null}
+        <InputField
+          label="Search"
+          type="search"
+          placeholder="key, header or value"
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
         <button type="button" aria-pressed={isLive} onClick={() => setLive(!isLive)}>
           Live tail
         </button>

@@ -10,16 +10,19 @@ import { Act } from "../ask.js"
 import { useLive } from "../live.js"
 import { number, short, visibleLines } from "../text.js"
 import {
+  actionsColumn,
   Ago,
+  ChoiceField,
   Field,
   Form,
+  InputField,
   ItemHead,
   More,
   Name,
   NameLink,
+  pageOf,
   Pages,
   Problem,
-  pageOf,
   SearchField,
   Table,
   TextLine,
@@ -65,18 +68,14 @@ const Bindings = ({ subject }: { readonly subject?: string }) => {
           { head: "Valid", cell: total("valid"), right: true },
           { head: "Invalid", cell: total("invalid"), right: true },
           { head: "Last error", cell: lastError },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (one) => (
-              <Act
-                label="Unbind"
-                question={`Stop validating messages for the ${one.target} ${short(one.name)}?`}
-                act={() => call(["schema-bindings", one.target, one.name], { method: "DELETE" })}
-                done={bindings.reload}
-              />
-            )
-          }
+          actionsColumn((one) => (
+            <Act
+              label="Unbind"
+              question={`Stop validating messages for the ${one.target} ${short(one.name)}?`}
+              act={() => call(["schema-bindings", one.target, one.name], { method: "DELETE" })}
+              done={bindings.reload}
+            />
+          ))
         ]}
       />
       {subject === undefined ? null : (
@@ -101,19 +100,9 @@ const Bindings = ({ subject }: { readonly subject?: string }) => {
                 <option value="exchange">AMQP exchange</option>
               </select>
             </Field>
-            <Field label="Name or filter">
-              <input name="name" required autocomplete="off" />
-            </Field>
-            <Field label="If invalid">
-              <select name="onInvalid">
-                <option>refuse</option>
-                <option>dead-letter</option>
-                <option>count</option>
-              </select>
-            </Field>
-            <Field label="Dead-letter topic">
-              <input name="deadLetterTopic" autocomplete="off" />
-            </Field>
+            <InputField label="Name or filter" name="name" required autocomplete="off" />
+            <ChoiceField label="If invalid" name="onInvalid" choices={["refuse", "dead-letter", "count"]} />
+            <InputField label="Dead-letter topic" name="deadLetterTopic" autocomplete="off" />
           </Form>
         </More>
       )}
@@ -133,9 +122,7 @@ const Register = ({ of, done }: { readonly of?: SubjectSummary; readonly done: (
     >
       {of === undefined ? (
         <>
-          <Field label="Subject">
-            <input name="subject" required placeholder="orders-value" autocomplete="off" />
-          </Field>
+          <InputField label="Subject" name="subject" required placeholder="orders-value" autocomplete="off" />
           <Field label="Type">
             <select name="type">
               <option value="JSON">JSON Schema</option>

@@ -6,7 +6,20 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { short } from "../text.js"
-import { Field, Form, More, Name, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import {
+  actionsColumn,
+  Form,
+  InputField,
+  More,
+  Name,
+  NameLink,
+  pageOf,
+  Pages,
+  Problem,
+  SearchField,
+  Table,
+  useSearch
+} from "../ui.js"
 import { OneTopic } from "./OneTopic.js"
 
 const nameOf = (topic: Topic) => topic.name
@@ -31,18 +44,14 @@ const List = () => {
           { head: "Storage", cell: (each) => each.engine },
           { head: "Cleanup", cell: (each) => each.cleanup },
           { head: "MQTT filter", cell: (each) => <Name text={each.mqttFilter} /> },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Delete the topic ${short(each.name)} and all its records?`}
-                act={() => call(["topics", each.name], { method: "DELETE" })}
-                done={topics.reload}
-              />
-            )
-          }
+          actionsColumn((each) => (
+            <Act
+              label="Delete"
+              question={`Delete the topic ${short(each.name)} and all its records?`}
+              act={() => call(["topics", each.name], { method: "DELETE" })}
+              done={topics.reload}
+            />
+          ))
         ]}
       />
       <Pages search={search} items={topics.data} nameOf={nameOf} />
@@ -56,15 +65,9 @@ const List = () => {
             topics.reload()
           }}
         >
-          <Field label="Name">
-            <input name="name" required maxLength={249} />
-          </Field>
-          <Field label="Partitions">
-            <input name="partitions" type="number" min="1" max="1024" defaultValue="1" required />
-          </Field>
-          <Field label="MQTT filter">
-            <input name="mqttFilter" placeholder="sensors/#" />
-          </Field>
+          <InputField label="Name" name="name" required maxLength={249} />
+          <InputField label="Partitions" name="partitions" type="number" min="1" max="1024" defaultValue="1" required />
+          <InputField label="MQTT filter" name="mqttFilter" placeholder="sensors/#" />
         </Form>
       </More>
     </>
