@@ -6,6 +6,7 @@
  */
 import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
+import { isRecord } from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as AST from "effect/SchemaAST"
 
@@ -33,9 +34,6 @@ export const orLaterKinds = <A>(known: Schema.Schema<A>, field = "is"): Schema.S
 }
 
 type Predicate = (value: unknown) => boolean
-
-const isRecord = (value: unknown): value is Record<PropertyKey, unknown> =>
-  typeof value === "object" && value !== null && !Array.isArray(value)
 
 const structPredicate = ({ indexSignatures, propertySignatures }: AST.TypeLiteral): Predicate => {
   const fields = propertySignatures.map(({ isOptional, name, type }) => ({ isOptional, name, accepts: predicateOf(type) }))

@@ -202,3 +202,10 @@ export const indentJson = (text: string): string => {
     return token === ":" ? ": " : token.trim()
   })
 }
+
+/** Whether a decoded value is an object with fields, and not an array, bytes or a number. */
+export const isFields = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" &&
+  value !== null &&
+  !Array.isArray(value) &&
+  !(value instanceof Uint8Array || value instanceof DecimalText)

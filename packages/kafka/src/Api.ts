@@ -70,11 +70,13 @@ export const plainApi = <Req extends Fields, Res extends Fields>(
 export const apiWith = <Req extends Fields, Res extends Fields, Services, R>(
   table: ApiTable<Req, Res>,
   lookUp: Effect.Effect<Services, never, R>,
-  handler: (request: RequestOf<ApiTable<Req, Res>>, call: Call, services: Services) => ReturnType<Handler<ApiTable<Req, Res>>>
+  handler: (request: RequestOf<ApiTable<Req, Res>>, call: Call, services: Services) => ReturnType<Handler<ApiTable<Req, Res>>>,
+  options: ApiOptions = {}
 ): Api<R> =>
   api(
     table,
-    Effect.map(lookUp, (services) => (request, call) => handler(request, call, services))
+    Effect.map(lookUp, (services) => (request, call) => handler(request, call, services)),
+    options
   )
 
 /** All that the server answers; the server itself gives it to the handlers. */

@@ -11,7 +11,7 @@ import type { Connection } from "@effect/sql/SqlConnection"
 import { SqlError } from "@effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
-import { clientOver, errorOfFile } from "./internal/SqliteConnection.js"
+import { clientOver, connectionOver, errorOfFile } from "./SqliteConnection.js"
 import { type NativeDatabase, type NativeStatement, openPrebuilt } from "./internal/SqliteLibraries.js"
 
 export interface SqliteClientOptions {
@@ -69,22 +69,13 @@ export class SqliteFile {
   }
 }
 
-const connectionTo = (file: SqliteFile): Connection => {
-  const rows = (text: string, values: ReadonlyArray<unknown>) =>
+const connectionTo = (file: SqliteFile): Connection =>
+  connectionOver((text, values) =>
     Effect.try({
       try: () => file.rows(text, values),
       catch: (cause) => new SqlError({ cause, message: "Failed to execute statement" })
     })
-  const transformed: Connection["execute"] = (text, values, transformRows) =>
-    transformRows === undefined ? rows(text, values) : Effect.map(rows(text, values), transformRows)
-  return {
-    execute: transformed,
-    executeUnprepared: transformed,
-    executeRaw: rows,
-    executeValues: (text, values) => Effect.map(rows(text, values), (found) => found.map((row) => Object.values(row))),
-    executeStream: () => Effect.dieMessage("no streams here") as never
-  }
-}
+  )
 
 /** Dies with a `SqliteError` where the file cannot be opened. */
 export const layer = ({ filename }: SqliteClientOptions): Layer.Layer<SqlClient.SqlClient> =>

@@ -9,7 +9,7 @@ import { SqlError } from "@effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
-import { clientOver, errorOfFile } from "./internal/SqliteConnection.js"
+import { clientOver, errorOfFile } from "./SqliteConnection.js"
 import { hasBetterSqlite } from "./internal/SqliteLibraries.js"
 import * as SqliteClient from "./SqliteClient.js"
 

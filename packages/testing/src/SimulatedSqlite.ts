@@ -8,13 +8,12 @@
  *   from the machine's, with every statement.
  * - Databases on a disk whose machine has stopped take no memory for longer than until the next one is opened.
  */
-import * as Reactivity from "@effect/experimental/Reactivity"
-import * as SqlClient from "@effect/sql/SqlClient"
+import type * as SqlClient from "@effect/sql/SqlClient"
 import type { Connection } from "@effect/sql/SqlConnection"
 import { SqlError } from "@effect/sql/SqlError"
-import * as Statement from "@effect/sql/Statement"
+import { clientOver, connectionOver } from "@effectmq/storage/SqliteConnection"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
+import type * as Layer from "effect/Layer"
 import { DiskVfs, type DiskWork, type Machine } from "./internal/DiskVfs.js"
 import { type Row, WasmDatabase } from "./internal/WasmDatabase.js"
 import { loadWasm, type WasmModule } from "./internal/WasmSqlite.js"
@@ -61,23 +60,12 @@ export class SimulatedSqlite {
   /** Opens databases on the machine's disk by their path, each for a scope. */
   openOn(machine: SqliteMachine): (path: string) => Layer.Layer<SqlClient.SqlClient> {
     return (path) =>
-      Layer.scoped(
-        SqlClient.SqlClient,
-        Effect.gen(this, function* () {
-          const opened = yield* Effect.acquireRelease(
-            Effect.sync(() => this.openDatabase(machine, path)),
-            (database) => Effect.sync(() => this.closeDatabase(database))
-          )
-          const connection = this.connectionTo(opened)
-          const semaphore = yield* Effect.makeSemaphore(1)
-          const reserve = Effect.acquireRelease(Effect.as(semaphore.take(1), connection), () => semaphore.release(1))
-          return yield* SqlClient.make({
-            acquirer: semaphore.withPermits(1)(Effect.succeed(connection)),
-            transactionAcquirer: reserve,
-            compiler: Statement.makeCompilerSqlite(),
-            spanAttributes: []
-          })
-        }).pipe(Effect.provideServiceEffect(Reactivity.Reactivity, Reactivity.make))
+      Effect.acquireRelease(
+        Effect.sync(() => this.openDatabase(machine, path)),
+        (database) => Effect.sync(() => this.closeDatabase(database))
+      ).pipe(
+        Effect.map((opened) => this.connectionTo(opened)),
+        clientOver
       )
   }
 
@@ -111,7 +99,7 @@ export class SimulatedSqlite {
 
   private connectionTo(opened: OpenDatabase): Connection {
     const { machine, mount, database } = opened
-    const run = (text: string, values: ReadonlyArray<unknown>): Effect.Effect<Array<Row>, SqlError> =>
+    return connectionOver((text, values) =>
       Effect.suspend(() => {
         let answer: Effect.Effect<Array<Row>, SqlError>
         try {
@@ -124,14 +112,6 @@ export class SimulatedSqlite {
         const waitMs = machine.latencyMs?.(this.vfs.work) ?? 0
         return waitMs > 0 ? Effect.zipRight(Effect.sleep(waitMs), answer) : answer
       })
-    const transformed: Connection["execute"] = (text, values, transformRows) =>
-      transformRows === undefined ? run(text, values) : Effect.map(run(text, values), transformRows)
-    return {
-      execute: transformed,
-      executeUnprepared: transformed,
-      executeRaw: run,
-      executeValues: (text, values) => Effect.map(run(text, values), (rows) => rows.map((row) => Object.values(row))),
-      executeStream: () => Effect.dieMessage("no streams here") as never
-    }
+    )
   }
 }

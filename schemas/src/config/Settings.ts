@@ -5,6 +5,7 @@
  * Pure: the caller reads the file and the environment. All problems are found at once. A settings value has every key.
  */
 import * as Either from "effect/Either"
+import { isRecord } from "effect/Predicate"
 import { ConfigError } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
 import { judge, valueOfText } from "./Key.js"
@@ -65,9 +66,6 @@ interface Given {
 /** What is shown in place of a secret. */
 export const mask = "********"
 
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === "object" && value !== null && !Array.isArray(value)
-
 export const unknownKey = (name: string, source: Source, value: unknown): ConfigProblem => {
   const suggestion = nearest(name, keyNames)
   // The value of a mistyped secret is a secret as well.
@@ -84,14 +82,14 @@ const fromFile = (path: string, content: unknown, problems: Array<ConfigProblem>
       if (keyNamed(name) !== undefined) {
         if (given.has(name)) problems.push({ key: name, source, value, expected: "the key only once", suggestion: undefined })
         if (value !== null) given.set(name, { value, source })
-      } else if (isObject(value)) {
+      } else if (isRecord(value)) {
         walk(value, name)
       } else if (value !== null || !keyNames.some((known) => known.startsWith(`${name}.`))) {
         problems.push(unknownKey(name, source, value))
       }
     }
   }
-  if (isObject(content)) walk(content, "")
+  if (isRecord(content)) walk(content, "")
   else if (content !== null && content !== undefined) {
     problems.push({ key: "(file)", source, value: content, expected: "a mapping of keys to values", suggestion: undefined })
   }

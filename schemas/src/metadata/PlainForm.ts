@@ -8,6 +8,7 @@
  * - What `write` gives is what `stableJson` gives of what the schema would encode; it throws where the value does not fit.
  */
 import * as Option from "effect/Option"
+import { isRecord } from "effect/Predicate"
 import type * as Schema from "effect/Schema"
 import * as AST from "effect/SchemaAST"
 
@@ -71,9 +72,6 @@ const array = (ast: AST.TupleType): Form => {
     }
   }
 }
-
-const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === "object" && value !== null && !Array.isArray(value)
 
 const struct = (ast: AST.TypeLiteral): Form => {
   if (ast.indexSignatures.length > 0) throw new Error("no plain form of a record")

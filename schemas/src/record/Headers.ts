@@ -59,3 +59,11 @@ export const userHeaderToStored = (name: string): string =>
 /** The user's name of a stored header; undefined where the header is the broker's own. */
 export const userHeaderFromStored = (stored: string): string | undefined =>
   stored.startsWith(userPrefix) ? stored.slice(userPrefix.length) : isReservedHeader(stored) ? undefined : stored
+
+/** The standard headers that a request, a rule or an interceptor may set. Their other headers are user headers. */
+export const settableHeaders: ReadonlySet<string> = new Set([
+  headerName.contentType,
+  headerName.replyTo,
+  headerName.correlationId,
+  headerName.messageId
+])

@@ -28,6 +28,7 @@
  * Invariant: baseOffset and partitionLeaderEpoch lie outside the checksum, so a shard sets them in place.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
+import { putInt32 } from "@effectmq/bytes/putInt32"
 
 export const batchHeaderSizeBytes = 61
 /** Bytes before the part that `batchLength` counts. */
@@ -89,13 +90,6 @@ const int32 = (bytes: Uint8Array, at: number): number =>
   (bytes[at] << 24) | (bytes[at + 1] << 16) | (bytes[at + 2] << 8) | bytes[at + 3]
 
 const int64 = (bytes: Uint8Array, at: number): number => int32(bytes, at) * 0x100000000 + (int32(bytes, at + 4) >>> 0)
-
-const putInt32 = (bytes: Uint8Array, at: number, value: number): void => {
-  bytes[at] = value >>> 24
-  bytes[at + 1] = value >>> 16
-  bytes[at + 2] = value >>> 8
-  bytes[at + 3] = value
-}
 
 const putInt64 = (bytes: Uint8Array, at: number, value: number): void => {
   putInt32(bytes, at, Math.floor(value / 0x100000000))

@@ -2,6 +2,7 @@
  * Writes the content of a message: its header frame and as many body frames as the reader's `frame_max` asks for. What came framed and
  * fits leaves by one copy; only the channel numbers are put in.
  */
+import { putInt32 } from "@effectmq/bytes/putInt32"
 import { type AmqpMessage, beforeProperties, frameEnd } from "../AmqpMessage.js"
 import { frameExtraBytes, frameHeadBytes, FrameType } from "./Frames.js"
 
@@ -31,18 +32,11 @@ export const writeContent = (output: ContentOutput, message: AmqpMessage, channe
   target[at + 2] = target[body + 2] = channel
 }
 
-const putUint32 = (target: Buffer, at: number, value: number): void => {
-  target[at] = value >>> 24
-  target[at + 1] = value >>> 16
-  target[at + 2] = value >>> 8
-  target[at + 3] = value
-}
-
 const putFrameHead = (target: Buffer, at: number, type: number, channel: number, size: number): void => {
   target[at] = type
   target[at + 1] = channel >>> 8
   target[at + 2] = channel
-  putUint32(target, at + 3, size)
+  putInt32(target, at + 3, size)
 }
 
 /** The way of all that was read from storage. */
@@ -52,9 +46,9 @@ const writeApart = (output: ContentOutput, message: AmqpMessage, channel: number
   output.reserve(beforeProperties)
   const { buffer, length } = output
   putFrameHead(buffer, length, FrameType.header, channel, 12 + size)
-  putUint32(buffer, length + 7, 60 << 16)
-  putUint32(buffer, length + 11, Math.floor((bodyEnd - bodyStart) / 0x100000000))
-  putUint32(buffer, length + 15, bodyEnd - bodyStart)
+  putInt32(buffer, length + 7, 60 << 16)
+  putInt32(buffer, length + 11, Math.floor((bodyEnd - bodyStart) / 0x100000000))
+  putInt32(buffer, length + 15, bodyEnd - bodyStart)
   output.length = length + beforeProperties
   output.writeRange(bytes, propertiesStart, propertiesEnd)
   writeByte(output, frameEnd)

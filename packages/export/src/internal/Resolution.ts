@@ -6,7 +6,7 @@
  */
 import { isUtf8 } from "node:buffer"
 import type { Shape, ShapeField } from "@effectmq/registry/ParsedSchema"
-import { DecimalText, integerOf, isExactNumber, type JsonReplacer, stringifyExact } from "@effectmq/schemas/ExactJson"
+import { DecimalText, integerOf, isExactNumber, isFields, type JsonReplacer, stringifyExact } from "@effectmq/schemas/ExactJson"
 import {
   type ColumnType,
   decimalText,
@@ -17,7 +17,6 @@ import {
   type ScaledType
 } from "./ColumnType.js"
 
-type Fields = Readonly<Record<string, unknown>>
 type Convert = (value: unknown) => unknown
 
 export const base64 = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64")
@@ -33,9 +32,6 @@ const withinJson: JsonReplacer = {
 
 /** Bytes are written in base64. NaN and the infinities, which JSON lacks, are written as strings. */
 export const toJson = (value: unknown): string => stringifyExact(value, withinJson)
-
-const isStruct = (value: unknown): value is Fields =>
-  typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array) && !isExactNumber(value)
 
 /** A surrogate without its partner has no encoding in UTF-8. */
 const loneSurrogate = /\p{Surrogate}/u
@@ -109,7 +105,7 @@ export class Resolution {
     })
     const used = new Set(members.map(({ sourceName }) => sourceName))
     return (value) => {
-      if (!isStruct(value)) return this.lose()
+      if (!isFields(value)) return this.lose()
       for (const name in value) if (!used.has(name)) this.hasLoss = true
       const cells: Record<string, unknown> = Object.create(null)
       for (const { convert, default: usual, name, sourceName } of members) {

@@ -2,7 +2,7 @@
  * AlterConfigs: sets all configs of a topic, a group or the brokers anew; one that is not named goes back to its default.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
@@ -40,23 +40,17 @@ const table = new ApiTable({
   }
 })
 
-export const alterConfigs = api(
+export const alterConfigs = apiWith(
   table,
-  Effect.gen(function* () {
-    const { options } = yield* Broker
-    const alter = alterTopic(yield* TopicMaker, options)
-    const others = yield* resourceConfigs
-
-    const handler: Handler<typeof table> = (request, call) => {
-      const altered = alter(request, call, ({ configs }, before) =>
-        // What is not Kafka's own is not changed by who does not know it.
-        withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs)
-      )
-      const how = { isWhole: true, validateOnly: request.validateOnly }
-      const each = (wanted: (typeof request.resources)[number]) =>
-        wanted.resourceType === resource.topic ? altered(wanted) : others.alter(wanted, how, call)
-      return answerList(call, table, { field: "responses", rest: {}, items: request.resources, each })
-    }
-    return handler
-  })
+  Effect.all([Broker, TopicMaker, resourceConfigs]),
+  (request, call, [{ options }, maker, others]) => {
+    const altered = alterTopic(maker, options)(request, call, ({ configs }, before) =>
+      // What is not Kafka's own is not changed by who does not know it.
+      withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs)
+    )
+    const how = { isWhole: true, validateOnly: request.validateOnly }
+    const each = (wanted: (typeof request.resources)[number]) =>
+      wanted.resourceType === resource.topic ? altered(wanted) : others.alter(wanted, how, call)
+    return answerList(call, table, { field: "responses", rest: {}, items: request.resources, each })
+  }
 )

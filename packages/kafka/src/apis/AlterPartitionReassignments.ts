@@ -5,7 +5,7 @@ import type { Controller } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -47,41 +47,36 @@ const table = new ApiTable({
 
 const entriesMax = 10_000
 
-export const alterPartitionReassignments = api(
+export const alterPartitionReassignments = apiWith(
   table,
-  Effect.gen(function* () {
-    const { nodeId } = yield* Broker
-    const metadata = yield* Metadata
-    const services = yield* Effect.context<Controller>()
-    const handler: Handler<typeof table> = ({ allowReplicationFactorChange, topics }, call) => {
-      const { client } = call
-      const refused = (errorCode: number, errorMessage: string) => ({
-        allowReplicationFactorChange,
-        errorCode,
-        errorMessage,
-        responses: []
-      })
-      if (!mayOnCluster(client, "alter") || client.principal.tenant !== defaultTenant) {
-        client.auditDenial?.(table.name)
-        return refused(ErrorCode.clusterAuthorizationFailed, "partitions are moved by administrators of the default tenant")
-      }
-      if (topics.reduce((sum, { partitions }) => sum + partitions.length, topics.length) > entriesMax)
-        return refused(ErrorCode.invalidRequest, `a request names at most ${entriesMax} topics and partitions`)
-      const responses = Effect.forEach(topics, ({ name, partitions }) => {
-        const asked = { topic: client.topics.get(name), mayResize: allowReplicationFactorChange }
-        const one = ({ partitionIndex, replicas }: (typeof partitions)[number]) =>
-          Effect.map(reassign(metadata.image(), nodeId, { ...asked, partition: partitionIndex, replicas }), (verdict) => ({
-            partitionIndex,
-            ...verdict
-          }))
-        return Effect.map(Effect.forEach(partitions, one, { concurrency: 16 }), (verdicts) => ({ name, partitions: verdicts }))
-      })
-      return Effect.map(Effect.provide(responses, services), (all) => ({
-        allowReplicationFactorChange,
-        errorCode: ErrorCode.none,
-        responses: all
-      }))
+  Effect.all([Broker, Metadata, Effect.context<Controller>()]),
+  ({ allowReplicationFactorChange, topics }, call, [{ nodeId }, metadata, services]) => {
+    const { client } = call
+    const refused = (errorCode: number, errorMessage: string) => ({
+      allowReplicationFactorChange,
+      errorCode,
+      errorMessage,
+      responses: []
+    })
+    if (!mayOnCluster(client, "alter") || client.principal.tenant !== defaultTenant) {
+      client.auditDenial?.(table.name)
+      return refused(ErrorCode.clusterAuthorizationFailed, "partitions are moved by administrators of the default tenant")
     }
-    return handler
-  })
+    if (topics.reduce((sum, { partitions }) => sum + partitions.length, topics.length) > entriesMax)
+      return refused(ErrorCode.invalidRequest, `a request names at most ${entriesMax} topics and partitions`)
+    const responses = Effect.forEach(topics, ({ name, partitions }) => {
+      const asked = { topic: client.topics.get(name), mayResize: allowReplicationFactorChange }
+      const one = ({ partitionIndex, replicas }: (typeof partitions)[number]) =>
+        Effect.map(reassign(metadata.image(), nodeId, { ...asked, partition: partitionIndex, replicas }), (verdict) => ({
+          partitionIndex,
+          ...verdict
+        }))
+      return Effect.map(Effect.forEach(partitions, one, { concurrency: 16 }), (verdicts) => ({ name, partitions: verdicts }))
+    })
+    return Effect.map(Effect.provide(responses, services), (all) => ({
+      allowReplicationFactorChange,
+      errorCode: ErrorCode.none,
+      responses: all
+    }))
+  }
 )

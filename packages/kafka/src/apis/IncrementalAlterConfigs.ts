@@ -2,7 +2,7 @@
  * IncrementalAlterConfigs: changes single configs of a topic, a group or the brokers.
  */
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
@@ -41,33 +41,27 @@ const table = new ApiTable({
   }
 })
 
-export const incrementalAlterConfigs = api(
+export const incrementalAlterConfigs = apiWith(
   table,
-  Effect.gen(function* () {
-    const { options } = yield* Broker
-    const alter = alterTopic(yield* TopicMaker, options)
-    const others = yield* resourceConfigs
-
-    const handler: Handler<typeof table> = (request, call) => {
-      const altered = alter(request, call, ({ configs }, before) => {
-        const changes: Array<{ name: string; value: string | null }> = []
-        for (const wish of configs) {
-          const value = changedText(before, options.current, wish)
-          if (value === undefined) return `${wish.name} is not a list, or the operation is unknown`
-          changes.push({ name: wish.name, value })
-        }
-        return withConfigs(before, changes)
-      })
-      return answerList(call, table, {
-        field: "responses",
-        rest: {},
-        items: request.resources,
-        each: (wanted) =>
-          wanted.resourceType === resource.topic
-            ? altered(wanted)
-            : others.alter(wanted, { isWhole: false, validateOnly: request.validateOnly }, call)
-      })
-    }
-    return handler
-  })
+  Effect.all([Broker, TopicMaker, resourceConfigs]),
+  (request, call, [{ options }, maker, others]) => {
+    const altered = alterTopic(maker, options)(request, call, ({ configs }, before) => {
+      const changes: Array<{ name: string; value: string | null }> = []
+      for (const wish of configs) {
+        const value = changedText(before, options.current, wish)
+        if (value === undefined) return `${wish.name} is not a list, or the operation is unknown`
+        changes.push({ name: wish.name, value })
+      }
+      return withConfigs(before, changes)
+    })
+    return answerList(call, table, {
+      field: "responses",
+      rest: {},
+      items: request.resources,
+      each: (wanted) =>
+        wanted.resourceType === resource.topic
+          ? altered(wanted)
+          : others.alter(wanted, { isWhole: false, validateOnly: request.validateOnly }, call)
+    })
+  }
 )

@@ -3,7 +3,7 @@
  */
 import { systemTime } from "@effectmq/messaging/Time"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bytes, int16, int64, nullable, optional, since, string } from "../codec/Field.js"
@@ -31,27 +31,24 @@ const nothing = Buffer.alloc(0)
 const lifetimeMs = (expiresAtMs: number | undefined): number =>
   expiresAtMs === undefined ? 0 : Math.max(1, Math.floor(expiresAtMs - systemTime.nowMs()))
 
-export const saslAuthenticate = api(
+export const saslAuthenticate = apiWith(
   table,
-  Effect.map(
-    Sasl,
-    (sasl): Handler<typeof table> =>
-      ({ authBytes }, { session }) => {
-        if (session.sasl === undefined) {
-          return { errorCode: ErrorCode.illegalSaslState, errorMessage: "SaslHandshake must come first", authBytes: nothing }
-        }
-        return Effect.match(sasl.step(session, authBytes), {
-          onSuccess: (data) => ({
-            errorCode: ErrorCode.none,
-            authBytes: data,
-            sessionLifetimeMs: lifetimeMs(session.client?.principal.expiresAtMs)
-          }),
-          onFailure: ({ message }) => {
-            session.endsAfterAnswer = true
-            return { errorCode: ErrorCode.saslAuthenticationFailed, errorMessage: message, authBytes: nothing }
-          }
-        })
+  Sasl,
+  ({ authBytes }, { session }, sasl) => {
+    if (session.sasl === undefined) {
+      return { errorCode: ErrorCode.illegalSaslState, errorMessage: "SaslHandshake must come first", authBytes: nothing }
+    }
+    return Effect.match(sasl.step(session, authBytes), {
+      onSuccess: (data) => ({
+        errorCode: ErrorCode.none,
+        authBytes: data,
+        sessionLifetimeMs: lifetimeMs(session.client?.principal.expiresAtMs)
+      }),
+      onFailure: ({ message }) => {
+        session.endsAfterAnswer = true
+        return { errorCode: ErrorCode.saslAuthenticationFailed, errorMessage: message, authBytes: nothing }
       }
-  ),
+    })
+  },
   { beforeLogin: true }
 )

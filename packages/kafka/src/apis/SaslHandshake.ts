@@ -1,8 +1,7 @@
 /**
  * SaslHandshake: how the client is going to show who it is.
  */
-import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
+import { apiWith } from "../Api.js"
 import { ApiTable, neverFlexible } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, string } from "../codec/Field.js"
@@ -23,17 +22,14 @@ const table = new ApiTable({
 })
 
 /** Clients look for theirs in the list also where the answer is no error. */
-export const saslHandshake = api(
+export const saslHandshake = apiWith(
   table,
-  Effect.map(
-    Sasl,
-    (sasl): Handler<typeof table> =>
-      ({ mechanism }, { session, version }) => {
-        const mechanisms: ReadonlyArray<string> = sasl.mechanismsOf?.(session) ?? usual
-        if (!mechanisms.includes(mechanism)) return { errorCode: ErrorCode.unsupportedSaslMechanism, mechanisms }
-        session.sasl = { mechanism, isBare: version === 0, exchange: undefined }
-        return { errorCode: ErrorCode.none, mechanisms }
-      }
-  ),
+  Sasl,
+  ({ mechanism }, { session, version }, sasl) => {
+    const mechanisms: ReadonlyArray<string> = sasl.mechanismsOf?.(session) ?? usual
+    if (!mechanisms.includes(mechanism)) return { errorCode: ErrorCode.unsupportedSaslMechanism, mechanisms }
+    session.sasl = { mechanism, isBare: version === 0, exchange: undefined }
+    return { errorCode: ErrorCode.none, mechanisms }
+  },
   { beforeLogin: true }
 )

@@ -2,7 +2,7 @@
  * A message while it passes the pipeline: what came, and the changes so far. A protocol says how its own form is read, checked and written.
  */
 import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
-import { headerName, isReservedHeader } from "@effectmq/schemas/record/Headers"
+import { isReservedHeader, settableHeaders } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { MessageChange, MessageReach, MessageView } from "../Interceptor.js"
 import { headerBytes } from "../MessageHeaders.js"
@@ -18,13 +18,6 @@ export interface Refusal {
 }
 
 export type HeaderChanges = ReadonlyMap<string, RecordHeader["value"]>
-
-const settable: ReadonlySet<string> = new Set([
-  headerName.contentType,
-  headerName.replyTo,
-  headerName.correlationId,
-  headerName.messageId
-])
 
 /** Storage may read it later, and the interceptor may use its buffer again. */
 const owned = (value: string | Uint8Array): Buffer => (typeof value === "string" ? Buffer.from(value) : Buffer.from(value))
@@ -92,7 +85,7 @@ export abstract class Draft implements MessageView {
     if (key !== undefined) this.newKey = owned(key)
     if (payload !== undefined) this.newPayload = owned(payload)
     for (const [name, value] of Object.entries(headers)) {
-      if (isReservedHeader(name) && !settable.has(name)) throw new Error(`only the broker sets the header ${name}`)
+      if (isReservedHeader(name) && !settableHeaders.has(name)) throw new Error(`only the broker sets the header ${name}`)
       this.newHeaders ??= new Map()
       this.newHeaders.set(name, value === undefined || typeof value === "string" ? value : owned(value))
     }

@@ -1,19 +1,13 @@
 /**
  * What the three formats share in handling JSON text and decoded values.
  */
-import { DecimalText } from "@effectmq/schemas/ExactJson"
+import { isFields } from "@effectmq/schemas/ExactJson"
 import { limits } from "../limits.js"
 import { InvalidSchema, type Shape, type ShapeField } from "../ParsedSchema.js"
 import { PayloadError } from "../PayloadError.js"
 
+export { isFields }
 export type Fields = Record<string, unknown>
-
-export const isFields = (value: unknown): value is Fields =>
-  typeof value === "object" &&
-  value !== null &&
-  !Array.isArray(value) &&
-  !(value instanceof Uint8Array) &&
-  !(value instanceof DecimalText)
 
 export const own = (fields: Fields, key: string): unknown => (Object.hasOwn(fields, key) ? fields[key] : undefined)
 

@@ -7,7 +7,7 @@
 import type { Content, Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
-import { headerName, isReservedHeader, userHeaderToStored } from "@effectmq/schemas/record/Headers"
+import { headerName, isReservedHeader, settableHeaders, userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { chainHeader } from "./Chain.js"
 import type { Frame } from "./Frame.js"
@@ -29,12 +29,6 @@ export const sizeOf = ({ content: { headers, payload }, destination }: Outgoing)
     (payload?.length ?? 0) + (destination.to === "topic" ? (destination.key?.length ?? 0) : 0)
   )
 
-const properties: ReadonlySet<string> = new Set([
-  headerName.contentType,
-  headerName.replyTo,
-  headerName.correlationId,
-  headerName.messageId
-])
 const json: RecordHeader = { name: headerName.contentType, value: "application/json" }
 
 type Address = { readonly isFixed: boolean; readonly of: (frame: Frame) => Destination }
@@ -92,9 +86,9 @@ export class Action {
     this.address = compileAddress(action, hasUser)
     this.payload = action.payload === undefined ? undefined : new Template(action.payload)
     this.headers = Object.entries(action.headers ?? {}).map(([name, value]) => {
-      if (name === chainHeader || (isReservedHeader(name) && !properties.has(name)))
+      if (name === chainHeader || (isReservedHeader(name) && !settableHeaders.has(name)))
         fail(`only the broker sets the header ${name}`)
-      return [properties.has(name) ? name : userHeaderToStored(name), new Template(value)]
+      return [settableHeaders.has(name) ? name : userHeaderToStored(name), new Template(value)]
     })
     const isJson = action.payload === undefined && action.schema === undefined
     this.fixedHeaders = isJson && action.headers?.[json.name] === undefined ? [json] : []

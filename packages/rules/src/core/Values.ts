@@ -10,6 +10,7 @@ import {
   type ExactNumber,
   integerOf,
   isExactNumber,
+  isFields,
   type JsonReplacer,
   narrowed,
   numberOf,
@@ -71,12 +72,7 @@ export class Budget implements JsonReplacer {
   }
 }
 
-export const isMap = (value: unknown): value is Fields =>
-  typeof value === "object" &&
-  value !== null &&
-  !Array.isArray(value) &&
-  !(value instanceof Uint8Array) &&
-  !(value instanceof DecimalText)
+export const isMap: (value: unknown) => value is Fields = isFields
 
 export const textOrBytes = (bytes: Buffer): string | Buffer => (isUtf8(bytes) ? bytes.toString() : bytes)
 

@@ -12,6 +12,7 @@ import * as zlib from "node:zlib"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
+import { putInt32 } from "@effectmq/bytes/putInt32"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { bornMsOf, flagOf, idOf, propertiesBytesMax, retriesOf } from "../core/Message.js"
 import { regionName } from "../core/names.js"
@@ -64,17 +65,10 @@ const putText = (target: Buffer, at: number, bytes: Buffer, start: number, end: 
   return to + 1
 }
 
-const putInt = (target: Buffer, at: number, value: number): void => {
-  target[at] = value >>> 24
-  target[at + 1] = value >>> 16
-  target[at + 2] = value >>> 8
-  target[at + 3] = value
-}
-
 const putLong = (target: Buffer, at: number, value: number): void => {
   const positive = Math.max(0, value)
-  putInt(target, at, positive / word)
-  putInt(target, at + 4, positive)
+  putInt32(target, at, positive / word)
+  putInt32(target, at + 4, positive)
 }
 
 /** Most born times are plain digits. */
@@ -128,20 +122,20 @@ export class DeliveryWriter {
     const target = out.buffer
     const body = record.value ?? nothing
     const isLongTopic = topic.length > 127
-    putInt(target, start + 4, isLongTopic ? longTopicMagic : shortTopicMagic)
-    putInt(target, start + 8, crc32(body) & 0x7fffffff)
-    putInt(target, start + 12, partition)
-    putInt(target, start + 16, 0)
+    putInt32(target, start + 4, isLongTopic ? longTopicMagic : shortTopicMagic)
+    putInt32(target, start + 8, crc32(body) & 0x7fffffff)
+    putInt32(target, start + 12, partition)
+    putInt32(target, start + 16, 0)
     putLong(target, start + 20, record.offset)
-    putInt(target, start + 28, locator.high)
-    putInt(target, start + 32, locator.low)
-    putInt(target, start + 36, 0)
+    putInt32(target, start + 28, locator.high)
+    putInt32(target, start + 32, locator.low)
+    putInt32(target, start + 36, 0)
     putLong(target, start + 40, record.timestampMs)
     putLong(target, start + 56, record.timestampMs)
     copyBytes(target, start + 64, storeHost, 0, 8)
-    putInt(target, start + 72, 0)
+    putInt32(target, start + 72, 0)
     putLong(target, start + 76, 0)
-    putInt(target, start + 84, body.length)
+    putInt32(target, start + 84, body.length)
     target.set(body, start + fixedBytes)
     let at = start + fixedBytes + body.length
     if (isLongTopic) target[at++] = topic.length >>> 8
@@ -161,10 +155,10 @@ export class DeliveryWriter {
     if (bornHost.length > noHost.length) {
       target.copyWithin(start + 48 + bornHost.length, start + 56, end)
       end += bornHost.length - noHost.length
-      putInt(target, start + 36, bornHostIpv6Flag)
+      putInt32(target, start + 36, bornHostIpv6Flag)
     }
     copyBytes(target, start + 48, bornHost, 0, bornHost.length)
-    putInt(target, start, end - start)
+    putInt32(target, start, end - start)
     out.position = end
     this.count++
   }
@@ -191,9 +185,9 @@ export class DeliveryWriter {
         if (equals(bytes, nameStart, nameEnd, born)) putLong(target, start + 40, bornMsIn(bytes, valueStart, valueEnd))
         else if (equals(bytes, nameStart, nameEnd, bornHostName)) this.bornHost = bornHostIn(bytes, valueStart, valueEnd)
         else if (equals(bytes, nameStart, nameEnd, flag))
-          putInt(target, start + 16, flagOf(bytes.toString("utf8", valueStart, valueEnd)))
+          putInt32(target, start + 16, flagOf(bytes.toString("utf8", valueStart, valueEnd)))
         else if (equals(bytes, nameStart, nameEnd, retries))
-          putInt(target, start + 72, retriesOf(bytes.toString("utf8", valueStart, valueEnd)))
+          putInt32(target, start + 72, retriesOf(bytes.toString("utf8", valueStart, valueEnd)))
         continue
       }
       const isStoredId = equals(bytes, nameStart, nameEnd, messageId)

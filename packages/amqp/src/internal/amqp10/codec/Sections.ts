@@ -18,8 +18,6 @@ import { described, list, map, nil, type Pairs, type Value } from "./Value.js"
 import { checkValue, readSize, readValue, skipValue } from "./ValueReader.js"
 import { writeValue } from "./ValueWriter.js"
 
-export const isAmqp10 = (bytes: Buffer, start = 0): boolean => bytes[start + 1] === 0x53 && bytes[start] === 0
-
 /** Marks as numbers of 4 bytes; 0 is none. */
 export const dataMark = 0x005375a0
 export const isTextMark = (mark: number): boolean => (mark & ~0x10) === 0x005377a1

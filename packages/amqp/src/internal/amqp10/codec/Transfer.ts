@@ -3,6 +3,7 @@
  */
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
+import { putInt32 } from "@effectmq/bytes/putInt32"
 import { type Composite, compositeOf } from "./Composite.js"
 import { FieldCursor } from "./FieldCursor.js"
 import { descriptorCodes } from "./generated/Composites.js"
@@ -78,13 +79,6 @@ export interface FrameOutput {
   reserve(size: number): void
 }
 
-export const putUint32 = (target: Buffer, at: number, value: number): void => {
-  target[at] = value >>> 24
-  target[at + 1] = value >>> 16
-  target[at + 2] = value >>> 8
-  target[at + 3] = value
-}
-
 /** Of a transfer frame up to its payload. */
 export const transferHeadBytes = 33
 
@@ -99,16 +93,16 @@ export const putTransferHead = (
   more: boolean,
   payloadBytes: number
 ): void => {
-  putUint32(target, at, transferHeadBytes + payloadBytes)
-  putUint32(target, at + 4, 0x02000000 | channel)
-  putUint32(target, at + 8, 0x005314c0)
-  putUint32(target, at + 12, 0x14067000)
-  putUint32(target, at + 15, handle)
+  putInt32(target, at, transferHeadBytes + payloadBytes)
+  putInt32(target, at + 4, 0x02000000 | channel)
+  putInt32(target, at + 8, 0x005314c0)
+  putInt32(target, at + 12, 0x14067000)
+  putInt32(target, at + 15, handle)
   target[at + 19] = 0x70
-  putUint32(target, at + 20, deliveryId)
+  putInt32(target, at + 20, deliveryId)
   target[at + 24] = 0xa0
   target[at + 25] = 4
-  putUint32(target, at + 26, deliveryId)
+  putInt32(target, at + 26, deliveryId)
   target[at + 30] = 0x43
   target[at + 31] = settled ? 0x41 : 0x42
   target[at + 32] = more ? 0x41 : 0x42
@@ -120,14 +114,14 @@ const acceptedBytes = 30
 export const writeAccepted = (output: FrameOutput, channel: number, first: number, last: number): void => {
   output.reserve(acceptedBytes)
   const { buffer, length: at } = output
-  putUint32(buffer, at, acceptedBytes)
-  putUint32(buffer, at + 4, 0x02000000 | channel)
-  putUint32(buffer, at + 8, 0x005315c0)
-  putUint32(buffer, at + 12, 0x11054170)
-  putUint32(buffer, at + 16, first)
+  putInt32(buffer, at, acceptedBytes)
+  putInt32(buffer, at + 4, 0x02000000 | channel)
+  putInt32(buffer, at + 8, 0x005315c0)
+  putInt32(buffer, at + 12, 0x11054170)
+  putInt32(buffer, at + 16, first)
   buffer[at + 20] = 0x70
-  putUint32(buffer, at + 21, last)
+  putInt32(buffer, at + 21, last)
   buffer[at + 25] = 0x41
-  putUint32(buffer, at + 26, 0x00532445)
+  putInt32(buffer, at + 26, 0x00532445)
   output.length = at + acceptedBytes
 }

@@ -1,15 +1,16 @@
 /**
- * What both SQLite drivers share: their errors, and a client over one connection.
+ * What the SQLite drivers and the simulated one share: their errors, and a client over one connection.
  */
 import { rmSync, writeFileSync } from "node:fs"
 import * as Reactivity from "@effect/experimental/Reactivity"
 import * as SqlClient from "@effect/sql/SqlClient"
 import type { Connection } from "@effect/sql/SqlConnection"
+import type { SqlError } from "@effect/sql/SqlError"
 import * as Statement from "@effect/sql/Statement"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
-import { SqliteError } from "../SqliteError.js"
+import { SqliteError } from "./SqliteError.js"
 
 /** As much as SQLite may have wanted for a page and what goes with it. */
 const triedBytes = 64 * 1024
@@ -28,6 +29,21 @@ const hasRoomBeside = (filename: string): boolean => {
 }
 
 export const errorOfFile = (filename: string, cause: unknown): unknown => SqliteError.from(cause, () => hasRoomBeside(filename))
+
+/** A connection that runs every kind of statement through one function. It has no streams. */
+export const connectionOver = (
+  rows: (text: string, values: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Record<string, unknown>>, SqlError>
+): Connection => {
+  const transformed: Connection["execute"] = (text, values, transformRows) =>
+    transformRows === undefined ? rows(text, values) : Effect.map(rows(text, values), transformRows)
+  return {
+    execute: transformed,
+    executeUnprepared: transformed,
+    executeRaw: rows,
+    executeValues: (text, values) => Effect.map(rows(text, values), (found) => found.map((row) => Object.values(row))),
+    executeStream: () => Effect.dieMessage("no streams here") as never
+  }
+}
 
 export const clientOver = (
   open: Effect.Effect<Connection, never, Scope | Reactivity.Reactivity>
