@@ -94,13 +94,7 @@ export const actionsColumn = <A,>(cell: Column<A>["cell"]): Column<A> => ({ head
 
 const classOf = ({ right, unseen, wide }: Column<never>) => (unseen ? "last" : right ? "right" : wide ? "wide" : "")
 
-export const Table = <A,>({
-  items,
-  columns,
-  none,
-  id,
-  label
-}: {
+interface TableProps<A> {
   readonly items: ReadonlyArray<A> | undefined
   readonly columns: ReadonlyArray<Column<A>>
   /** What is said where there is nothing. */
@@ -108,7 +102,9 @@ export const Table = <A,>({
   /** Tells rows apart, so that a button stays with its row when the list changes. */
   readonly id: (item: A) => string | number
   readonly label: string
-}) => {
+}
+
+export const Table = <A,>({ items, columns, none, id, label }: TableProps<A>) => {
   if (items === undefined) return <p class="quiet">Loading…</p>
   if (items.length === 0) return <p class="quiet">{none}</p>
   return (
@@ -282,3 +278,27 @@ export const Pages = <A,>({
     </nav>
   )
 }
+
+/** One page of a long list, with its search field. `id` gives the name that the list is sorted by. The children stand beside the field. */
+export const SearchTable = <A,>({
+  search,
+  searchLabel = "Name contains",
+  list,
+  children,
+  ...table
+}: Omit<TableProps<A>, "items"> & {
+  readonly search: Search
+  readonly searchLabel?: string
+  readonly list: Live<ReadonlyArray<A>>
+  readonly children?: ComponentChildren
+}) => (
+  <>
+    <div class="row">
+      <SearchField label={searchLabel} search={search} />
+      {children}
+    </div>
+    <Problem of={list} />
+    <Table {...table} items={pageOf(list.data)} />
+    <Pages search={search} items={list.data} nameOf={(item) => String(table.id(item))} />
+  </>
+)

@@ -8,20 +8,7 @@ import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { useMayChange } from "../rights.js"
 import { date, short } from "../text.js"
-import {
-  actionsColumn,
-  Field,
-  Form,
-  InputField,
-  More,
-  Name,
-  pageOf,
-  Pages,
-  Problem,
-  SearchField,
-  Table,
-  useSearch
-} from "../ui.js"
+import { actionsColumn, Field, Form, InputField, More, Name, SearchTable, useSearch } from "../ui.js"
 
 /** Outside the tenant `default` it is limited to the user's tenant. */
 const Role = ({ now }: { readonly now: UserSummary["role"] }) => (
@@ -43,8 +30,6 @@ const Superuser = ({ now }: { readonly now: boolean }) => (
   </label>
 )
 
-const nameOf = (user: UserSummary) => user.name
-
 export const Users = () => {
   const search = useSearch()
   const [changed, setChanged] = useState<string>()
@@ -54,14 +39,12 @@ export const Users = () => {
   return (
     <section aria-labelledby="users">
       <h2 id="users">Users</h2>
-      <div class="row">
-        <SearchField label="User name contains" search={search} />
-      </div>
-      <Problem of={users} />
-      <Table<UserSummary>
+      <SearchTable<UserSummary>
         label="Users"
-        items={pageOf(users.data)}
-        id={nameOf}
+        searchLabel="User name contains"
+        search={search}
+        list={users}
+        id={(user) => user.name}
         none="No users found. Without users, only local clients can connect, unless auth.allowAnonymous is set."
         columns={[
           { head: "Name", cell: (each) => <Name text={each.name} /> },
@@ -114,7 +97,6 @@ export const Users = () => {
           )
         ]}
       />
-      <Pages search={search} items={users.data} nameOf={nameOf} />
       <More label="Add a user">
         <Form
           label="Add user"

@@ -7,26 +7,10 @@ import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { RouteLink } from "../details.js"
 import { short } from "../text.js"
-import {
-  actionsColumn,
-  ChoiceField,
-  Form,
-  InputField,
-  ItemHead,
-  More,
-  NameLink,
-  pageOf,
-  Pages,
-  Problem,
-  SearchField,
-  Table,
-  useSearch
-} from "../ui.js"
+import { actionsColumn, ChoiceField, Form, InputField, ItemHead, More, NameLink, SearchTable, useSearch } from "../ui.js"
 import { Bindings } from "./Bindings.js"
 import { Publish } from "./Publish.js"
 import { tableOf } from "./table.js"
-
-const nameOf = (exchange: AmqpExchangeSummary) => exchange.name
 
 const One = ({ name }: { readonly name: string }) => (
   <>
@@ -43,14 +27,11 @@ const List = () => {
   const exchanges = useLive<ReadonlyArray<AmqpExchangeSummary>>(["amqp", "exchanges"], search.query)
   return (
     <>
-      <div class="row">
-        <SearchField label="Name contains" search={search} />
-      </div>
-      <Problem of={exchanges} />
-      <Table<AmqpExchangeSummary>
+      <SearchTable<AmqpExchangeSummary>
         label="Exchanges"
-        items={pageOf(exchanges.data)}
-        id={nameOf}
+        search={search}
+        list={exchanges}
+        id={(exchange) => exchange.name}
         none="No exchanges found."
         columns={[
           {
@@ -71,7 +52,6 @@ const List = () => {
           )
         ]}
       />
-      <Pages search={search} items={exchanges.data} nameOf={nameOf} />
       <More label="New exchange">
         <Form
           label="Create exchange"

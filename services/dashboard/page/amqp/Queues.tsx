@@ -6,43 +6,20 @@ import { call } from "../api.js"
 import { SaveCsv } from "../SaveCsv.js"
 import { useLive } from "../live.js"
 import { number, rate, short } from "../text.js"
-import {
-  actionsColumn,
-  ChoiceField,
-  Form,
-  InputField,
-  More,
-  NameLink,
-  pageOf,
-  Pages,
-  Problem,
-  SearchField,
-  Table,
-  useSearch
-} from "../ui.js"
+import { actionsColumn, ChoiceField, Form, InputField, More, NameLink, pageOf, SearchTable, useSearch } from "../ui.js"
 import { OneQueue, QueueActs } from "./OneQueue.js"
 import { tableOf } from "./table.js"
-
-const nameOf = (queue: AmqpQueueDetails) => queue.name
 
 const List = () => {
   const search = useSearch()
   const queues = useLive<ReadonlyArray<AmqpQueueDetails>>(["amqp", "details", "queues"], search.query)
   return (
     <>
-      <div class="row">
-        <SearchField label="Name contains" search={search} />
-        <SaveCsv
-          name="queues.csv"
-          heads={["queue", "type", "ready", "unacked", "consumers"]}
-          rows={pageOf(queues.data)?.map((each) => [each.name, each.kind, each.ready, each.unacknowledged, each.consumers])}
-        />
-      </div>
-      <Problem of={queues} />
-      <Table<AmqpQueueDetails>
+      <SearchTable<AmqpQueueDetails>
         label="Queues"
-        items={pageOf(queues.data)}
-        id={nameOf}
+        search={search}
+        list={queues}
+        id={(queue) => queue.name}
         none="No queues found."
         columns={[
           { head: "Queue", cell: (each) => <NameLink place="queues" name={each.name} /> },
@@ -59,8 +36,13 @@ const List = () => {
             </div>
           ))
         ]}
-      />
-      <Pages search={search} items={queues.data} nameOf={nameOf} />
+      >
+        <SaveCsv
+          name="queues.csv"
+          heads={["queue", "type", "ready", "unacked", "consumers"]}
+          rows={pageOf(queues.data)?.map((each) => [each.name, each.kind, each.ready, each.unacknowledged, each.consumers])}
+        />
+      </SearchTable>
       <More label="New queue">
         <Form
           label="Create queue"

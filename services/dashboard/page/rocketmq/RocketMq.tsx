@@ -8,20 +8,7 @@ import { Act } from "../ask.js"
 import { ConnectedClients } from "../ConnectedClients.js"
 import { useLive } from "../live.js"
 import { number, short } from "../text.js"
-import {
-  actionsColumn,
-  Form,
-  InputField,
-  ItemHead,
-  Name,
-  NameLink,
-  pageOf,
-  Pages,
-  Problem,
-  SearchField,
-  Table,
-  useSearch
-} from "../ui.js"
+import { actionsColumn, Form, InputField, ItemHead, Name, NameLink, Problem, SearchTable, Table, useSearch } from "../ui.js"
 
 const place = "rocketmq-groups"
 
@@ -73,40 +60,32 @@ const One = ({ name }: { readonly name: string }) => {
   )
 }
 
-const nameOf = ({ group }: RocketMqGroupView) => group
-
 const List = () => {
   const search = useSearch()
   const groups = useLive<ReadonlyArray<RocketMqGroupView>>([place], search.query)
   return (
-    <>
-      <div class="row">
-        <SearchField label="Name contains" search={search} />
-      </div>
-      <Problem of={groups} />
-      <Table<RocketMqGroupView>
-        label="Consumer groups"
-        items={pageOf(groups.data)}
-        id={nameOf}
-        none="No groups found."
-        columns={[
-          { head: "Group", cell: (each) => <NameLink place={place} name={each.group} /> },
-          { head: "Ordered", cell: (each) => (each.ordered ? "yes" : "no") },
-          { head: "Retry limit", cell: (each) => each.retriesMax, right: true },
-          { head: "Members", cell: (each) => each.members.length, right: true },
-          { head: "Lag", cell: (each) => number(each.lag), right: true },
-          actionsColumn((each) => (
-            <Act
-              label="Delete"
-              question={`Delete the group ${short(each.group)}? Its offsets are deleted.`}
-              act={() => call([place, each.group], { method: "DELETE" })}
-              done={groups.reload}
-            />
-          ))
-        ]}
-      />
-      <Pages search={search} items={groups.data} nameOf={nameOf} />
-    </>
+    <SearchTable<RocketMqGroupView>
+      label="Consumer groups"
+      search={search}
+      list={groups}
+      id={({ group }) => group}
+      none="No groups found."
+      columns={[
+        { head: "Group", cell: (each) => <NameLink place={place} name={each.group} /> },
+        { head: "Ordered", cell: (each) => (each.ordered ? "yes" : "no") },
+        { head: "Retry limit", cell: (each) => each.retriesMax, right: true },
+        { head: "Members", cell: (each) => each.members.length, right: true },
+        { head: "Lag", cell: (each) => number(each.lag), right: true },
+        actionsColumn((each) => (
+          <Act
+            label="Delete"
+            question={`Delete the group ${short(each.group)}? Its offsets are deleted.`}
+            act={() => call([place, each.group], { method: "DELETE" })}
+            done={groups.reload}
+          />
+        ))
+      ]}
+    />
   )
 }
 

@@ -20,10 +20,8 @@ import {
   More,
   Name,
   NameLink,
-  pageOf,
-  Pages,
   Problem,
-  SearchField,
+  SearchTable,
   Table,
   TextLine,
   useSearch
@@ -207,13 +205,11 @@ const AllSubjects = () => {
   const subjects = useLive<ReadonlyArray<SubjectSummary>>(["schemas"], search.query)
   return (
     <>
-      <div class="row">
-        <SearchField label="Subject contains" search={search} />
-      </div>
-      <Problem of={subjects} />
-      <Table<SubjectSummary>
+      <SearchTable<SubjectSummary>
         label="Subjects"
-        items={pageOf(subjects.data)}
+        searchLabel="Subject contains"
+        search={search}
+        list={subjects}
         id={(one) => one.subject}
         none="No subjects."
         columns={[
@@ -224,7 +220,6 @@ const AllSubjects = () => {
           { head: "Compatibility", cell: (one) => one.compatibility }
         ]}
       />
-      <Pages search={search} items={subjects.data} nameOf={(one) => one.subject} />
       <Register done={subjects.reload} />
       <Bindings />
     </>

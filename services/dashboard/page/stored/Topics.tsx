@@ -6,37 +6,19 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { short } from "../text.js"
-import {
-  actionsColumn,
-  Form,
-  InputField,
-  More,
-  Name,
-  NameLink,
-  pageOf,
-  Pages,
-  Problem,
-  SearchField,
-  Table,
-  useSearch
-} from "../ui.js"
+import { actionsColumn, Form, InputField, More, Name, NameLink, SearchTable, useSearch } from "../ui.js"
 import { OneTopic } from "./OneTopic.js"
-
-const nameOf = (topic: Topic) => topic.name
 
 const List = () => {
   const search = useSearch()
   const topics = useLive<ReadonlyArray<Topic>>(["topics"], search.query)
   return (
     <>
-      <div class="row">
-        <SearchField label="Name contains" search={search} />
-      </div>
-      <Problem of={topics} />
-      <Table<Topic>
+      <SearchTable<Topic>
         label="Topics"
-        items={pageOf(topics.data)}
-        id={nameOf}
+        search={search}
+        list={topics}
+        id={(topic) => topic.name}
         none="No topics found."
         columns={[
           { head: "Topic", cell: (each) => <NameLink place="topics" name={each.name} /> },
@@ -54,7 +36,6 @@ const List = () => {
           ))
         ]}
       />
-      <Pages search={search} items={topics.data} nameOf={nameOf} />
       <More label="New topic">
         <Form
           label="Create topic"
