@@ -50,66 +50,40 @@ const clauseByPacket: Partial<Record<ReasonPacket, string>> = {
   pubcomp: "MQTT-3.7.2-1"
 }
 
-const encode = (
-  out: Output,
-  first: number,
-  version: ProtocolVersion,
-  packetId: number,
-  reasonCode: number,
-  diagnostics: Diagnostics | undefined,
-  packetSizeMax: number
-): void => {
-  if (version === 5 && diagnostics !== undefined) {
-    const head = [packetId >> 8, packetId & 0xff]
-    writeReasonPacket(out, first, reasonCode, new PropertyWriter(), diagnostics, packetSizeMax, head)
-    return
+/** `first` is the first byte of the fixed header. */
+const encoderOf =
+  (first: number) =>
+  (
+    out: Output,
+    version: ProtocolVersion,
+    packetId: number,
+    reasonCode: number,
+    diagnostics?: Diagnostics,
+    packetSizeMax = packetSizeLimit
+  ): void => {
+    if (version === 5 && diagnostics !== undefined) {
+      const head = [packetId >> 8, packetId & 0xff]
+      writeReasonPacket(out, first, reasonCode, new PropertyWriter(), diagnostics, packetSizeMax, head)
+      return
+    }
+    const short = reasonCode === 0 || version < 5
+    out.reserve(5)
+    const { buffer } = out
+    const at = out.length
+    buffer[at] = first
+    buffer[at + 1] = short ? 2 : 3
+    buffer[at + 2] = packetId >> 8
+    buffer[at + 3] = packetId
+    if (!short) buffer[at + 4] = reasonCode
+    out.length = at + (short ? 4 : 5)
   }
-  const short = reasonCode === 0 || version < 5
-  out.reserve(5)
-  const { buffer } = out
-  const at = out.length
-  buffer[at] = first
-  buffer[at + 1] = short ? 2 : 3
-  buffer[at + 2] = packetId >> 8
-  buffer[at + 3] = packetId
-  if (!short) buffer[at + 4] = reasonCode
-  out.length = at + (short ? 4 : 5)
-}
 
 /** In 3.1 and 3.1.1 the reason cannot be told: a refused PUBLISH is acknowledged all the same, or the connection closed. */
-export const encodePuback = (
-  out: Output,
-  version: ProtocolVersion,
-  packetId: number,
-  reasonCode: number,
-  diagnostics?: Diagnostics,
-  packetSizeMax = packetSizeLimit
-): void => encode(out, 0x40, version, packetId, reasonCode, diagnostics, packetSizeMax)
+export const encodePuback = encoderOf(0x40)
 
-export const encodePubrec = (
-  out: Output,
-  version: ProtocolVersion,
-  packetId: number,
-  reasonCode: number,
-  diagnostics?: Diagnostics,
-  packetSizeMax = packetSizeLimit
-): void => encode(out, 0x50, version, packetId, reasonCode, diagnostics, packetSizeMax)
+export const encodePubrec = encoderOf(0x50)
 
 /** The fixed header of PUBREL has the flags 0010 [MQTT-3.6.1-1]. */
-export const encodePubrel = (
-  out: Output,
-  version: ProtocolVersion,
-  packetId: number,
-  reasonCode: number,
-  diagnostics?: Diagnostics,
-  packetSizeMax = packetSizeLimit
-): void => encode(out, 0x62, version, packetId, reasonCode, diagnostics, packetSizeMax)
+export const encodePubrel = encoderOf(0x62)
 
-export const encodePubcomp = (
-  out: Output,
-  version: ProtocolVersion,
-  packetId: number,
-  reasonCode: number,
-  diagnostics?: Diagnostics,
-  packetSizeMax = packetSizeLimit
-): void => encode(out, 0x70, version, packetId, reasonCode, diagnostics, packetSizeMax)
+export const encodePubcomp = encoderOf(0x70)
