@@ -5,6 +5,7 @@
  * The wall clock decides only the phase. Whatever it does, two ticks are between 0.2 and 1.2 periods apart, unless the process is late.
  */
 import * as Effect from "effect/Effect"
+import type { Scope } from "effect/Scope"
 
 /** A timer may fire slightly before its tick, and must not then fire again for the same tick. */
 const gapShareMin = 0.2
@@ -45,4 +46,30 @@ export class Ticker {
     if (!this.isReferenced) this.timer.unref()
     this.task()
   }
+}
+
+/** Sleeps until `isDue` returns true at a tick. The fiber does not run for the ticks before that. If `isDue` throws, the fiber dies. */
+export const sleepUntilDue = (periodMs: number, isDue: () => boolean): Effect.Effect<void> =>
+  Effect.async<void>((resume) => {
+    const end = (outcome: Effect.Effect<void>): void => {
+      ticker.stop()
+      resume(outcome)
+    }
+    const ticker = new Ticker(periodMs, () => {
+      try {
+        if (isDue()) end(Effect.void)
+      } catch (defect) {
+        end(Effect.die(defect))
+      }
+    })
+    return Effect.sync(() => ticker.stop())
+  })
+
+/** Runs the task at every tick, until the scope closes or the task throws. */
+export const repeatOnTicks = (periodMs: number, task: () => void): Effect.Effect<void, never, Scope> => {
+  const runTask = (): boolean => {
+    task()
+    return false
+  }
+  return Effect.asVoid(Effect.forkScoped(Effect.interruptible(sleepUntilDue(periodMs, runTask))))
 }

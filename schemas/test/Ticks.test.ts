@@ -1,5 +1,6 @@
+import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { msUntilTick, Ticker } from "../src/Ticks.js"
+import { msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
 
 afterEach(() => void vi.useRealTimers())
 
@@ -20,4 +21,15 @@ it("fires tickers that started at different times together, until they are stopp
   fast.stop()
   vi.advanceTimersByTime(1000)
   expect(fired.sort()).toEqual(["fast 1250", "fast 1500", "fast 1750", "fast 2000", "slow 1500"])
+})
+
+it("repeats a task until its scope closes, and wakes a sleeper at the first tick that is due", async () => {
+  vi.useFakeTimers({ now: 0 })
+  const ticksMs: Array<number> = []
+  const ticking = repeatOnTicks(100, () => void ticksMs.push(Date.now()))
+  const sleeping = sleepUntilDue(250, () => ticksMs.length > 5)
+  const done = Effect.runPromise(Effect.scoped(Effect.zipRight(ticking, sleeping)))
+  await vi.advanceTimersByTimeAsync(2000)
+  await done
+  expect([ticksMs.length, ticksMs.at(-1), vi.getTimerCount()]).toEqual([7, 700, 0])
 })

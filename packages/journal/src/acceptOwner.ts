@@ -4,6 +4,7 @@
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import { OwnerMessage, type ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
+import { Ticker } from "@effectmq/schemas/Ticks"
 import { asStorageError } from "./internal/calls.js"
 import { MessageLink } from "./internal/MessageLink.js"
 import type { Replica, ReplicaWriter } from "./Replica.js"
@@ -18,6 +19,9 @@ export interface ReplicaHost {
 
 type Message = OwnerMessage | Buffer
 type Link = MessageLink<ReplicaMessage, OwnerMessage>
+
+/** A commit also starts the replica's periodic work, such as checkpoints. An idle owner sends none, so the last one is repeated here. */
+const repeatCommitMs = 1_000
 
 class RemoteOwner implements ReplicaWriter {
   private isFollowing = false
@@ -77,6 +81,8 @@ class RemoteOwner implements ReplicaWriter {
 export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHandler => {
   let owner: RemoteOwner | undefined
   let turns = Promise.resolve()
+  let lastCommit: Message
+  let repeater: Ticker | undefined
   const greet = async (hello: Message): Promise<void> => {
     if (Buffer.isBuffer(hello) || hello.is !== "hello") return link.close("the owner must name its group first")
     const replica = await host.replicaFor(hello.groupId, hello.epoch, nodeLink.peerNodeId)
@@ -85,12 +91,15 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     if (replica === undefined || link.isClosed) return link.close("this node is not a replica in that epoch")
     owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId))
     await replica.admit(owner)
-    link.send({ is: "position", position: replica.position })
+    link.send({ is: "position", position: replica.position, repeatsCommits: true })
   }
   const failed = (cause: unknown): void => {
     const { message } = asStorageError(cause)
     if (!link.isClosed) owner?.replica.options.warn(`a replica cannot follow its owner: ${message}`)
     link.close(message)
+  }
+  const takeInTurn = (message: Message): void => {
+    turns = turns.then(() => (link.isClosed ? undefined : (owner?.take(message) ?? greet(message)))).catch(failed)
   }
   const link: Link = new MessageLink(
     nodeLink,
@@ -98,9 +107,13 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     (message) => {
       const index = Buffer.isBuffer(message) ? entryIndex(message) : 0
       if (index > 0) owner?.unsynced.push({ index, release: link.stream.hold() })
-      turns = turns.then(() => (link.isClosed ? undefined : (owner?.take(message) ?? greet(message)))).catch(failed)
+      takeInTurn(message)
+      if (Buffer.isBuffer(message) || message.is !== "commit" || link.isClosed) return
+      lastCommit = message
+      repeater ??= new Ticker(repeatCommitMs, () => takeInTurn(lastCommit))
     },
     (problem) => {
+      repeater?.stop()
       if (problem !== undefined) owner?.replica.options.warn(`a replica cannot follow its owner: ${problem}`)
       owner?.replica.leave(owner)
     }

@@ -1,6 +1,6 @@
 import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
 import { streamMark, streamWindowBytes } from "@effectmq/schemas/rpc/StreamFrames"
-import { expect, it, vi } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { acceptOwner } from "../src/acceptOwner.js"
 import type { Replica, ReplicaWriter } from "../src/Replica.js"
 
@@ -32,6 +32,25 @@ it("a replica gives credit for an entry only once it has synced it", async () =>
   replica.synced = 1
   writer?.progressed()
   expect(credits()).toBe(1)
+})
+
+it("a replica repeats the last commit to itself until its link ends", async () => {
+  vi.useFakeTimers({ now: 0 })
+  onTestFinished(() => void vi.useRealTimers())
+  const commit = vi.fn()
+  const replica = { position: {}, admit: async () => {}, leave: () => {}, commit }
+  const handler = acceptOwner(
+    { replicaFor: async () => replica as unknown as Replica, canOwn: () => true, isPast: () => false },
+    { peerNodeId: 1, peerAddress: "test", saturated: false, send: () => {}, close: expect.fail }
+  )
+  const say = (message: object) => handler.onFrame(Buffer.from(JSON.stringify(message)))
+  say({ is: "hello", groupId: 1, epoch: 1 })
+  say({ is: "commit", index: 3, floor: 1 })
+  say({ is: "commit", index: 5, floor: 2 })
+  await vi.advanceTimersByTimeAsync(2500)
+  expect(commit.mock.calls.map(([index, floor]) => `${index} ${floor}`)).toEqual(["3 1", "5 2", "5 2", "5 2"])
+  handler.onClose("the test ends it")
+  expect(vi.getTimerCount()).toBe(0)
 })
 
 it.each([

@@ -19,6 +19,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { Durability, ShardOptions } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
+import { sleepUntilTick } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
@@ -291,7 +292,8 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
           Effect.annotateLogs({ reason: error.reason, error: error.message })
         )
       ),
-      Effect.repeat(Schedule.spaced(options.maintainIntervalMs)),
+      Effect.zipRight(sleepUntilTick(options.maintainIntervalMs)),
+      Effect.forever,
       Effect.forkScoped
     )
 

@@ -28,5 +28,10 @@ const handlers = MetadataRpcs.toLayer(
 
 /** While it lives, others can call this node. */
 export const layer: Layer.Layer<never, never, LocalPeer | NodeTransport> = Layer.scopedDiscard(
-  NodeRpc.serve(MetadataRpcs, metadataChannel)
+  Effect.flatMap(LocalPeer, ({ peer }) =>
+    NodeRpc.serve(MetadataRpcs, metadataChannel, {
+      // Every node sends several heartbeats a second, and answering one waits for nothing.
+      shortcuts: { "metadata1.Heartbeat": (request, nodeId) => Effect.runSync(peer.heartbeat({ ...request, nodeId })) }
+    })
+  )
 ).pipe(Layer.provide(handlers))

@@ -3,9 +3,11 @@
  */
 import { NodeCallFailed } from "@effectmq/network/NodeCallFailed"
 import type { NodeRpcClient } from "@effectmq/network/NodeRpc"
+import * as NodeRpcBrief from "@effectmq/network/NodeRpcBrief"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
-import { metadataChannel, MetadataRpcs } from "@effectmq/schemas/rpc/MetadataRpcs"
+import { type Heartbeat, metadataChannel, MetadataRpcs } from "@effectmq/schemas/rpc/MetadataRpcs"
+import type * as Rpc from "@effect/rpc/Rpc"
 import type * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -13,6 +15,7 @@ import * as Stream from "effect/Stream"
 import { ClusterPeers, type MetadataPeer, PeerUnavailable } from "./ClusterPeers.js"
 
 type Client = NodeRpcClient<RpcGroup.Rpcs<typeof MetadataRpcs>>
+type BriefClient = NodeRpcBrief.BriefClient<RpcGroup.Rpcs<typeof MetadataRpcs>>
 
 /** Longer than what those that are called wait themselves. */
 const callTimeoutMs = 30_000
@@ -25,7 +28,8 @@ const unavailable = <E>(error: E | NodeCallFailed): Exclude<E, NodeCallFailed> |
   return new PeerUnavailable({ reason, message: error.message })
 }
 
-const peerOf = (client: () => Client): MetadataPeer => {
+/** Heartbeats are most of the calls of an idle node, so they are brief calls. */
+const peerOf = (client: () => Client, briefClient: () => BriefClient): MetadataPeer => {
   const call = <A, E>(use: (rpc: Client["metadata1"]) => Effect.Effect<A, E | NodeCallFailed>) =>
     Effect.mapError(
       Effect.suspend(() => use(client().metadata1)),
@@ -39,7 +43,16 @@ const peerOf = (client: () => Client): MetadataPeer => {
         Stream.suspend(() => client().metadata1.Follow(request)),
         unavailable
       ),
-    heartbeat: (request) => call((rpc) => rpc.Heartbeat(request)),
+    heartbeat: (request) =>
+      Effect.async((resume) =>
+        briefClient()("metadata1.Heartbeat", request, (failure, answer) =>
+          resume(
+            failure === undefined
+              ? Effect.succeed(answer as Rpc.Success<typeof Heartbeat>)
+              : Effect.fail(unavailable<never>(failure))
+          )
+        )
+      ),
     identify: (request) => call((rpc) => rpc.Identify(request)),
     report: call((rpc) => rpc.Report()),
     status: call((rpc) => rpc.Status()),
@@ -51,7 +64,15 @@ const peerOf = (client: () => Client): MetadataPeer => {
 
 export const layer: Layer.Layer<ClusterPeers, never, NodeTransport> = Layer.scoped(
   ClusterPeers,
-  Effect.map(NodeRpcPeers.peers(MetadataRpcs, metadataChannel, { callTimeoutMs }), (peers) => ({
-    at: (member) => peerOf(() => peers.at(member))
-  }))
+  Effect.gen(function* () {
+    const peers = yield* NodeRpcPeers.peers(MetadataRpcs, metadataChannel, { callTimeoutMs })
+    const briefPeers = yield* NodeRpcBrief.peers(MetadataRpcs, metadataChannel, { callTimeoutMs })
+    return ClusterPeers.of({
+      at: (member) =>
+        peerOf(
+          () => peers.at(member),
+          () => briefPeers.at(member)
+        )
+    })
+  })
 )

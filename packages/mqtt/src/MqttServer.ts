@@ -4,7 +4,7 @@
  * `MqttServer.layerStrict(options)` restores the sessions of its tenant, then listens. When its scope ends it says goodbye to every
  * client (DISCONNECT 0x8B), waits for them, and writes what it knows of their sessions.
  */
-import { sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/schemas/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, areMoving, firstOf, register } from "@effectmq/cluster/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
@@ -218,9 +218,7 @@ const make = (given: MqttServerOptions) =>
     registerMeters(meters, context.counters, context.packetLimits, { values: () => openTenants().values() })
 
     const every = (intervalMs: number, task: () => void) =>
-      given.time === undefined
-        ? Effect.sync(task).pipe(Effect.zipRight(sleepUntilTick(intervalMs)), Effect.forever, Effect.forkScoped)
-        : repeatOn(given.time, intervalMs, task)
+      given.time === undefined ? repeatOnTicks(intervalMs, task) : repeatOn(given.time, intervalMs, task)
     // A connection remembers that it may publish to its last topic.
     const stopRights = rights.onChange(() => void context.epoch++)
     yield* Effect.addFinalizer(() => Effect.sync(stopRights))

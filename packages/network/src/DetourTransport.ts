@@ -6,6 +6,7 @@
  */
 import { Meters } from "@effectmq/metrics/Meters"
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
+import { Ticker } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
@@ -78,8 +79,8 @@ export const make = (
     const links = new DetourLinks(direct, addressOf, run)
     const routes: DetourRoutes = new DetourRoutes({ direct, links, candidates, tickMs, run, onFound: checkSilent })
     yield* Effect.acquireRelease(
-      Effect.sync(() => setInterval(tick, tickMs)),
-      (timer) => Effect.sync(() => clearInterval(timer))
+      Effect.sync(() => new Ticker(tickMs, tick)),
+      (ticker) => Effect.sync(() => ticker.stop())
     )
     yield* base.accept(detourChannel, watched(links.accept))
     clusterMeters(yield* Meters).gauge(

@@ -12,6 +12,7 @@ import * as RpcSchema from "@effect/rpc/RpcSchema"
 import * as RpcServer from "@effect/rpc/RpcServer"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
+import type { BriefCall } from "./internal/BriefHost.js"
 import { typedCalls } from "./internal/RpcCalls.js"
 import { makeRpcCaller } from "./internal/RpcCaller.js"
 import { makeRpcHost } from "./internal/RpcHost.js"
@@ -25,14 +26,28 @@ export interface NodeRpcServerOptions {
   readonly callsMax?: number | undefined
 }
 
+/** Plain functions that answer frequent calls in place of their handlers, which saves the fibers of a call. */
+export type Shortcuts<Rpcs extends Rpc.Any> = {
+  readonly [Tag in Rpcs["_tag"]]?: (
+    payload: Rpc.Payload<Rpc.ExtractTag<Rpcs, Tag>>,
+    callerNodeId: number
+  ) => Rpc.Success<Rpc.ExtractTag<Rpcs, Tag>>
+}
+
 /** Answers the calls of a group until the scope closes; its handlers are in the context. */
 export const serve = <Rpcs extends Rpc.Any>(
   group: RpcGroup.RpcGroup<Rpcs>,
   channel: string,
-  { callsMax = 4096 }: NodeRpcServerOptions = {}
+  { callsMax = 4096, shortcuts = {} }: NodeRpcServerOptions & { readonly shortcuts?: NoInfer<Shortcuts<Rpcs>> } = {}
 ): Effect.Effect<void, never, Scope | NodeTransport | Rpc.ToHandler<Rpcs> | Rpc.Middleware<Rpcs> | Rpc.Context<Rpcs>> =>
   Effect.gen(function* () {
-    const protocol = yield* makeRpcHost(yield* NodeTransport, group, channel, callsMax)
+    const briefCalls = Object.entries(shortcuts as Record<string, (payload: unknown, callerNodeId: number) => unknown>).map(
+      ([tag, shortcut]): BriefCall => ({
+        rpc: group.requests.get(tag) as unknown as Rpc.AnyWithProps,
+        handler: (payload, { nodeId }, answer) => answer(shortcut(payload, nodeId))
+      })
+    )
+    const protocol = yield* makeRpcHost(yield* NodeTransport, group, channel, callsMax, briefCalls)
     yield* Effect.forkScoped(
       Effect.provideService(
         RpcServer.make(group, { disableTracing: true, disableFatalDefects: true }),

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Schema from "effect/Schema"
 import type { Scope } from "effect/Scope"
-import { makeBriefCaller } from "./internal/BriefCaller.js"
+import { type Answer, makeBriefCaller } from "./internal/BriefCaller.js"
 import { type BriefCall, type BriefCallerNode, hostBriefCalls } from "./internal/BriefHost.js"
 import { clientsByNode, type NodeClients } from "./internal/clientsByNode.js"
 import { NodeCallFailed } from "./NodeCallFailed.js"
@@ -48,11 +48,20 @@ export interface BriefClientOptions extends NodeRpcClientOptions {
   readonly address?: string | undefined
 }
 
+export interface BriefCallOptions {
+  /**
+   * For a call without a result, whose loss the caller can bear. If the link is open and has room, the other node sends no answer, and
+   * `answer` is called as soon as the call is sent.
+   */
+  readonly mayBeOneWay?: boolean
+}
+
 /** Makes a call; `answer` is called once, perhaps at once: undefined where it was carried out. */
 export type BriefClient<Rpcs extends Rpc.Any> = <Tag extends Rpcs["_tag"]>(
   tag: Tag,
   payload: Rpc.Payload<Named<Rpcs, Tag>>,
-  answer: (failure: NodeCallFailed | undefined, result?: Rpc.Success<Named<Rpcs, Tag>>) => void
+  answer: (failure: NodeCallFailed | undefined, result?: Rpc.Success<Named<Rpcs, Tag>>) => void,
+  options?: BriefCallOptions
 ) => void
 
 /** Calls one node, until the scope closes; otherwise as `NodeRpc.client`. */
@@ -65,14 +74,15 @@ export const client = <Rpcs extends Rpc.Any>(
   Effect.gen(function* () {
     const options = { channel, target, backOffMs, backOffMsMax, callTimeoutMs, callsMax, address }
     const call = yield* makeBriefCaller(yield* NodeTransport, options)
-    return (tag, payload, answer) => {
+    return (tag, payload, answer, { mayBeOneWay = false } = {}) => {
       const { payloadSchema, successSchema } = group.requests.get(tag) as unknown as Rpc.AnyWithProps
-      call(tag, Schema.encodeSync(payloadSchema as Schema.Schema<unknown, unknown>)(payload), (failure, encoded) => {
+      const answered: Answer = (failure, encoded) => {
         if (failure !== undefined) return answer(failure)
         const result = Schema.decodeUnknownEither(successSchema as unknown as Schema.Schema<never, unknown>)(encoded)
         if (Either.isRight(result)) return answer(undefined, result.right)
         answer(new NodeCallFailed({ nodeId: target.nodeId, reason: "refused", message: `the answer to ${tag} cannot be read` }))
-      })
+      }
+      call(tag, Schema.encodeSync(payloadSchema as Schema.Schema<unknown, unknown>)(payload), answered, mayBeOneWay)
     }
   })
 

@@ -4,7 +4,7 @@
  *
  * `Relay.layer` asks for `NodeTransport`; a node alone has neither.
  */
-import { sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/schemas/Ticks"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -114,11 +114,10 @@ export const make = Effect.gen(function* () {
     })
   )
   const listenedMs = listenedTime(nowMs)
-  const scan = Effect.sync(() => {
+  yield* repeatOnTicks(scanIntervalMs, () => {
     const now = listenedMs()
     for (const homes of homesByProtocol.values()) for (const home of homes.all()) home.scan(now)
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.zipRight(scan, sleepUntilTick(scanIntervalMs))))
 
   const service: RelayService = {
     accept: (protocol, acceptor, options = {}) => {

@@ -9,10 +9,10 @@
  */
 import { randomBytes } from "node:crypto"
 import { Meters } from "@effectmq/metrics/Meters"
+import { repeatOnTicks } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
-import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import type { ConnectionAcceptor } from "./Connection.js"
 import * as ConnectionLimits from "./ConnectionLimits.js"
@@ -163,15 +163,10 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
       endedByOther.has(reason) ? `${reason} ${tls === undefined ? maySpeakTls : mayNotTrust}` : reason
     const dialer = yield* Dialer.make({ connection, tls, timeoutMs: handshakeTimeoutMs, onHandlerFault }, meters)
 
-    yield* Effect.forkScoped(
-      Effect.repeat(
-        Effect.sync(() => {
-          for (const link of called) link.sendSignOfLife()
-          for (const link of hosted.open) link.sendSignOfLife()
-        }),
-        Schedule.spaced(Math.max(1, Math.floor(idleTimeoutMs / 4)))
-      )
-    )
+    yield* repeatOnTicks(Math.max(1, Math.floor(idleTimeoutMs / 4)), () => {
+      for (const link of called) link.sendSignOfLife()
+      for (const link of hosted.open) link.sendSignOfLife()
+    })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         stopping = true

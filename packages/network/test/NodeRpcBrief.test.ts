@@ -92,6 +92,44 @@ const suite = (name: string, makeNode: MakeNode) =>
       })
     )
 
+    it.scopedLive("may be one-way once the link is open, and stay in order with other calls", () =>
+      Effect.gen(function* () {
+        const { client, noted } = yield* pair()
+        const answered: Array<string> = []
+        const oneWay = (text: string) => client("Note", note(text), () => void answered.push(text), { mayBeOneWay: true })
+        oneWay("connecting")
+        expect(answered).toEqual([])
+        yield* call(client, "Note", note("first"))
+        yield* call(client, "Note", note("second"))
+        oneWay("open")
+        expect(answered).toEqual(["connecting", "open"])
+        yield* call(client, "Note", note("last"))
+        expect(noted).toEqual(["connecting", "first", "second", "open", "last"].map((text) => `1: ${text} 1`))
+      })
+    )
+
+    it.scopedLive("may be one-way to a node that answers every call, and get the result of a shortcut", () =>
+      Effect.gen(function* () {
+        const Sums = RpcGroup.make(
+          Rpc.make("Add", { payload: { number: Schema.Int }, success: Schema.Int }),
+          Rpc.make("Ping", {})
+        )
+        const { one, target, two } = yield* pair()
+        let pings = 0
+        const handlers = Sums.toLayer({ Add: () => Effect.succeed(0), Ping: () => Effect.sync(() => void pings++) })
+        const shortcuts = { Add: ({ number }: { readonly number: number }, callerNodeId: number) => number + callerNodeId }
+        yield* at(two)(Effect.provide(NodeRpc.serve(Sums, "sums/1", { shortcuts }), handlers))
+        const client = yield* at(one)(NodeRpcBrief.client(Sums, "sums/1", target))
+        const add = (number: number) =>
+          Effect.async<unknown>((resume) => client("Add", { number }, (failure, sum) => resume(Effect.succeed(failure ?? sum))))
+        expect([yield* add(10), yield* add(20)]).toEqual([11, 21])
+        let answers = 0
+        client("Ping", {}, () => void answers++, { mayBeOneWay: true })
+        yield* until(() => pings === 1)
+        expect([yield* add(30), answers]).toEqual([31, 1])
+      })
+    )
+
     it.scopedLive("have results, which may come later and in any order, for callers of either kind", () =>
       Effect.gen(function* () {
         const Sums = RpcGroup.make(Rpc.make("Double", { payload: { number: Schema.Int }, success: Schema.NumberFromString }))

@@ -4,6 +4,7 @@
  * Invariants
  * - Messages for one member wait in a bounded queue and go out in calls of many; the oldest are dropped when it is full, and all of
  *   them while the member cannot be reached: Raft sends again what matters.
+ * - Heartbeats and replies to appends go as one-way calls while no other call is under way, which halves the traffic of an idle group.
  * - Whoever sent something is answered, where it says that it is: one that was away does not know yet of a leader that came
  *   meanwhile, or went elsewhere.
  * - A message counts only where the node that sent it is the one that it names, and this node the one it is for.
@@ -47,6 +48,9 @@ interface Peer {
   readonly due: () => void
   readonly scope: Scope.CloseableScope
 }
+
+const isHeartbeatOrReply = (message: RaftMessage): boolean =>
+  message._tag === "AppendReply" || (message._tag === "AppendRequest" && message.entries.length === 0)
 
 /** Until the scope closes. */
 export const make = (
@@ -95,8 +99,8 @@ export const make = (
           runFork(Effect.annotateLogs(line, { node: member.nodeId, address: member.address, reason: message }))
         }
         const deliver = (messages: ReadonlyArray<RaftMessage>): void => {
-          underWay++
-          call("Deliver", { messages }, (failure) => {
+          const mayBeOneWay = underWay === 0 && messages.every(isHeartbeatOrReply)
+          const answered = (failure: NodeCallFailed | undefined): void => {
             underWay--
             if (failure === undefined) refusal = ""
             else {
@@ -104,7 +108,9 @@ export const make = (
               failed(failure)
             }
             due()
-          })
+          }
+          underWay++
+          call("Deliver", { messages }, answered, { mayBeOneWay })
         }
         const pump = (): void => {
           isDue = false

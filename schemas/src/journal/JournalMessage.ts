@@ -57,7 +57,8 @@ export const ReplicaMessage = orLaterKinds(
   Schema.Union(
     /** `canOwn`: its disk takes writes, and its node serves clients. */
     kind("synced", { index: Schema.Number, isWhole: Schema.Boolean, canOwn: Schema.Boolean }),
-    kind("position", { position: Position }),
+    /** `repeatsCommits`: it repeats the last commit to itself once a second. A replica of 0.6.0 needs the owner to do that. */
+    kind("position", { position: Position, repeatsCommits: Schema.optional(Schema.Boolean) }),
     /** Instead of `position`: the metadata name a later epoch. */
     kind("superseded", {}),
     /** Where its copy of each shard ends. */

@@ -31,7 +31,7 @@ const redialAfterProblemMs = 2_000
 const awayMsMax = 1_500
 /** A replica that is further behind is not in sync. */
 const lagMsMax = 3_000
-/** A replica does its periodic work when it gets a commit, so an unchanged commit is repeated after so many ticks. */
+/** A replica of 0.6.0 does its periodic work only when it gets a commit, so it gets an unchanged one after so many ticks. */
 const repeatCommitTicks = 4
 const contradiction =
   "it has acknowledged records that the other replicas have lost, so its copy is left as it is. " +
@@ -59,6 +59,7 @@ export class Follower {
   private isClosed = false
   /** The last commit that was sent on the current link; undefined if the next one must be sent in any case. */
   private commit: { readonly index: number; readonly floor: number } | undefined
+  private repeatsCommits = false
   private ticks = 0
   private mark = { index: 0, atMs: performance.now() }
 
@@ -79,8 +80,9 @@ export class Follower {
 
   /** Called a few times a second. */
   tick(): void {
+    const isRepeatDue = !this.repeatsCommits && ++this.ticks % repeatCommitTicks === 0
     // A replica of 0.6.0 reports that it can own the group again only in answer to a commit.
-    if (++this.ticks % repeatCommitTicks === 0 || !this.canOwn) this.commit = undefined
+    if (isRepeatDue || !this.canOwn) this.commit = undefined
     if (this.link !== undefined) this.linkedAtMs = performance.now()
     else if (performance.now() - this.linkedAtMs > awayMsMax) this.needsAfter = Number.POSITIVE_INFINITY
     if (this.synced >= this.mark.index) this.mark = { index: this.parts.replica.tail.last, atMs: performance.now() }
@@ -150,8 +152,9 @@ export class Follower {
     const { epoch, groupId, opened, progressed } = this.parts
     this.link = link
     try {
-      const { position } = await this.ask(link, { is: "hello", groupId, epoch }, "position")
+      const { position, repeatsCommits = false } = await this.ask(link, { is: "hello", groupId, epoch }, "position")
       this.position = position
+      this.repeatsCommits = repeatsCommits
       progressed()
       await opened
       if (!link.isClosed) await this.catchUp(link, position)

@@ -1,7 +1,7 @@
 /**
  * Keeps the addresses at which Kafka clients reach this node in the metadata, where the other nodes find them.
  */
-import { sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { sleepUntilDue } from "@effectmq/schemas/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { whenShared } from "@effectmq/cluster/FixedPlacement"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -47,17 +47,21 @@ export const advertise = (listeners: ReadonlyArray<BoundListener>) =>
     const metadata = yield* Metadata
     const controller = yield* Controller
     const { nodeId, options } = yield* Broker
-    const tell = Effect.suspend(() => {
+    /** undefined while the metadata have the right addresses, or do not know this node. */
+    const newRegistration = () => {
       const own = metadata.image().nodesById.get(String(nodeId))
-      if (own === undefined) return Effect.void
+      if (own === undefined) return undefined
       const { fencedAtMs, registeredAtMs, ...node } = own
       const others = own.addresses.filter(({ listener }) => !listener.startsWith(kafkaListener))
       const addresses = [...others, ...addressesOf(listeners, options.current.advertised, own.rpcAddress)]
-      if (isSame(addresses, own.addresses)) return Effect.void
-      return Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "RegisterNode", ...stamped, ...node, addresses }))
+      return isSame(addresses, own.addresses) ? undefined : { ...node, addresses }
+    }
+    const tell = Effect.suspend(() => {
+      const node = newRegistration()
+      if (node === undefined) return Effect.void
+      return Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "RegisterNode", ...stamped, ...node }))
     }).pipe(Effect.ignoreLogged, Effect.interruptible)
     if ((yield* ClusterContext).transport !== undefined) yield* Effect.timeoutOption(tell, firstTryMsMax)
-    yield* Effect.forkScoped(
-      Effect.zipRight(whenShared(metadata), Effect.forever(Effect.zipRight(sleepUntilTick(againMs), tell)))
-    )
+    const untilChanged = sleepUntilDue(againMs, () => newRegistration() !== undefined)
+    yield* Effect.forkScoped(Effect.zipRight(whenShared(metadata), Effect.forever(Effect.zipRight(untilChanged, tell))))
   })

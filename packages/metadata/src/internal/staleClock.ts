@@ -1,7 +1,7 @@
 /**
  * Measures for how long a node's metadata have been stale.
  */
-import { sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { uptimeMsNow } from "./uptime.js"
@@ -17,6 +17,6 @@ export const staleClock = (isStale: () => boolean): Effect.Effect<() => number, 
       if (!isStale()) currentAtMs = nowMs
       return nowMs - currentAtMs
     }
-    yield* Effect.forkScoped(Effect.forever(Effect.zipRight(sleepUntilTick(sampleMs), Effect.sync(staleMs))))
+    yield* repeatOnTicks(sampleMs, staleMs)
     return staleMs
   })

@@ -2,7 +2,7 @@
  * Makes brief calls to one node: each is answered by a callback, and costs no fiber. The messages are those of RPC.
  *
  * Invariants
- * - Every call is answered once: it was carried out, or why that is not known or was not done.
+ * - Every call is answered once: it was carried out, or why that is not known or was not done. A one-way call is answered when it is sent.
  * - Calls arrive in the order in which they were made while the link holds.
  */
 import type { FromServerEncoded } from "@effect/rpc/RpcMessage"
@@ -33,7 +33,7 @@ export interface BriefCallerOptions {
 export type Answer = (failure: NodeCallFailed | undefined, encoded?: unknown) => void
 
 /** Of the encoded payload. */
-export type BriefCaller = (tag: string, payload: unknown, answer: Answer) => void
+export type BriefCaller = (tag: string, payload: unknown, answer: Answer, mayBeOneWay: boolean) => void
 
 type ExitEncoded = Extract<FromServerEncoded, { readonly _tag: "Exit" }>
 
@@ -128,17 +128,25 @@ export const makeBriefCaller = (
       )
     })
 
-    return (tag, payload, answer) => {
+    return (tag, payload, answer, mayBeOneWay) => {
       if (closed) return answer(failed("broken", `no more calls are made to ${where}`))
       if (answersById.size >= callsMax) return answer(failed("overloaded", `${callsMax} calls to ${where} are under way already`))
       const id = String(calls++)
       const gate = connection.current()
       const headers = gate !== undefined && gate === introducedOn ? [] : introduction
-      const frame = packFrame({ _tag: "Request", id, tag, payload, headers })
+      const isFree = gate !== undefined && !gate.link.saturated && line.size === 0
+      const isOneWay = mayBeOneWay && isFree && gate === introducedOn
+      const request = { _tag: "Request", id, tag, payload, headers }
+      const frame = packFrame(isOneWay ? { ...request, isOneWay } : request)
       if (frame.length > nodeFrameBytesMax) return answer(failed("refused", callTooLarge(tag, frame.length)))
+      if (isOneWay) {
+        // A node of 0.6.0 answers all the same, and `finish` ignores that answer.
+        gate.link.send(frame)
+        return answer(undefined)
+      }
       answersById.set(id, answer)
       deadlines.begin(id)
-      if (gate !== undefined && !gate.link.saturated && line.size === 0) {
+      if (isFree) {
         introducedOn = gate
         return gate.link.send(frame)
       }

@@ -5,6 +5,7 @@
  * Invariants
  * - Calls of one link are carried out in the order in which they came, each once and as from whoever the link proved.
  * - A link whose other side sends what is no call, or takes no answers, is ended, and said so.
+ * - A one-way call is not answered. If it fails, that is only logged.
  * - A call that is not known here, that cannot be read or whose handler throws is answered as failed; it is nobody else's trouble.
  */
 import type * as Rpc from "@effect/rpc/Rpc"
@@ -36,7 +37,7 @@ const linesAtOnce = 20
 const linesQuietMs = 5_000
 
 /** A call without a result is answered when its handler returns. */
-const carriedOut = ({ rpc, handler }: BriefCall) => {
+export const carriedOut = ({ rpc, handler }: BriefCall) => {
   const decode = Schema.decodeUnknownEither(rpc.payloadSchema as Schema.Schema<unknown, unknown>)
   const encode = Schema.encodeSync(rpc.successSchema as Schema.Schema<unknown, unknown>)
   const hasResult = rpc.successSchema.ast._tag !== "VoidKeyword"
@@ -85,10 +86,11 @@ export const hostBriefCalls = (
         warn(link, "a node's calls are not taken", { reason })
       }
 
-      const answer = (call: string, response: FromServerEncoded): void => {
+      const answer = (call: string, response: FromServerEncoded, isOneWay: boolean): void => {
         if (ended) return
         const defect = defectIn(response)
         if (defect !== undefined) warn(link, "a node's call failed", { call, defect })
+        if (isOneWay) return
         const frame = packFrame(response)
         if (!link.saturated) link.send(frame)
         else if (answers.length < answersMax) answers.push(frame)
@@ -112,8 +114,9 @@ export const hostBriefCalls = (
           const address = addressIn(message)
           if (address !== undefined) caller = { nodeId: link.peerNodeId, address }
           const carryOut = carryOutByTag.get(tag)
-          if (carryOut === undefined) answer(tag, unknownCall(id, tag))
-          else carryOut(id, payload, caller, (response) => answer(tag, response))
+          const isOneWay = message["isOneWay"] === true
+          if (carryOut === undefined) answer(tag, unknownCall(id, tag), isOneWay)
+          else carryOut(id, payload, caller, (response) => answer(tag, response, isOneWay))
         },
         onDrain: () => {
           const waited = answers

@@ -4,6 +4,7 @@
 import { connect as connectTcp, type Socket } from "node:net"
 import { connect as connectTls, type SecureContextOptions } from "node:tls"
 import type { MetersService } from "@effectmq/metrics/Meters"
+import { Ticker } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { ConnectionAcceptor } from "../Connection.js"
@@ -50,16 +51,14 @@ export class Dialer {
     return Effect.acquireRelease(
       Effect.sync(() => {
         const listenedMs = listenedTime(() => Math.floor(performance.now()))
-        const timer = setInterval(() => {
+        return new Ticker(scanIntervalMs, () => {
           const nowMs = listenedMs()
           for (const home of homes) home.scan(nowMs)
-        }, scanIntervalMs)
-        timer.unref()
-        return timer
+        }).unref()
       }),
-      (timer) =>
+      (ticker) =>
         Effect.sync(() => {
-          clearInterval(timer)
+          ticker.stop()
           for (const home of homes) home.destroyAll()
         })
     ).pipe(Effect.as(new Dialer(options, meters, homes)))

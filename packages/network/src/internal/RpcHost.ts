@@ -18,6 +18,7 @@ import type { Scope } from "effect/Scope"
 import { LineBudget } from "../core/LineBudget.js"
 import { packFrame, unpackFrame } from "../core/RpcFrame.js"
 import { nodeFrameBytesMax, type NodeTransportService } from "../NodeTransport.js"
+import { type BriefCall, carriedOut } from "./BriefHost.js"
 import { DrainGate } from "./DrainGate.js"
 import { defectIn, fieldsOf, isId, nodeHeader, unknownCall } from "./RpcMessages.js"
 
@@ -35,11 +36,13 @@ export const makeRpcHost = <Rpcs extends Rpc.Any>(
   transport: NodeTransportService,
   group: RpcGroup.RpcGroup<Rpcs>,
   channel: string,
-  callsMax: number
+  callsMax: number,
+  briefCalls: ReadonlyArray<BriefCall>
 ): Effect.Effect<RpcServer.Protocol["Type"], never, Scope> =>
   RpcServer.Protocol.make((writeRequest) =>
     Effect.gen(function* () {
       const links = new Map<number, HostedLink>()
+      const carryOutByTag = new Map(briefCalls.map((call) => [call.rpc._tag, carriedOut(call)]))
       const disconnects = yield* Mailbox.make<number>()
       const inbox = yield* Mailbox.make<readonly [clientId: number, frame: Uint8Array]>()
       const budget = new LineBudget(linesAtOnce, linesQuietMs, performance.now())
@@ -74,6 +77,14 @@ export const makeRpcHost = <Rpcs extends Rpc.Any>(
         if (hosted.calls.has(id)) return refuse(clientId, hosted, `call ${id} is made twice`)
         if (hosted.calls.size >= callsMax) return refuse(clientId, hosted, `more than ${callsMax} calls at once`)
         hosted.calls.set(id, tag)
+        let response: FromServerEncoded | undefined
+        carryOutByTag.get(tag)?.(
+          id,
+          payload,
+          { nodeId: hosted.link.peerNodeId, address: undefined },
+          (given) => (response = given)
+        )
+        if (response !== undefined) return send(clientId, response)
         if (!group.requests.has(tag)) return send(clientId, unknownCall(id, tag))
         const headers: Array<[string, string]> = [[nodeHeader, String(hosted.link.peerNodeId)]]
         return writeRequest(clientId, { _tag: "Request", id, tag, payload, headers })

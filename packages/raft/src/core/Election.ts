@@ -60,6 +60,10 @@ export const tickElection = (raft: RaftState): void => {
   campaign(raft, false)
 }
 
+/** Only until the next heartbeat is overdue: a process that stalls must not count enough ticks to campaign before it has read its messages. */
+export const uneventfulFollowerTicks = ({ electionElapsed, leaderId, options }: RaftState): number =>
+  leaderId === 0 ? 0 : Math.min(options.heartbeatTicks + 1, options.electionTicks - 2) - electionElapsed
+
 /** Its term is this member's, or it is a pre-vote for a later one. */
 export const handleVoteRequest = (raft: RaftState, request: VoteRequest): void => {
   const free = raft.votedFor === request.from || (raft.votedFor === 0 && raft.leaderId === 0)

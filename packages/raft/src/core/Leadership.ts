@@ -32,11 +32,18 @@ export const tickLeader = (raft: RaftState): void => {
   }
 }
 
-/** Within an election timeout. */
-const hearsMajority = (raft: RaftState): boolean =>
+/** The ticks before the next heartbeat, unless one of them could end the leadership, a transfer or the wait for a snapshot's chunk. */
+export const uneventfulLeaderTicks = (raft: RaftState): number => {
+  const ticks = raft.options.heartbeatTicks - raft.heartbeatElapsed - 1
+  for (const { sending } of raft.progressByNode.values()) if (sending !== undefined) return 0
+  return raft.transferTo === 0 && hearsMajority(raft, ticks + 1) ? ticks : 0
+}
+
+/** Within an election timeout, as it would be after so many more ticks without an answer. */
+const hearsMajority = (raft: RaftState, afterTicks = 0): boolean =>
   hasMajority(raft.memberships.current, (nodeId) => {
     const progress = raft.progressByNode.get(nodeId)
-    return nodeId === raft.nodeId || (progress !== undefined && progress.silentTicks < raft.options.electionTicks)
+    return nodeId === raft.nodeId || (progress !== undefined && progress.silentTicks + afterTicks < raft.options.electionTicks)
   })
 
 export const beginTransfer = (raft: RaftState, to: number): Refusal | undefined => {

@@ -11,8 +11,8 @@ import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
 import type { MembershipChange } from "../RaftNode.js"
 import type { HardState } from "../RaftStore.js"
 import { advanceCommit } from "./Commit.js"
-import { campaign, hearsLeader, tickElection } from "./Election.js"
-import { beginTransfer, tickLeader } from "./Leadership.js"
+import { campaign, hearsLeader, tickElection, uneventfulFollowerTicks } from "./Election.js"
+import { beginTransfer, tickLeader, uneventfulLeaderTicks } from "./Leadership.js"
 import type { MachineOptions } from "./MachineOptions.js"
 import type { Progress } from "./Progress.js"
 import { proposeChange, proposeCommand } from "./Proposals.js"
@@ -133,6 +133,11 @@ export class RaftMachine {
     if (raft.withholdVotesTicks > 0) raft.withholdVotesTicks--
     if (raft.isLeader) tickLeader(raft)
     else tickElection(raft)
+  }
+
+  /** How many of the next ticks would only count. They may be taken late, but before any other input. */
+  get uneventfulTicks(): number {
+    return Math.max(0, this.raft.isLeader ? uneventfulLeaderTicks(this.raft) : uneventfulFollowerTicks(this.raft))
   }
 
   /** Begins an election now; where leases are in use, not against the word that this member gave to a leader. */

@@ -32,6 +32,7 @@ import type { RaftMeters } from "./RaftMeters.js"
 import { ReadBarriers } from "./ReadBarriers.js"
 import { SnapshotTaking } from "./SnapshotTaking.js"
 import { StatusBoard } from "./StatusBoard.js"
+import { TickTimer } from "./TickTimer.js"
 
 /** Commands applied in a turn before others get theirs. */
 const appliedPerTurnMax = 5_000
@@ -55,11 +56,7 @@ export class RaftDriver {
   private tickDue = false
   /** What a tick between two turns threw. */
   private failure: { readonly cause: unknown } | undefined
-  private timer: ReturnType<typeof setInterval> | undefined
-  /** The timer is stopped until the next `wake`. */
-  private isResting = false
-  private tickStartMs = 0
-  private ticksCounted = 0
+  private readonly timer: TickTimer
   private woken = true
   private wakeUp: (() => void) | undefined
   /** The term that the state machine leads in, as it knows; 0 for none. */
@@ -80,6 +77,7 @@ export class RaftDriver {
     this.parts = parts
     this.machine = machine
     this.contacts = options.contacts
+    this.timer = new TickTimer(options.tickMs, this.tickIsDue)
     this.inbox = new Inbox(options.inboxMessagesMax)
     this.board = new StatusBoard(options.nodeId, options.tickMs, machine, () => ({
       fenced: this.fenced,
@@ -96,7 +94,6 @@ export class RaftDriver {
   }
 
   readonly wake = (): void => {
-    if (this.isResting) this.startTicks()
     this.woken = true
     const wakeUp = this.wakeUp
     this.wakeUp = undefined
@@ -150,39 +147,35 @@ export class RaftDriver {
   /** Ticks follow the machine's own time, not the calendar's; those that a busy or paused process missed are told as missed. */
   readonly ticks: Effect.Effect<void, never, Scope.Scope> = Effect.asVoid(
     Effect.acquireRelease(
-      Effect.sync(() => {
-        this.tickStartMs = performance.now()
-        this.startTicks()
-      }),
-      () =>
-        Effect.sync(() => {
-          this.isResting = false
-          clearInterval(this.timer)
-        })
+      Effect.sync(() => this.timer.start()),
+      () => Effect.sync(() => this.timer.stop())
     )
   )
 
-  private startTicks(): void {
-    this.isResting = false
-    this.timer = setInterval(this.tickIsDue, this.parts.options.tickMs)
+  /** Between two turns. */
+  private setTimer(): void {
+    if (this.tickDue) return
+    if (this.needsNoTicks) return this.timer.clear()
+    this.timer.set(this.isWaiting ? 0 : this.machine.uneventfulTicks)
+  }
+
+  /** Something besides the machine counts ticks. */
+  private get isWaiting(): boolean {
+    const { reads, requests, snapshots } = this
+    return !this.membersAreFinal || reads.waiting > 0 || requests.areUnderWay || snapshots.isAtWork || snapshots.isPausing
   }
 
   /** The only member of a group has no elections and no heartbeats, so time matters only while something waits. */
   private get needsNoTicks(): boolean {
-    const { machine, reads, requests, snapshots } = this
-    const isAlone = machine.role === "leader" && this.membersAreFinal && machine.knownMembers.length === 1
-    return isAlone && reads.waiting === 0 && !requests.areUnderWay && !snapshots.isAtWork && !snapshots.isPausing
+    return this.machine.role === "leader" && this.machine.knownMembers.length === 1 && !this.isWaiting
   }
 
   /** Between two turns most ticks only count: those that nothing comes of take no turn. */
   private readonly tickIsDue = (): void => {
-    if (this.wakeUp !== undefined && this.needsNoTicks) {
-      this.isResting = true
-      return clearInterval(this.timer)
-    }
     this.tickDue = true
     if (this.wakeUp === undefined || this.fenced !== undefined) return this.wake()
     try {
+      this.takeDeferredTicks()
       this.tick()
     } catch (cause) {
       this.failure = { cause }
@@ -190,10 +183,12 @@ export class RaftDriver {
     const { machine, reads, requests, snapshots, board, failure } = this
     const isQuiet =
       machine.isQuiet && failure === undefined && !reads.isAsking && !requests.areUnderWay && !snapshots.isDue && !board.hasNews
-    if (!isQuiet) this.wake()
+    if (isQuiet) this.setTimer()
+    else this.wake()
   }
 
   private readonly work = Effect.async<void>((resume) => {
+    this.setTimer()
     if (this.woken) resume(Effect.void)
     else this.wakeUp = () => resume(Effect.void)
   })
@@ -260,6 +255,7 @@ export class RaftDriver {
 
   private takeInputs(): void {
     const { machine } = this
+    this.takeDeferredTicks()
     for (const message of this.inbox.takeAll()) machine.step(message)
     if (this.tickDue) this.tick()
     this.requests.begin()
@@ -267,12 +263,14 @@ export class RaftDriver {
     if (readId !== undefined) machine.readIndex(readId)
   }
 
+  private takeDeferredTicks(): void {
+    for (let left = this.timer.takeDeferred(this.tickDue); left > 0; left--) this.machine.tick()
+  }
+
   private tick(): void {
     this.tickDue = false
-    const ticks = Math.floor((performance.now() - this.tickStartMs) / this.parts.options.tickMs)
-    const elapsed = ticks - this.ticksCounted
+    const elapsed = this.timer.takeElapsed()
     this.machine.tick(elapsed)
-    this.ticksCounted = ticks
     if (!this.membersAreFinal && this.machine.membershipIndex <= this.machine.commitIndex) this.tellMembers()
     this.requests.tick()
     this.snapshots.tick()

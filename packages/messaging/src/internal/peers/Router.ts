@@ -6,6 +6,7 @@
  * Invariant: the last complete report of a group stays in force until a newer one is complete, even if its link has ended.
  */
 import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
+import { msUntilTick } from "@effectmq/schemas/Ticks"
 import { PeerTable, RouteSource } from "../../core/PeerTable.js"
 import { Slices } from "../../core/Slices.js"
 import type { Time } from "../../Time.js"
@@ -158,7 +159,7 @@ export class Router {
 
   private tickLater(delayMs: number): void {
     this.stopTicks = this.time.after(delayMs, () => {
-      this.tickLater(tickMs)
+      this.tickLater(msUntilTick(tickMs, this.time.nowMs()))
       for (const member of this.members) member.tick()
     })
   }
