@@ -1,9 +1,17 @@
 /**
  * `ClusterSimulation` of the server, by seed. Every fourth seed, from 2 on, also runs real client libraries with faults of their own.
+ * Every tenth seed, from 9 on, has a large cluster.
  */
 import { type Protocol, simulateCluster } from "@effectmq/testing/ClusterSimulation"
-import { scenarioOf } from "@effectmq/testing/Scenario"
+import { type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
 import { server } from "./server.example.js"
+
+/** Three voters, and further nodes that follow the metadata. */
+export const nodesOf = (count: number): Scenario["nodes"] =>
+  Array.from({ length: count }, (_, index) => (index < 3 ? ["meta", "journal", "broker"] : ["journal", "broker"]))
+
+export const serverScenarioOf = (seed: number): Scenario =>
+  seed % 10 === 9 ? scenarioOf(seed, nodesOf(seed % 20 === 9 ? 9 : 7)) : scenarioOf(seed)
 
 export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol>) => {
   const acknowledged: Record<string, number> = {}
@@ -13,6 +21,6 @@ export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol
   const hasRealClients = only === undefined && seed % 4 === 2
   const application = hasRealClients ? (await import("./realClients.js")).realClients({ onAcknowledged }) : undefined
   const options = { application, protocols: only ?? (["mqtt", "kafka", "amqp"] as const) }
-  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(server, scenarioOf(seed), options)
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(server, serverScenarioOf(seed), options)
   return { seed, faults: violations, ...traced, stats: { ...counts, ...acknowledged, simulatedMs } }
 }

@@ -3,7 +3,6 @@
  */
 import { simulateJournal } from "./journal/JournalSimulation.js"
 import process from "node:process"
-import { scenarioOf } from "@effectmq/testing/Scenario"
 import { planOf as planOfCluster } from "./cluster/ClusterPlan.js"
 import { simulateCluster } from "./cluster/ClusterSimulation.js"
 import { planOf as planOfMetadata } from "./metadata/MetadataPlan.js"
@@ -11,7 +10,7 @@ import { simulateMetadata } from "./metadata/MetadataSimulation.js"
 import { simulateBroker } from "./broker/BrokerSimulation.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
 import { simulateQueue } from "./queues/QueueSimulation.js"
-import { simulateServer } from "./ServerSimulation.js"
+import { serverScenarioOf, simulateServer } from "./ServerSimulation.js"
 import { simulate } from "./Simulation.js"
 
 export interface Ran {
@@ -58,7 +57,7 @@ export type SuiteName = keyof typeof suites
 /** Whether a seed's cluster has that many nodes from beginning to end, with nobody who only follows. */
 export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean => {
   if (suite === "node" || suite === "kafka" || suite === "queue") return count === 1
-  if (suite === "server" || suite === "transactions") return scenarioOf(seed).nodes.length === count
+  if (suite === "server" || suite === "transactions") return serverScenarioOf(seed).nodes.length === count
   if (suite === "broker" || suite === "journal") return count === 3
   const { nodes, nodesMax, observers } = suite === "cluster" ? { ...planOfCluster(seed), observers: 0 } : planOfMetadata(seed)
   return nodes === count && nodesMax === count && observers === 0

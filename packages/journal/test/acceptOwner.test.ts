@@ -50,7 +50,8 @@ it("a replica repeats the last commit to itself until its link ends", async () =
   await vi.advanceTimersByTimeAsync(2500)
   expect(commit.mock.calls.map(([index, floor]) => `${index} ${floor}`)).toEqual(["3 1", "5 2", "5 2", "5 2"])
   handler.onClose("the test ends it")
-  expect(vi.getTimerCount()).toBe(0)
+  await vi.advanceTimersByTimeAsync(2500)
+  expect(commit).toHaveBeenCalledTimes(4)
 })
 
 it.each([

@@ -1,7 +1,8 @@
 /** A will is kept by a group that does not go offline together with the client's group. */
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it } from "vitest"
-import { type KnownGroup, PeerGroups } from "../src/internal/peers/PeerGroups.js"
+import type { KnownGroup } from "../src/internal/peers/KnownGroup.js"
+import { PeerGroups } from "../src/internal/peers/PeerGroups.js"
 import { everyGroup, noGroup } from "../src/internal/peers/PeerWills.js"
 import { Router } from "../src/internal/peers/Router.js"
 

@@ -124,7 +124,7 @@ const suite = (name: string, makeNode: MakeNode) =>
           Effect.async<unknown>((resume) => client("Add", { number }, (failure, sum) => resume(Effect.succeed(failure ?? sum))))
         expect([yield* add(10), yield* add(20)]).toEqual([11, 21])
         let answers = 0
-        client("Ping", {}, () => void answers++, { mayBeOneWay: true })
+        client("Ping", undefined, () => void answers++, { mayBeOneWay: true })
         yield* until(() => pings === 1)
         expect([yield* add(30), answers]).toEqual([31, 1])
       })

@@ -87,10 +87,10 @@ const clusters: ReadonlyArray<readonly [weight: number, Scenario["nodes"]]> = [
   [3, [...times(1, "meta"), ...times(3, "journal"), ...times(2, "broker")]]
 ]
 
-/** Each seed has only some kinds of faults, so that rare ones meet. */
-export const scenarioOf = (seed: number): Scenario => {
+/** Each seed has only some kinds of faults, so that rare ones meet. `givenNodes` replaces the cluster that the seed would choose. */
+export const scenarioOf = (seed: number, givenNodes?: Scenario["nodes"]): Scenario => {
   const random = new SeededRandom(seed, 10)
-  const nodes = random.weighted(clusters)
+  const nodes = givenNodes ?? random.weighted(clusters)
   const possible = nodes.length === 1 ? alone : faultKinds
   const kinds = [random.pick(possible), ...possible.filter(() => random.chance(0.4))]
   const faults = Array.from({ length: random.int(4, 14) }, (): Fault => {

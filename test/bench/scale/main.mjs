@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- scale [options]`: how the cost of one operation grows with the number of nodes. It needs Linux.
  *
- *   --sizes 1,3,6,9  numbers of nodes; capacities are relative to the first
+ *   --sizes 1,3,6,9  numbers of nodes; capacities are relative to the first. The case `simulated` takes 3,9,25 unless sizes are given
  *   --cases a,b      only these cases; --list names them
  *   --scale 0.5      multiplies the number of operations of every case
  *   --processes      a size is the number of processes of one node
@@ -14,8 +14,9 @@ import { mkdirSync } from "node:fs"
 import { number, table, writeSection } from "../report.mjs"
 import { rounds } from "./cases.mjs"
 import { runRound } from "./round.mjs"
+import { countSimulated } from "./simulated.mjs"
 
-const names = rounds.flatMap(({ workloads }) => Object.keys(workloads))
+const names = [...rounds.flatMap(({ workloads }) => Object.keys(workloads)), "simulated"]
 
 /** One row for each name and one column for each size. `cell` also receives the row's result at the first size. */
 const tableOf = (title, results, { sizes, noun, label, cell }) => {
@@ -46,7 +47,7 @@ const report = (costs, notes, columns) => {
       label: ({ name, unit }) => `${name}, ${unit}`,
       cell: both
     })
-  ].slice(0, -1)
+  ]
 }
 
 const problemOf = ({ chosen, sizes, scale, slow, assignments }) => {
@@ -94,7 +95,21 @@ export const benchScale = async ({ chosen = names, list, write, say, machine, fl
       for (const failure of round.failures) say(failure)
     }
   }
-  const lines = report(costs, notes, { sizes, noun: flags.processes ? "processes:" : "nodes:" })
+  const simulatedSizes = flags.sizes === undefined ? [3, 9, 25] : sizes.filter((size) => size > 1)
+  const simulated = chosen.includes("simulated") && !flags.processes ? await countSimulated(simulatedSizes, say) : []
+  const lines = [
+    ...report(costs, notes, { sizes, noun: flags.processes ? "processes:" : "nodes:" }),
+    ...tableOf(
+      "In the simulator, one operation at a time: messages between nodes / bytes written to links and disks:",
+      simulated,
+      {
+        sizes: simulatedSizes,
+        noun: "nodes:",
+        label: ({ name }) => name,
+        cell: ({ messages, bytes }) => `${number(messages)} / ${number(bytes)}`
+      }
+    )
+  ].slice(0, -1)
   say(`\n${lines.join("\n")}`)
   if (failures.length > 0) return 1
   const conditions = [...(scale === 1 ? [] : [`--scale ${scale}`]), ...(slow === 1 ? [] : [`--slow ${slow}`])]

@@ -1,0 +1,22 @@
+/**
+ * The names that release 0.6.0 exported from `cluster/`. The exports map leads the old paths here.
+ */
+export { ForwardQueue as LiveQueue } from "./ForwardQueue.js"
+export { Forwarder as PeerSpace, messageBytesMax } from "./Forwarder.js"
+export { InboundLink as PeerHost } from "./InboundLink.js"
+export type { KnownGroup as KnownNode } from "./KnownGroup.js"
+export { OutboundLink as PeerCall } from "./OutboundLink.js"
+export { type IncomingLink, PeerCounters, PeerGroup as PeerNode, type TenantMessages, type TenantRetained } from "./PeerGroup.js"
+export {
+  type OutgoingLink,
+  PeerGroups as Peers,
+  type PeerGroupsParts as PeersParts
+} from "./PeerGroups.js"
+export * from "./PeerInbox.js"
+export * from "./PeerLinks.js"
+export * from "./PeerMessages.js"
+export { type PeerMatch, PeerRoute } from "./PeerRoute.js"
+export * from "./PeerStore.js"
+export { PeerWills, type WillChange } from "./PeerWills.js"
+export * from "./RetainedCopy.js"
+export { type TenantHost as TenantNodes, TenantPeers } from "./TenantPeers.js"
