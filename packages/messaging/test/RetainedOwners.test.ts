@@ -4,6 +4,7 @@
 import { afterEach, expect, it, vi } from "vitest"
 import { RetainedLayout } from "../src/internal/retained/RetainedLayout.js"
 import { RetainedPages } from "../src/internal/retained/RetainedPages.js"
+import { systemTime, type Time } from "../src/Time.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster | undefined
@@ -114,6 +115,24 @@ it("hold up a subscription until a publish that missed it has reached its owner"
   await eventually(() => expect(on.space(2).wants("unrelated")).toBe(true))
   on.links.heal()
   expect(await found).toEqual(["on its way"])
+})
+
+it("that waited for their owner do not replace one that was published later in another group", async () => {
+  const on = (cluster = await PeerCluster.start(1, 2, 3, 4))
+  await on.retained(2, "#")
+  const layout = new RetainedLayout([1, 2, 3, 4].map((groupId) => ({ groupId, replicas: [groupId] })))
+  const topic = names(100)
+    .map((name) => `devices/${name}`)
+    .find((one) => String(layout.holdersOf(one)) === "3,4") as string
+  on.links.cut(1, 3)
+  const will = on.publish(1, topic, "offline", { retain: true })
+  await eventually(() => expect(on.space(4).retained.get(topic)).toBeDefined())
+  // The order is known only to within the time of a delivery, so the clock jumps to leave a wide gap.
+  vi.spyOn(systemTime as Required<Time>, "uptimeMs").mockImplementation(() => performance.now() + 8000)
+  await on.send(2, topic, "online", { retain: true })
+  on.links.heal()
+  await eventually(() => expect(on.node(1).acknowledged).toContain(will))
+  expect(await on.retained(1, topic)).toEqual(["online"])
 })
 
 it("leave a node's own figures on that node", async () => {

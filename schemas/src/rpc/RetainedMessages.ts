@@ -19,8 +19,8 @@ export const RetainedWord = orLaterKinds(
   Schema.Union(
     /** From the host, at first and after each change. `isHandedOver`: the owners in this layout have all that the host stores. `isDropping`: it now drops what it does not hold. */
     kind("state", { start: Text, layout: Text, isHandedOver: Schema.Boolean, isDropping: Schema.Boolean }),
-    /** Publishes, which replace what the host has. */
-    kind("write", { number: Int, tenant: Text, layout: Text }),
+    /** Publishes that the group `groupId` accepted `waitedMs` ago. They replace what the host has, unless it knows that to be published later. */
+    kind("write", { number: Int, tenant: Text, layout: Text, groupId: Schema.optional(Int), waitedMs: Schema.optional(Int) }),
     /** Messages and removals that another group stored. The newer one of a topic stays. */
     kind("merge", { number: Int, tenant: Text, layout: Text }),
     /** The batch is durable, except for the records at the indexes `refused`, which are over a limit. With `failure`, the disk did not take it. */

@@ -6,7 +6,7 @@ import { once } from "node:events"
 import { createConnection } from "node:net"
 import { batchOf, produceErrorAt, produceOf } from "../kafka/frames.mjs"
 import { sleep } from "../processes.mjs"
-import { devices, pairs, shared, state } from "./mqttWorkloads.mjs"
+import { devices, fleet, pairs, shared, state } from "./mqttWorkloads.mjs"
 import { pooled, range, until } from "./tasks.mjs"
 
 const mebibyte = 2 ** 20
@@ -137,6 +137,7 @@ export const rounds = [
     settings: { ...fewHeartbeats, "mqtt.sharedSubscription.strategy": "local" },
     workloads: { local: shared("shared subscription with `local`, QoS 1") }
   },
+  { settings: fewHeartbeats, workloads: { fleet } },
   {
     settings: fewHeartbeats,
     workloads: {

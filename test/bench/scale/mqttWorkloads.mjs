@@ -145,13 +145,13 @@ export const shared =
     await closeAll([...members, ...sensors])
   }
 
-/** Publishes `count` retained messages, each to a new topic, with ten in flight. */
-const retain = (client, count) =>
+/** Publishes `count` retained messages with ten in flight. Without `topic`, each goes to a new one. */
+const retain = (client, count, topic) =>
   new Promise((resolve, reject) => {
     let [sent, ackBytes] = [0, 0]
     const fill = () => {
       const more = Math.min(count - sent, 10 - (sent - (ackBytes >> 2)))
-      const next = () => packets.retained(`fleet/${serial++}/state`, payload, (sent++ % 65_535) + 1)
+      const next = () => packets.retained(topic ?? `fleet/${serial++}/state`, payload, (sent++ % 65_535) + 1)
       if (more > 0) client.write(Buffer.concat(range(more).map(next)))
     }
     client.socket.once("close", () => reject(new Error("the broker closed a connection")))
@@ -162,6 +162,31 @@ const retain = (client, count) =>
     }
     fill()
   })
+
+const liveBytes = ({ heapUsed, external }) => heapUsed + external
+
+export const deviceMemory = "live memory of a device with a connection, a session, a filter and a retained message"
+
+/** Grows a fleet in two steps, and measures the second. The first fills the caches and compiles the code. */
+export const fleet = async ({ cluster, scaled, note }) => {
+  const clients = []
+  const add = (count) =>
+    pooled(count, 150, async (index) => {
+      const id = `device-${serial++}`
+      const client = await connect(cluster.port(index), id, false)
+      clients.push(client)
+      await client.subscribe(`devices/${id}/commands`, 1)
+      await retain(client, 1, `devices/${id}/state`)
+    })
+  // Replicas apply and release the last entries in the background.
+  const settled = () => sleep(2000).then(() => cluster.probe("memory"))
+  const before = await add(scaled(2000)).then(settled)
+  const count = scaled(8000)
+  const after = await add(count).then(settled)
+  const bytes = after.map((usage, index) => (liveBytes(usage) - liveBytes(before[index])) / count)
+  note(deviceMemory, "bytes", bytes)
+  await closeAll(clients)
+}
 
 const connectHolders = (cluster) => pooled(90, 30, (index) => connect(cluster.port(index), `holder-${index}`))
 
@@ -180,7 +205,6 @@ export const retained = async (context) => {
 /** Adds 50,000 filters and then 50,000 retained messages, and compares the live heap and buffers before and after. */
 export const state = async (context) => {
   const { cluster, scale, scaled, note } = context
-  const liveBytes = ({ heapUsed, external }) => heapUsed + external
   const growth = (before, after) => after.map((usage, index) => (liveBytes(usage) - liveBytes(before[index])) / mebibyte / scale)
   const clients = await connectHolders(cluster)
   const empty = await cluster.probe("memory")

@@ -21,6 +21,7 @@ import { RetainedHost } from "./RetainedHost.js"
 import type { RetainedLayout } from "./RetainedLayout.js"
 import { RetainedPages } from "./RetainedPages.js"
 import { RetainedReaders } from "./RetainedReaders.js"
+import { WriteOrder } from "./WriteOrder.js"
 
 interface Write {
   readonly tenant: TenantPeers
@@ -48,6 +49,7 @@ const stopped = new StorageError({ reason: "not-owner", message: "the shard grou
 
 export class ClusterRetained {
   readonly pages: RetainedPages
+  readonly order: WriteOrder
   readonly groupId: number
   /** undefined while this group stores all retained messages itself. */
   private layout: RetainedLayout | undefined
@@ -73,6 +75,8 @@ export class ClusterRetained {
   ) {
     this.groupId = peers.groupId
     this.pages = new RetainedPages(peers.start, time)
+    this.order = new WriteOrder(time)
+    this.order.watch()
   }
 
   get layoutId(): string {
@@ -126,6 +130,7 @@ export class ClusterRetained {
 
   tick(): void {
     this.readers.tick()
+    this.order.tick()
     if (++this.ticks % expireTicks === 0) this.pages.expire()
     if (!this.isSettled && this.ticks === this.unsettledAtTick + settleTicks) this.readers.wakeAll()
   }
@@ -251,6 +256,7 @@ export class ClusterRetained {
   }
 
   private writeHere(write: Write): void {
+    this.order.admit(write.tenant.space.tenant, write.message.topic, { groupId: this.groupId, waitedMs: 0 })
     write.open++
     const isStored = write.tenant.space.retained.replace(write.message, (error) => this.answered(write, error, false))
     this.answered(write, undefined, !isStored)

@@ -11,6 +11,7 @@ import { appendMessage, readMessages } from "../../MessageRecord.js"
 import type { Time } from "../../Time.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
 import type { Page, PageRequest } from "./RetainedPages.js"
+import { uptimeMsOf } from "./WriteOrder.js"
 
 export type State = Extract<RetainedWord, { readonly is: "state" }>
 export type Written = Extract<RetainedWord, { readonly is: "written" }>
@@ -20,12 +21,17 @@ export interface RemoteWrite {
 }
 
 export interface CallerEvents<Write> {
+  /** The calling group. */
+  readonly groupId: number
   stated(groupId: number, state: State): void
   written(writes: ReadonlyArray<Write>, answer: Written): void
 }
 
 interface Sent {
-  readonly frame: Buffer
+  readonly word: Extract<RetainedWord, { readonly is: "write" | "merge" }>
+  readonly batch: Buffer
+  /** The uptime at the end of the tick in which its publishes were made. */
+  readonly atMs: number
   readonly answered: (answer: Written) => void
 }
 
@@ -131,17 +137,23 @@ export class RetainedCaller<Write extends RemoteWrite> {
     }
     this.gatheredByTenant.clear()
     if (link === undefined) return
-    while (this.unsentBatches.length > 0 && !link.saturated) link.send((this.unsentBatches.shift() as Sent).frame)
+    while (this.unsentBatches.length > 0 && !link.saturated) link.send(this.frameOf(this.unsentBatches.shift() as Sent))
     const room = unansweredReadsMax - (this.readsByNumber.size - this.unsentReads.length)
     if (link.saturated || room <= 0 || this.unsentReads.length === 0) return
     link.send(encodeFrame({ is: "read", reads: this.unsentReads.splice(0, room).map(({ read }) => read) }))
   }
 
   private add(is: "write" | "merge", tenant: string, batch: Buffer, answered: Sent["answered"]): void {
-    const sent = { frame: encodeFrame({ is, number: ++this.lastNumber, tenant, layout: this.layout }, batch), answered }
+    const word = { is, number: ++this.lastNumber, tenant, layout: this.layout }
+    const sent = { word, batch, atMs: uptimeMsOf(this.time), answered }
     this.batchesByNumber.set(this.lastNumber, sent)
     this.unsentBatches.push(sent)
-    this.waitingBytes += sent.frame.length
+    this.waitingBytes += batch.length
+  }
+
+  private frameOf({ atMs, batch, word }: Sent): Buffer {
+    if (word.is === "merge") return encodeFrame(word, batch)
+    return encodeFrame({ ...word, groupId: this.events.groupId, waitedMs: Math.floor(uptimeMsOf(this.time) - atMs) }, batch)
   }
 
   private receive(frame: Uint8Array): void {
@@ -155,7 +167,7 @@ export class RetainedCaller<Write extends RemoteWrite> {
     } else if (word.is === "written") {
       const sent = this.batchesByNumber.get(word.number)
       this.batchesByNumber.delete(word.number)
-      this.waitingBytes -= sent?.frame.length ?? 0
+      this.waitingBytes -= sent?.batch.length ?? 0
       sent?.answered(word)
     }
   }

@@ -12,10 +12,12 @@ import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
 import type { Page, RetainedPages } from "./RetainedPages.js"
+import type { WriteOrder } from "./WriteOrder.js"
 
 export interface HostParts {
   readonly time: Time
   readonly pages: RetainedPages
+  readonly order: WriteOrder
   readonly layoutId: string
   /** Opens the tenant if necessary. Callers are served in order. */
   withStore(tenant: string, use: (retained: Retained) => void): void
@@ -34,6 +36,7 @@ export class RetainedHost implements NodeLinkHandler {
     private readonly hosts: Set<RetainedHost>
   ) {
     hosts.add(this)
+    parts.order.watch()
   }
 
   say(word: RetainedWord, batch?: Buffer): void {
@@ -51,7 +54,7 @@ export class RetainedHost implements NodeLinkHandler {
       if (!this.hosts.has(this)) return
       // One of the two groups has older metadata. The caller sends all its batches again, in order.
       if (word.layout !== parts.layoutId) return this.close("the groups disagree about the owners of retained messages")
-      if (word.is === "write") return this.write(retained, word.number, batch)
+      if (word.is === "write") return this.write(retained, word, batch)
       retained.merge(batch, true)
       retained.whenDurable((error) => this.written(word.number, error))
     })
@@ -63,6 +66,7 @@ export class RetainedHost implements NodeLinkHandler {
 
   onClose(): void {
     this.hosts.delete(this)
+    this.parts.order.watch()
     this.waiting.clear()
   }
 
@@ -71,7 +75,9 @@ export class RetainedHost implements NodeLinkHandler {
     this.onClose()
   }
 
-  private write(retained: Retained, number: number, batch: Buffer): void {
+  private write(retained: Retained, word: Extract<RetainedWord, { readonly is: "write" }>, batch: Buffer): void {
+    const { groupId = -1, number, tenant, waitedMs = 0 } = word
+    const origin = { groupId, waitedMs }
     const refused: Array<number> = []
     let open = 1
     let failure: StorageError | undefined
@@ -81,7 +87,9 @@ export class RetainedHost implements NodeLinkHandler {
     }
     readMessages(batch, undefined, (message, index) => {
       open++
-      if (!retained.replace(message, done)) refused.push(index)
+      // An overtaken publish is answered once the later one is durable.
+      if (!this.parts.order.admit(tenant, message.topic, origin)) retained.whenDurable(done)
+      else if (!retained.replace(message, done)) refused.push(index)
     })
     // Refusals are answered at once, and must be in the list by then.
     done(undefined)

@@ -1,0 +1,60 @@
+/**
+ * Orders the retained publishes that waited for their owner, for example during its failover.
+ *
+ * An owner applies publishes as they arrive. After an outage, however, the groups send what has waited in any order, and a device's will could
+ * replace the state that the device published after it had reconnected. So each batch says how long it has waited, and for a while after a link
+ * has changed, the owner remembers when the last publish to each topic was made. No clocks of different nodes are compared.
+ *
+ * Invariants
+ * - The estimated time of a publish is not earlier than its real time, and not later than its arrival. So a publish is never overtaken by one
+ *   that was acknowledged before it was made.
+ * - The publishes of one group keep their order.
+ */
+import type { Time } from "../../Time.js"
+
+/** The group that accepted a publish, and how long the publish waited there. */
+export interface WriteOrigin {
+  readonly groupId: number
+  readonly waitedMs: number
+}
+
+interface LastWrite {
+  readonly groupId: number
+  readonly atMs: number
+}
+
+/** How long after a change of a link publishes are remembered. */
+const watchMs = 30_000
+/** Publishes to further topics are applied in the order of their arrival. */
+const topicsMax = 200_000
+
+export const uptimeMsOf = (time: Time): number => time.uptimeMs?.() ?? time.nowMs()
+
+export class WriteOrder {
+  private lastByTopic: Map<string, LastWrite> | undefined
+  private untilMs = 0
+
+  constructor(private readonly time: Time) {}
+
+  /** A link has begun or ended, or this group has started, so publishes that have waited may arrive. */
+  watch(): void {
+    this.lastByTopic ??= new Map()
+    this.untilMs = uptimeMsOf(this.time) + watchMs
+  }
+
+  tick(): void {
+    if (this.lastByTopic !== undefined && uptimeMsOf(this.time) > this.untilMs) this.lastByTopic = undefined
+  }
+
+  /** Returns false if a later publish from another group has been applied already. Otherwise it notes this one as the topic's last. */
+  admit(tenant: string, topic: string, { groupId, waitedMs }: WriteOrigin): boolean {
+    const { lastByTopic } = this
+    if (lastByTopic === undefined) return true
+    const key = `${tenant}\0${topic}`
+    const last = lastByTopic.get(key)
+    const atMs = uptimeMsOf(this.time) - waitedMs
+    if (last !== undefined && last.groupId !== groupId && last.atMs > atMs) return false
+    if (last !== undefined || lastByTopic.size < topicsMax) lastByTopic.set(key, { groupId, atMs })
+    return true
+  }
+}
