@@ -242,7 +242,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.open()
   }
 
-  /** An entry costs every replica a message and a sync, whatever its size. So a small one waits until the entry before it is committed. */
+  /** An entry costs every replica a message and a sync, whatever its size. So a small one waits until the entry before it is applied. */
   private readonly flushIfDue = (): void => {
     this.isScheduled = false
     if (this.isDue) this.flush()

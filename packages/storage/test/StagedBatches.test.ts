@@ -193,6 +193,24 @@ describe("staged batches", () => {
     await close()
   })
 
+  it("are taken over by the catalog on a quiet node, and leave no file behind if they were never applied", async () => {
+    const { apply, checkpoint, close, disk, log, replace, tick } = await warmed({ segmentBytes: 2000 })
+    await log(["a", large("applied")], ["b", large("applied")])
+    await apply()
+    await log(["b", large("replaced")])
+    replace()
+    await checkpoint()
+    const segments = () => disk.list("/data/segments").filter((name) => name.startsWith("4-") && name.endsWith(".log"))
+    expect(segments()).toEqual(["4-0-0.log", "4-2-0.log"])
+    for (let ticks = 0; ticks < 10; ticks++) await tick()
+    expect(segments()).toEqual(["4-0-0.log"])
+    const damaged = disk.restarted("kept")
+    damaged.unlink("/data/segments/3-0-0.log")
+    const after = await startReplica(damaged, new Ledger(), { toleratesDamagedSegments: true })
+    expect(await valuesOf(after.shards.b)).toEqual([large("first"), large("applied")])
+    await Promise.all([close(), after.close()])
+  })
+
   it("are in a backup that began before they were overwritten", async () => {
     const { apply, close, engine, fileLog, ledger, log, replace } = await warmed()
     // The entry is logged after the backup's own checkpoint.
@@ -238,7 +256,7 @@ describe("staged batches", () => {
         else if (action < 16) replica.replace(Math.min(replica.unapplied.length, 1 + pick(2)))
         else if (action < 18) await replica.checkpoint()
         else if (action < 19) await run(replica.engine.clean)
-        else await replica.log(append(step))
+        else for (let ticks = 0; ticks < 5; ticks++) await replica.tick()
       }
     } finally {
       await replica.close()

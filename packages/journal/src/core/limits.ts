@@ -3,7 +3,7 @@
  */
 const mebibyte = 1024 * 1024
 
-/** A smaller entry gathers more operations until the entry before it is committed. */
+/** A smaller entry gathers more operations until the entry before it is applied. */
 export const smallEntryBytes = 64 * 1024
 /** An entry of this size is sent before its tick ends. */
 export const entryBytes = mebibyte

@@ -35,6 +35,7 @@ import { WriteBehind } from "./WriteBehind.js"
 const noBytes = new Uint8Array(0)
 /** Cleaning looks at so many before clients have their turn. */
 const shardsPerTurn = 256
+const referenceTicksMax = 5
 
 export interface FileLogHooks {
   readonly now: () => number
@@ -72,6 +73,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   #flushing: Promise<unknown> = Promise.resolve()
   #saving: Promise<unknown> = Promise.resolve()
   #cleaning: Promise<unknown> = Promise.resolve()
+  #ticks = 0
   #saveWanted = false
   #isRecovered = false
   /** The offsets behind a cut are not given again until the catalog on disk has it. */
@@ -375,6 +377,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   #unlink(segment: Segment): void {
     // It is discarded again when the log needs it no more.
     if (this.large.referencesInto(segment) !== undefined) return
+    // A file whose large batches were never committed may have become a segment since it was discarded.
+    const shard = this.shardsByNumber.get(segment.shardNumber)
+    if ([shard?.flushed, ...(shard?.segments ?? [])].some((one) => one !== segment && one?.name === segment.name)) return
     for (const path of [segment.logPath(this.segmentsDirectory), segment.indexPath(this.segmentsDirectory)]) {
       this.handles.drop(path)
       try {
@@ -393,6 +398,22 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (this.#retryCheckpoint) await this.checkpoint()
     else if (this.#saveWanted) await this.#durably(() => this.#save())
     if (this.#areCutsSaved) await this.wal.resume()
+    if (++this.#ticks % referenceTicksMax === 0) await this.#storeReferenced()
+  }
+
+  /**
+   * While the log refers to a batch, damage to the batch is damage to the log, which the scrub does not find and which stops a start. So the
+   * catalog takes large batches over soon, even if the log is too quiet for a checkpoint.
+   */
+  async #storeReferenced(): Promise<void> {
+    const { shardNumbers } = this.large
+    if (shardNumbers.length === 0) return
+    const shards = shardNumbers.flatMap((number) => this.shardsByNumber.get(number) ?? [])
+    await this.#durably(async () => {
+      // A journal is trimmed by its replica, so its entries need not be written a second time.
+      for (const shard of shards) if (shard.options.syncsAlone !== true) await this.flush(shard)
+      await this.#save()
+    })
   }
 
   /** What is written to a file that somebody has removed is lost with the process: nobody may take it for stored. */

@@ -108,6 +108,11 @@ export class LargeBatches {
     return [...new Set(staged.filter((one) => overlaps(one, start, end)).map(({ journal }) => journal))]
   }
 
+  /** The numbers of the shards that have referenced files. */
+  get shardNumbers(): Array<number> {
+    return [...this.#filesByShard.keys()]
+  }
+
   /** The referenced files, with the bytes of each that a copy of the log needs. */
   *files(): Iterable<NeededFile> {
     for (const files of this.#filesByShard.values()) {
@@ -271,7 +276,7 @@ export class LargeBatches {
         file.references = file.references.filter(({ endOffset }) => endOffset > stored)
         file.staged = file.staged.filter(({ entryEnd, journal }) => entryEnd > storedOf(journal.number))
         if (file.references.length > 0 || file.staged.length > 0) return true
-        if (segment.baseOffset >= stored || shard?.flushed?.name === segment.name) return true
+        if (shard?.flushed?.name === segment.name) return true
         this.#close(file)
         if (!shard?.segments.some(({ name }) => name === segment.name)) unused.push(segment)
         return false

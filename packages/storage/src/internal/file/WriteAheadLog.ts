@@ -318,7 +318,7 @@ export class WriteAheadLog<E extends WalEntry> {
   }
 
   #fence(group: ReadonlyArray<E>, cause: unknown): void {
-    if (this.error?.reason === "fenced") return
+    if (this.error?.reason === "fenced" || this.error?.reason === "closed") return
     const why = cause instanceof Error ? ` (${cause.message})` : ""
     const message = `a write or sync of the log failed${why}; it rejects writes until the node is restarted`
     this.#refuse(group, new StorageError({ reason: "fenced", message, cause }))
