@@ -2,8 +2,10 @@
  * The port that makes and opens queues, and says how arguments and policies make them behave. Adapters: `layer` keeps them on the disk,
  * `layerMemory` for as long as the process runs.
  */
+import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { scopedTime } from "@effectmq/messaging/groupTime"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { Options } from "@effectmq/schemas/config/Live"
@@ -14,6 +16,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { Policy, QueueDefinition } from "./exchanges/Definitions.js"
@@ -89,7 +92,10 @@ const ofGroup = (
     if (pressure !== ofNode) yield* Effect.addFinalizer(() => Effect.sync(() => pressure.end()))
     // Also on a single node: the timer of a consumer timeout would keep the process alive after the broker has stopped.
     const time = yield* scopedTime(systemTime)
+    const { transport } = yield* ClusterContext
+    const metadata = transport === undefined ? undefined : Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
     const queues = yield* NodeQueues.open({
+      isCutOff: metadata && (() => metadata.isStale()),
       engine,
       engines: engines.all,
       durability: options.durability,

@@ -240,6 +240,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   private serve(nowMs: number): void {
+    if (this.getting.length + this.consumers.count === 0 || !this.mayDeliver()) return
     while (this.getting.length > 0) {
       const entry = this.first(nowMs)
       if (entry === undefined && this.readyCount > 0) return
@@ -264,6 +265,10 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       subscription.consumer.deliver(message, isRedelivered, entry)
       entry.deliveryCount++
     }
+  }
+
+  private mayDeliver(): boolean {
+    return this.readyCount === 0 || this.turns.lease?.allows(this) !== false
   }
 
   private asDelivered(entry: Entry): QueueMessage {
@@ -344,7 +349,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   get(noAck: boolean, callback: GetCallback): void {
     this.touch()
-    const entry = this.getting.length === 0 && this.late.length === 0 ? this.first(this.turns.now()) : undefined
+    const entry = this.getting.length + this.late.length === 0 && this.mayDeliver() ? this.first(this.turns.now()) : undefined
     if (entry !== undefined || this.readyCount + this.late.length === 0) this.answer(entry, noAck, callback)
     else {
       this.getting.push({ noAck, callback })

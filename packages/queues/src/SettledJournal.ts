@@ -243,13 +243,18 @@ export class SettledJournal {
     this.isPartial = false
     this.write()
     const { isPartial } = this
-    this.builder.append(this.time.nowMs(), "barrier", Buffer.of(1))
-    this.barrier.append(this.builder.finish(), (error) => {
+    this.writeBarrier((error) => {
       if (error !== undefined || this.isBehind) callback(false)
       // By now the messages are committed whose settling had to be left out.
       else if (isPartial && !isSecond) this.whenDurable(callback, true)
       else callback(true)
     })
+  }
+
+  /** Appends a synced record that changes nothing. */
+  writeBarrier(done: (error: StorageError | undefined) => void): void {
+    this.builder.append(this.time.nowMs(), "barrier", Buffer.of(1))
+    this.barrier.append(this.builder.finish(), done)
   }
 
   /** Notes that a queue is being removed; done when a restart would know. */

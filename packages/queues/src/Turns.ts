@@ -2,6 +2,7 @@
  * Runs the queues in which something happened, once, at the end of the tick, and then what they have to write. The writes of a
  * large fan-out are spread over a few ticks.
  */
+import type { OwnerLease } from "./internal/OwnerLease.js"
 import type { Time } from "./Time.js"
 import { work } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
@@ -20,6 +21,8 @@ const flushesPerTickMin = 100
 const flushedShareMin = 1 / 10
 
 export class Turns {
+  /** Absent where no other node can take the queues over. */
+  lease: Pick<OwnerLease, "allows"> | undefined
   private waiting: Array<TurnTaker> = []
   private spare: Array<TurnTaker> = []
   private nowMs = 0

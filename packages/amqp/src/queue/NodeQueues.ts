@@ -32,6 +32,8 @@ export interface NodeQueuesOptions {
   readonly memoryBytesMax?: number | undefined
   /** Makes topics of streams; without it they are known to AMQP alone. */
   readonly streams?: StreamTopics | undefined
+  /** As in `StoredQueuesOptions`. It needs a `time` whose timers end with the queues. */
+  readonly isCutOff?: (() => boolean) | undefined
 }
 
 export { streamTopicOf }
@@ -55,10 +57,10 @@ export class NodeQueues {
   }
 
   static open(options: NodeQueuesOptions): Effect.Effect<NodeQueues, StorageError> {
-    const { durability = "fsync", engine, engines, memoryBytesMax, run, time = systemTime } = options
+    const { durability = "fsync", engine, engines, isCutOff, memoryBytesMax, run, time = systemTime } = options
     const pressure = options.pressure ?? new WritePressure()
     const turns = new Turns(time, pressure)
-    return StoredQueues.open({ engine, engines, turns, durability: liveOf(durability), run, pressure }).pipe(
+    return StoredQueues.open({ engine, engines, turns, durability: liveOf(durability), run, pressure, isCutOff }).pipe(
       Effect.map((stored) => new NodeQueues(options, turns, new MemoryBudget(memoryBytesMax), stored, pressure))
     )
   }

@@ -1,0 +1,74 @@
+/**
+ * Deliveries on a node that may have lost its queues to another.
+ */
+import { StorageError } from "@effectmq/storage/StorageError"
+import { expect, it } from "vitest"
+import { OwnerLease } from "../src/internal/OwnerLease.js"
+import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+
+const make = () => {
+  const world = new QueueWorld()
+  const node = { isCutOff: false, pausedMs: 0, writes: [] as Array<(error: StorageError | undefined) => void> }
+  const { time } = world
+  world.turns.lease = new OwnerLease({
+    time: {
+      nowMs: () => time.nowMs(),
+      uptimeMs: () => time.uptimeMs() + node.pausedMs,
+      afterTick: (task) => time.afterTick(task),
+      after: (delayMs, task) => time.after(delayMs, task)
+    },
+    isCutOff: () => node.isCutOff,
+    write: (done) => void node.writes.push(done)
+  })
+  const queue = world.queue()
+  const consumer = new TestConsumer()
+  const pass = (ms: number) => {
+    for (let passed = 0; passed <= ms; passed += 50) {
+      time.advance(Math.min(ms, 50))
+      time.endTick()
+    }
+  }
+  const publish = (id: number) => {
+    queue.publish(messageOf(id), undefined, id)
+    pass(0)
+  }
+  return { consumer, node, pass, publish, queue }
+}
+
+it("a node that hears its leader delivers without a write", () => {
+  const { consumer, node, pass, publish, queue } = make()
+  queue.consume(consumer, plainConsume)
+  pass(5000)
+  publish(1)
+  expect([consumer.ids, node.writes]).toEqual([[1], []])
+})
+
+it("a node that is cut off delivers only just after a write that was committed, or that its own disk refused", () => {
+  const { consumer, node, pass, publish, queue } = make()
+  queue.consume(consumer, plainConsume)
+  node.isCutOff = true
+  pass(500)
+  publish(1)
+  node.writes.shift()?.(new StorageError({ reason: "io", message: "no majority" }))
+  pass(5000)
+  expect([consumer.ids, node.writes.length]).toEqual([[], 1])
+  node.writes.shift()?.(undefined)
+  pass(500)
+  publish(2)
+  expect(consumer.ids).toEqual([1])
+  node.writes.shift()?.(new StorageError({ reason: "full", message: "the disk is full" }))
+  pass(0)
+  expect(consumer.ids).toEqual([1, 2])
+})
+
+it("after a pause, a get waits until the news of a failover has had time to arrive", () => {
+  const { node, pass, publish, queue } = make()
+  publish(1)
+  node.pausedMs = 10_000
+  const answers: Array<boolean> = []
+  queue.get(true, (message) => void answers.push(message !== undefined))
+  pass(800)
+  expect(answers).toEqual([])
+  pass(1000)
+  expect(answers).toEqual([true])
+})
