@@ -2,6 +2,7 @@ import { expect, it } from "vitest"
 import type { AmqpMessage } from "../src/AmqpMessage.js"
 import { QueueHandover } from "../src/internal/QueueHandover.js"
 import type { Publisher, Queue } from "../src/queue/Queue.js"
+import { messageOf, QueueWorld } from "./QueueWorld.js"
 
 const queueOf = (name: string) => {
   const given: Array<{ readonly number: number; settle(isAccepted: boolean): void }> = []
@@ -35,4 +36,35 @@ it("keeps a queue's later messages behind those that it failed to store, and let
   timers.shift()?.()
   deliver(4)
   expect(failing.numbers()).toEqual([1, 2, 3, 4])
+})
+
+/** Returns how many of 20 messages the queues have got when the first tick ends. */
+const givenInFirstTick = (queues: ReadonlyArray<Queue>, uptimeMs: () => number, count: () => number): number => {
+  const time = { nowMs: () => 0, uptimeMs, afterTick: () => {}, after: () => () => {} }
+  const handover = new QueueHandover(
+    time,
+    () => undefined,
+    () => false
+  )
+  for (let id = 0; id < 20; id++) handover.deliver(messageOf(id), queues, { settled: () => {} })
+  return count()
+}
+
+it("counts the creation of lanes as work, so the first message to many queues has its tick to itself", () => {
+  const world = new QueueWorld()
+  const queues = Array.from({ length: 1000 }, () => world.queue())
+  const given = () =>
+    givenInFirstTick(
+      queues,
+      () => 0,
+      () => queues[0]?.counts().ready ?? 0
+    )
+  expect(given()).toBe(1)
+  expect(given()).toBe(1 + 9)
+})
+
+it("ends a tick by the clock if its work is slower than the budget assumes", () => {
+  const { given, queue } = queueOf("slow")
+  const count = () => given.length / 1000
+  expect(givenInFirstTick(Array(1000).fill(queue), () => 6 * count(), count)).toBe(2)
 })

@@ -38,6 +38,7 @@ import { QueueTimer } from "./QueueTimer.js"
 import { Receipts } from "./Receipts.js"
 import { restMsOf, RestingEntries } from "./RestingEntries.js"
 import type { Turns, TurnTaker } from "./Turns.js"
+import { work, workUnits } from "./Work.js"
 import { Claims } from "./core/Claims.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
@@ -163,6 +164,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     while (index < this.lanes.length && (this.lanes[index] as Lane).priority > priority) index++
     const known = this.lanes[index]
     if (known?.priority === priority) return known
+    work.units += workUnits.newLane
     const lane = new Lane(priority, this, this.budget, this.kind === "quorum" && this.declaration.durable)
     const stored = this.storage.lane(priority, lane)
     if (stored !== undefined) {

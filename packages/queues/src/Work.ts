@@ -14,6 +14,8 @@ export const workUnits = {
   enqueue: 8,
   /** On top of `enqueue`, for a message that goes to the store because memory is full. Such a node spends much time on garbage collection. */
   spill: 24,
+  /** On top of `enqueue`, for the first message of a priority in a queue, which creates its lane and the lane's store. */
+  newLane: 128,
   settle: 2,
   /** Decoding and rewriting the properties of a message. */
   rewrite: 64

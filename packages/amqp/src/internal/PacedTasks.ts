@@ -7,14 +7,20 @@ import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
 import type { WritePressure } from "../queue/WritePressure.js"
 import { work } from "./Work.js"
 
+/** The budget assumes optimized code, and code that runs for the first time takes about twenty times as long. So the clock ends a tick too. */
+const tickMsMax = 10
+const unitsPerClockCheck = workUnitsPerTurn / 16
+
 export class PacedTasks {
   private readonly waiting = new Fifo<() => void>()
   private spentUnits = 0
+  private checkedUnits = 0
+  private beganMs = 0
   private isScheduled = false
   private isRunning = false
 
   constructor(
-    private readonly time: Pick<Time, "afterTick">,
+    private readonly time: Pick<Time, "afterTick" | "uptimeMs">,
     private readonly isStopped: () => boolean = () => false,
     private readonly pressure?: WritePressure
   ) {}
@@ -30,9 +36,10 @@ export class PacedTasks {
     this.isRunning = true
     try {
       while (waiting.length > 0 && this.spentUnits < workUnitsPerTurn && pressure?.isHigh !== true) {
+        if (this.spentUnits === 0) this.beganMs = this.time.uptimeMs?.() ?? 0
         const before = work.units
         waiting.shift()?.()
-        this.spentUnits += work.units - before
+        this.spend(work.units - before)
       }
     } finally {
       this.isRunning = false
@@ -43,9 +50,17 @@ export class PacedTasks {
     else this.time.afterTick(this.nextTick)
   }
 
+  private spend(units: number): void {
+    this.spentUnits += units
+    if (this.spentUnits - this.checkedUnits < unitsPerClockCheck) return
+    this.checkedUnits = this.spentUnits
+    if ((this.time.uptimeMs?.() ?? 0) - this.beganMs >= tickMsMax) this.spentUnits = workUnitsPerTurn
+  }
+
   private readonly nextTick = (): void => {
     this.isScheduled = false
     this.spentUnits = 0
+    this.checkedUnits = 0
     if (this.waiting.length > 0 && !this.isStopped()) this.proceed()
   }
 }
