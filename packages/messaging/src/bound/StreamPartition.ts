@@ -124,6 +124,11 @@ export class StreamPartition implements Acknowledger {
     )
   }
 
+  /** Whether appends go through an appender that finds the partition's owner, which may be this node again. */
+  get isForwarding(): boolean {
+    return this.isRemote || this.target !== this.shard
+  }
+
   /** `publish.done` follows where one is given. */
   append(message: Message, publish: PendingPublish | undefined): void {
     if (isExactlyOnce(message)) this.exactlyOnce.count++

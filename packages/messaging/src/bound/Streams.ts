@@ -165,7 +165,7 @@ export class Streams {
           const bound = this.boundByTopic.get(name)
           const isHere = bound?.topic.topicId === topicId && elsewhere?.has(bound.topic, partition) !== false
           const opened = isHere ? bound.partitions[partition] : undefined
-          return opened?.isRemote === false ? opened.target : undefined
+          return opened?.isRemote === false ? opened.shard : undefined
         },
         remoteShard: (topic, partition) =>
           (elsewhere?.has(topic, partition) === false ? elsewhere.look?.(topic, partition) : undefined) ??
@@ -370,16 +370,10 @@ export class Streams {
       known?.flush()
       known?.stop()
       if (known?.settled !== undefined) positions?.set(topicId, index, known.settled)
-      // What is still on its way to the partition must not be overtaken, so the way stays the same.
-      const partition = new StreamPartition(
-        shard,
-        this.time,
-        binding,
-        isRemote,
-        this.takers,
-        known?.isRemote === true ? known.target : shard
-      )
-      if (known?.isRemote === true) partition.exactlyOnce = known.exactlyOnce
+      // An append that is still on its way to the owner must not be overtaken or given up, so its appender stays through all later moves.
+      const forwarding = known?.isForwarding === true ? known : undefined
+      const partition = new StreamPartition(shard, this.time, binding, isRemote, this.takers, forwarding?.target)
+      if (forwarding !== undefined) partition.exactlyOnce = forwarding.exactlyOnce
       partitions[index] = partition
       // The node that has it gives subscribers what others append.
       if (isRemote) continue

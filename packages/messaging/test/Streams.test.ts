@@ -1,0 +1,40 @@
+import type { Image } from "@effectmq/metadata/core/Image"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { Streams } from "../src/bound/Streams.js"
+import { RouteTable } from "../src/core/RouteTable.js"
+import { Message } from "../src/Message.js"
+
+const topic = { tenant: "default", name: "t", topicId: 1, partitions: 1, engine: "file", mqttFilter: "t/#", config: {} }
+
+it("a QoS 2 append to another node is neither given up nor overtaken, however often its partition moves", async () => {
+  const local = new ManualShard()
+  const engine = { open: () => Effect.succeed(local) } as unknown as ShardEngineService
+  const appenders: Array<{ readonly shard: ManualShard; readonly needsOutcome: (() => boolean) | undefined }> = []
+  let isHere = false
+  const engines = { all: [engine], engine: () => Effect.succeed(engine) }
+  const streams = new Streams("default", engines, new RouteTable(1), new ManualTime(), undefined, {
+    has: () => isHere,
+    appender: (_, __, needsOutcome) => {
+      const shard = new ManualShard()
+      appenders.push({ shard, needsOutcome })
+      return shard
+    }
+  })
+  for (const [at, place] of [false, true, false, true, false].entries()) {
+    isHere = place
+    const image = { topicsByName: new Map([["t", { ...topic } as unknown as Topic]]) } as unknown as Image
+    await Effect.runPromise(streams.follow(image))
+    if (at > 0) expect(appenders[0]?.needsOutcome?.()).toBe(true)
+    const message = new Message("t/a", Buffer.from("x"), 0, 1, 2, false, undefined, 0, 0, "p", `origin-${at}`)
+    streams.append({ topic: "t", filter: "t/#" }, message, undefined)
+    streams.flush()
+  }
+  expect([local, ...appenders.map(({ shard }) => shard)].map((shard) => shard.endOffset())).toEqual([0, 5, 0, 0])
+  appenders[0]?.shard.commit()
+  expect(appenders[0]?.needsOutcome?.()).toBe(false)
+})
