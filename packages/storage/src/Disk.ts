@@ -5,6 +5,7 @@
  * Every method throws (or rejects with) `DiskError`. What is written is durable after `sync` of the file; that a file exists under
  * its name is durable after `syncDirectory`.
  */
+import { dirname } from "node:path"
 import * as Context from "effect/Context"
 
 /** `ENOSPC`: no room, within a quota too, or as many files open as may be: it passes. `ENOENT`: no such file. `ELOCKED`: another process holds the directory. `EIO`: anything else. */
@@ -110,4 +111,20 @@ export const readWhole = async (disk: DiskService, path: string): Promise<Buffer
   } finally {
     disk.close(file)
   }
+}
+
+/** Replaces a small text file atomically, and resolves once it is durable. The text may get trailing spaces. */
+export const replaceWhole = async (disk: DiskService, path: string, text: string): Promise<void> => {
+  const temporary = `${path}.new`
+  disk.makeDirectory(dirname(path))
+  const file = disk.open(temporary, "write")
+  try {
+    // The spaces cover what a failed attempt has left in the file.
+    await writeFully(disk, file, Buffer.from(text.padEnd(disk.sizeBytes(file))), 0)
+    await disk.sync(file)
+  } finally {
+    disk.close(file)
+  }
+  disk.rename(temporary, path)
+  await disk.syncDirectory(dirname(path))
 }

@@ -24,6 +24,7 @@ import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
+import type { TierWriters } from "./TierWriters.js"
 
 export interface TieredEngineOptions {
   /** Whether topics that do not say use the tier; false. */
@@ -41,9 +42,11 @@ export interface TieredEngineOptions {
   readonly cleanIntervalMs?: number | undefined
   /**
    * Whether files that the engine below has set aside still exist. They may be put back, so their objects stay until then. Afterwards every
-   * object that this engine does not know is removed.
+   * object that has the mark of one of `writers`, and that this engine does not know, is removed.
    */
   readonly hasFilesSetAside?: (() => boolean) | undefined
+  /** Absent: objects get no mark, and only those that the engine knows are ever removed. */
+  readonly writers?: TierWriters | undefined
 }
 
 const mebibyte = 1024 * 1024
@@ -81,7 +84,8 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     let hasOrphans = hasLost(known)
     known.delete("")
     if (!hasOrphans && hasFilesSetAside()) hasOrphans = yield* Effect.isSuccess(journal.write([lost(true)]))
-    const upkeep = new TierUpkeep(store, journal, () => limitsOf(live.current), now)
+    const { writers } = live.current
+    const upkeep = new TierUpkeep(store, journal, () => limitsOf(live.current), now, writers?.current)
     const blocks = new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined)
     const reader = new ShardReader(blocks, () => readAheadBytes)
     const host: TierHost = { reader, now, trimmed: (shard, gone) => upkeep.forget(shard.id, gone, shard.trimmedTo) }
@@ -136,7 +140,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         if (away !== undefined) return yield* Effect.fail(away)
         yield* one.withPermits(1)(upkeep.sweep)
         if (hasOrphans && !hasFilesSetAside()) {
-          yield* one.withPermits(1)(sweepOrphans(store, journal))
+          yield* one.withPermits(1)(sweepOrphans(store, journal, writers?.all ?? new Set()))
           hasOrphans = false
         }
         if (fault !== undefined) yield* Effect.logInfo("the storage tier answers again")

@@ -6,6 +6,7 @@ import type { AppendCallback, ShardOptions } from "@effectmq/storage/Shard"
 import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
+import { addTierWriter } from "@effectmq/storage/TierWriters"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -18,8 +19,8 @@ import { append, fileLayer, idOf, plainOptions, readAll, type Running, run, seed
 /** Small objects, of which little stays on the disk. */
 const small = { isUsual: true, objectBytes: 3000, localBytes: 3000, cacheBytes: 20_000, cleanIntervalMs: 60_000 }
 
-const tieredLayer = (store: ObjectStoreService, disk: SimulatedDisk, hasFilesSetAside?: () => boolean) =>
-  TieredEngine.layer(fileLayer(disk, { largeBatchBytes: 200 }), { ...small, hasFilesSetAside }).pipe(
+const tieredLayer = (store: ObjectStoreService, disk: SimulatedDisk, more: TieredEngine.TieredEngineOptions = {}) =>
+  TieredEngine.layer(fileLayer(disk, { largeBatchBytes: 200 }), { ...small, ...more }).pipe(
     Layer.provide(Layer.succeed(ObjectStore, store)),
     Layer.provide(Logger.minimumLogLevel(LogLevel.None))
   )
@@ -80,24 +81,36 @@ const clean = () => run(running.engine.clean)
 const offsets = (from: number, to: number) => Array.from({ length: to - from }, (_, index) => from + index)
 const objects = async () => (await run(memory.list(""))).objects.map(({ key }) => key)
 
-it("removes the objects of files that were set aside once those are gone, and no others", async () => {
-  await fill("a", 50)
-  await clean()
-  const old = await objects()
-  const startOn = async (hasFilesSetAside: boolean) => {
+it("removes the objects of files that were set aside once those are gone, and none of another cluster", async () => {
+  let startCount = 0
+  const startOn = async (witnessDisk: SimulatedDisk, hasFilesSetAside: boolean) => {
     await running.close()
-    running = await start(tieredLayer(store(), disk, () => hasFilesSetAside))
+    const writers = await addTierWriter(witnessDisk, "/witness/tier", String(++startCount).padStart(16, "0"))
+    running = await start(tieredLayer(store(), disk, { hasFilesSetAside: () => hasFilesSetAside, writers }))
     await clean()
   }
+  const fillTier = async (topic: string) => {
+    const before = await objects()
+    await fill(topic, 50)
+    await clean()
+    return (await objects()).filter((key) => !before.includes(key))
+  }
+  // The other cluster has the same prefix and topic. Its first objects have no mark, like those of release 0.6.0.
+  const unmarked = await fillTier("a")
+  await startOn(new SimulatedDisk(seeded(4)), false)
+  const foreign = await fillTier("a")
+
+  const witnessDisk = new SimulatedDisk(seeded(5))
+  disk = new SimulatedDisk(seeded(6))
+  await startOn(witnessDisk, false)
+  const old = await fillTier("a")
   disk = new SimulatedDisk(seeded(3))
-  await startOn(false)
-  await startOn(true)
-  await fill("b", 50)
-  await clean()
-  const all = await objects()
-  expect(all).toEqual(expect.arrayContaining(old))
-  await startOn(false)
-  expect(await objects()).toEqual(all.filter((key) => !old.includes(key)))
+  await startOn(witnessDisk, true)
+  const fresh = await fillTier("b")
+  for (const keys of [unmarked, foreign, old, fresh]) expect(keys).not.toEqual([])
+  expect(await objects()).toEqual([...unmarked, ...foreign, ...old, ...fresh].sort())
+  await startOn(witnessDisk, false)
+  expect(await objects()).toEqual([...unmarked, ...foreign, ...fresh].sort())
   expect(await readAll(await running.open("b", tiered))).toHaveLength(50)
 })
 

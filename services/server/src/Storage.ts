@@ -28,7 +28,7 @@ type EngineLayer = Layer.Layer<ShardEngine, StorageError>
 export const shardsDirectory = (settings: Settings): string => join(settings["data.dir"], "shards")
 
 /** The witnesses are in a folder of their own, so that they outlast the loss or replacement of the files that they vouch for. */
-export const witnessPath = (settings: Settings, store: "shards" | "rocksdb" | "metadata" | "generations"): string =>
+export const witnessPath = (settings: Settings, store: "shards" | "rocksdb" | "metadata" | "generations" | "tier"): string =>
   join(settings["data.dir"], "witness", store)
 
 const encrypted = (live: Live<Settings>, engine: EngineLayer | undefined) => engine && Encryption.engine(live.current, engine)
@@ -82,7 +82,8 @@ const setAsideFiles = (settings: Settings, { message: reason }: StorageError) =>
 
 /** Damaged segments are repaired in place. After any other damage the node cannot know what it has acknowledged, so it starts empty. */
 const fileWithTier = (live: Live<Settings>, isReplicated: boolean): EngineLayer => {
-  const engine = () => withTier(file(live, isReplicated), live.current, shardsDirectory(live.current))
+  const engine = () =>
+    withTier(file(live, isReplicated), live.current, shardsDirectory(live.current), witnessPath(live.current, "tier"))
   return Layer.catchAll(engine(), (error) =>
     isReplicated && error.reason === "corrupt" ? Layer.provide(engine(), setAsideFiles(live.current, error)) : Layer.fail(error)
   )

@@ -1,12 +1,14 @@
 /**
  * The tier as the settings say: engine file as it is, or with an object store below it.
  */
+import { randomId } from "@effectmq/metadata/Controller"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { hasDamagedFiles } from "@effectmq/storage/DamagedFiles"
 import { Disk, type DiskService } from "@effectmq/storage/Disk"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
+import { addTierWriter, type TierWriters } from "@effectmq/storage/TierWriters"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
@@ -27,7 +29,8 @@ const watchDamagedFiles = (disk: DiskService, directory: string): (() => boolean
 export const withTier = (
   engine: Layer.Layer<ShardEngine, StorageError>,
   settings: Settings,
-  directory: string
+  directory: string,
+  writersPath: string
 ): Layer.Layer<ShardEngine, StorageError> => {
   const where = settings["storage.tier.store"]
   if (where === "none") return engine
@@ -39,8 +42,9 @@ export const withTier = (
       new StorageError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` })
     )
   }
-  const tiered = (disk: DiskService) =>
+  const tiered = (disk: DiskService, writers: TierWriters) =>
     TieredEngine.layer(engine, {
+      writers,
       hasFilesSetAside: watchDamagedFiles(disk, directory),
       isUsual: settings["storage.tier.allTopics"],
       objectBytes: settings["storage.tier.objectBytes"],
@@ -49,5 +53,9 @@ export const withTier = (
       localMs: settings["storage.tier.localSeconds"] * 1000,
       cleanIntervalMs: Math.min(10_000, settings["storage.tier.afterSeconds"] * 1000)
     })
-  return Layer.unwrapEffect(Effect.map(Disk, tiered)).pipe(Layer.provide([store, Machine.disk]))
+  const opened = Effect.gen(function* () {
+    const disk = yield* Disk
+    return tiered(disk, yield* Effect.promise(() => addTierWriter(disk, writersPath, randomId().slice(0, 16))))
+  })
+  return Layer.unwrapEffect(opened).pipe(Layer.provide([store, Machine.disk]))
 }

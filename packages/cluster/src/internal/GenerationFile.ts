@@ -3,9 +3,8 @@
  *
  * A file that is missing or unreadable proves nothing. The directory then gets a new id, which no other node has seen.
  */
-import { dirname } from "node:path"
 import { Generation } from "@effectmq/schemas/rpc/Generations"
-import { type DiskService, readWhole, writeFully } from "@effectmq/storage/Disk"
+import { type DiskService, readWhole, replaceWhole } from "@effectmq/storage/Disk"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 
@@ -24,17 +23,5 @@ export const readGenerations = async (disk: DiskService, path: string): Promise<
   Option.getOrUndefined(decode((await readWhole(disk, path).catch(() => undefined))?.toString()))
 
 /** Resolves once they are durable. */
-export const writeGenerations = async (disk: DiskService, path: string, stored: StoredGenerations): Promise<void> => {
-  const temporary = `${path}.new`
-  disk.makeDirectory(dirname(path))
-  const file = disk.open(temporary, "write")
-  try {
-    // The spaces cover what a failed attempt has left in the file.
-    await writeFully(disk, file, Buffer.from(JSON.stringify(stored).padEnd(disk.sizeBytes(file))), 0)
-    await disk.sync(file)
-  } finally {
-    disk.close(file)
-  }
-  disk.rename(temporary, path)
-  await disk.syncDirectory(dirname(path))
-}
+export const writeGenerations = (disk: DiskService, path: string, stored: StoredGenerations): Promise<void> =>
+  replaceWhole(disk, path, JSON.stringify(stored))

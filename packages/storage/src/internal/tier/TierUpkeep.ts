@@ -50,7 +50,9 @@ export class TierUpkeep {
     private readonly store: ObjectStoreService,
     private readonly journal: TierJournal,
     private readonly limits: () => TierLimits,
-    private readonly now: () => number
+    private readonly now: () => number,
+    /** See `TierWriters`. */
+    private readonly writerId: string | undefined
   ) {}
 
   /** One pass over a shard; `all`: also of what would not be worth it yet. */
@@ -110,7 +112,8 @@ export class TierUpkeep {
   /** Stores an object that the journal knows as coming. */
   private upload(id: ShardId, builder: SegmentBuilder): Effect.Effect<Run, Failure> {
     const name = shardIdToString(id)
-    const { pieces, run } = builder.finish(`${Math.floor(this.now()).toString(36)}-${(this.made++).toString(36)}`)
+    const mark = this.writerId === undefined ? "" : `-${this.writerId}`
+    const { pieces, run } = builder.finish(`${Math.floor(this.now()).toString(36)}-${(this.made++).toString(36)}${mark}`)
     const key = objectKey(id, run.object)
     const sizeBytes = run.end + run.indexBytes
     return Effect.gen(this, function* () {

@@ -1,6 +1,8 @@
 /**
  * Removes the objects that the journal does not name. A node that has set its files aside has begun a new journal, and would otherwise leave
  * the objects of the old one in the store for ever.
+ *
+ * An object without the mark of one of this data directory's writers stays, because it may belong to another cluster.
  */
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
@@ -9,7 +11,7 @@ import { objectKey, segmentFolder } from "../objects/ObjectNames.js"
 import { lost, type TierJournal } from "./TierJournal.js"
 
 /** Nothing may be uploaded meanwhile. */
-export const sweepOrphans = (store: ObjectStoreService, journal: TierJournal) =>
+export const sweepOrphans = (store: ObjectStoreService, journal: TierJournal, writerIds: ReadonlySet<string>) =>
   Effect.gen(function* () {
     const named = new Set<string>()
     for (const [name, { leftovers, runs }] of yield* journal.load) {
@@ -18,14 +20,22 @@ export const sweepOrphans = (store: ObjectStoreService, journal: TierJournal) =>
         for (const object of [...leftovers, ...runs.map(({ object }) => object)]) named.add(objectKey(id, object))
     }
     let count = 0
+    let unmarkedCount = 0
     let after: string | undefined
     do {
       const { next, objects } = yield* store.list(segmentFolder, { after })
-      const orphans = objects.flatMap(({ key }) => (named.has(key) ? [] : [key]))
+      const unknown = objects.flatMap(({ key }) => (named.has(key) ? [] : [key]))
+      const orphans = unknown.filter((key) => writerIds.has(key.slice(key.lastIndexOf("-") + 1)))
+      unmarkedCount += unknown.length - orphans.length
       if (orphans.length > 0) yield* store.deleteMany(orphans)
       count += orphans.length
       after = next
     } while (after !== undefined)
     yield* journal.write([lost(false)])
     yield* Effect.annotateLogs(Effect.logInfo("removed the tier's objects of files that were set aside"), { count })
+    if (unmarkedCount === 0) return
+    const kept = Effect.logWarning(
+      "the tier has objects that this node does not use and cannot prove to be its own; they are kept"
+    )
+    yield* Effect.annotateLogs(kept, { count: unmarkedCount })
   })
