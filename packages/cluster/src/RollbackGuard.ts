@@ -6,6 +6,8 @@
  *
  * Invariants
  * - A node opens no link to another before the two have compared generations, unless the other is of a release that has none.
+ * - A new link is used only after the process at its other end has answered on a link for generations. An earlier comparison may have been with
+ *   a process that has since been lost without closing its links. So the accepting node needs no check of its own.
  * - A node that is rolled back has no links but those for generations, so it neither votes nor answers the recovery of a group.
  * - It rejoins once a majority without it has the metadata and each of its groups. It is then only a node that is behind.
  */
@@ -32,6 +34,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { readGenerations, writeGenerations } from "./internal/GenerationFile.js"
 import { Generations } from "./internal/Generations.js"
+import { HeldLink } from "./internal/HeldLink.js"
 
 export interface RollbackGuardOptions {
   /** A file in the data directory. undefined for a node that stores nothing: it only remembers the others, in memory. */
@@ -45,10 +48,16 @@ interface Exchange {
   readonly link: NodeLink
   /** The other node's latest report. */
   report: GenerationReport | undefined
+  /** The number of this node's latest ping. */
+  ping: number
+  /** Each callback is told whether its ping was answered before the link ended. */
+  readonly waitersByPing: Map<number, (isAnswered: boolean) => void>
 }
 
 /** The directory is written once in this time. A copy that is older by twice as much is always recognised. */
 const generationMs = 5_000
+
+const unanswered = "the link ended before the node had answered"
 
 const decode = Schema.decodeUnknownOption(Schema.parseJson(GenerationReport))
 
@@ -77,10 +86,19 @@ const make = (
     const exchanges = new Set<Exchange>()
     const latestByNode = new Map<number, Exchange>()
     const olderReleases = new Set<number>()
+    /** Those of `olderReleases` that lacked the channel for generations after they had accepted another. */
+    const provenOlderReleases = new Set<number>()
     const otherLinks = new Set<NodeLink>()
 
-    const send = ({ link }: Exchange, more: GenerationReport = {}) =>
-      link.saturated || link.send(Buffer.from(JSON.stringify({ ...generations.reportFor(link.peerNodeId), ...more })))
+    const send = ({ link, ping, report }: Pick<Exchange, "link" | "ping" | "report">, more: GenerationReport = {}) =>
+      link.saturated ||
+      link.send(Buffer.from(JSON.stringify({ ...generations.reportFor(link.peerNodeId), ping, pong: report?.ping, ...more })))
+
+    /** A node that is starting or stopping also lacks the channel for generations, and a node that is down may come back upgraded. */
+    const forgetRelease = (nodeId: number): void => {
+      olderReleases.delete(nodeId)
+      provenOlderReleases.delete(nodeId)
+    }
 
     /** Stores the next generation and reports it. A disk that is full or hangs only keeps the generation where it is. */
     const advance = (): void => {
@@ -118,9 +136,10 @@ const make = (
     const received = (exchange: Exchange, report: GenerationReport): void => {
       const { peerNodeId } = exchange.link
       const [isFirst, wasRolledBack] = [exchange.report === undefined, generations.isRolledBack]
+      const isPinged = (report.ping ?? 0) > (exchange.report?.ping ?? 0)
       exchange.report = report
       latestByNode.set(peerNodeId, exchange)
-      olderReleases.delete(peerNodeId)
+      forgetRelease(peerNodeId)
       const hasRestarted = generations.take(peerNodeId, report)
       if (generations.isRolledBack && !wasRolledBack) withdraw()
       if (wasRolledBack && report.mayRejoin === true) {
@@ -130,13 +149,15 @@ const make = (
       }
       if (report.isRolledBack === true) run(allowRejoin(exchange))
       if (isFirst || hasRestarted || wasRolledBack !== generations.isRolledBack) advance()
+      if (isPinged) send(exchange)
+      for (const [ping, waiter] of exchange.waitersByPing) if (ping <= (report.pong ?? 0)) waiter(true)
     }
 
     /** `onReport` gets undefined when the link ends. */
     const exchanging =
       (onReport: (exchange: Exchange, report: GenerationReport | undefined) => void): NodeLinkAcceptor =>
       (link) => {
-        const exchange: Exchange = { link, report: undefined }
+        const exchange: Exchange = { link, report: undefined, ping: 0, waitersByPing: new Map() }
         exchanges.add(exchange)
         return {
           onFrame: (frame) => {
@@ -150,6 +171,7 @@ const make = (
             exchanges.delete(exchange)
             if (latestByNode.get(link.peerNodeId) === exchange) latestByNode.delete(link.peerNodeId)
             if (exchange.report === undefined) onReport(exchange, undefined)
+            for (const waiter of exchange.waitersByPing.values()) waiter(false)
           }
         }
       }
@@ -159,9 +181,8 @@ const make = (
         const answer = yield* Deferred.make<GenerationReport | undefined>()
         const acceptor = exchanging((_, report) => Deferred.unsafeDone(answer, Effect.succeed(report)))
         const link = yield* base.connect(target, generationsChannel, acceptor)
-        send({ link, report: undefined })
-        if ((yield* answer) === undefined)
-          yield* new NodeUnreachable({ target, message: "the link ended before the node had answered" })
+        send({ link, ping: 0, report: undefined })
+        if ((yield* answer) === undefined) yield* new NodeUnreachable({ target, message: unanswered })
       }).pipe(
         Effect.catchIf(
           ({ lacksChannel }) => lacksChannel === true,
@@ -192,8 +213,34 @@ const make = (
         yield* known ?? outcome
       })
 
-    /** A node that is starting or stopping also lacks the channel for generations, and a node that is down may come back upgraded. */
-    const forgetRelease = ({ nodeId }: NodeTarget) => Effect.sync(() => olderReleases.delete(nodeId))
+    const ping = (target: NodeTarget, exchange: Exchange): Effect.Effect<void, NodeUnreachable> =>
+      Effect.async((resume) => {
+        const number = ++exchange.ping
+        exchange.waitersByPing.set(number, (isAnswered) => {
+          exchange.waitersByPing.delete(number)
+          resume(isAnswered ? Effect.void : Effect.fail(new NodeUnreachable({ target, message: unanswered })))
+        })
+        send(exchange)
+        return Effect.sync(() => exchange.waitersByPing.delete(number))
+      })
+
+    /** Succeeds once the process that is at the address now has compared generations, or has turned out to have none. */
+    const confirm = (target: NodeTarget): Effect.Effect<void, NodeUnreachable> =>
+      Effect.suspend(() => {
+        const { nodeId } = target
+        const exchange = latestByNode.get(nodeId)
+        if (exchange !== undefined) return ping(target, exchange)
+        if (provenOlderReleases.has(nodeId)) return Effect.void
+        return Effect.map(dial(target), () => void (olderReleases.has(nodeId) && provenOlderReleases.add(nodeId)))
+      })
+
+    const refuseRolledBack = (target: NodeTarget): Effect.Effect<void, NodeUnreachable> =>
+      Effect.suspend(() => {
+        const isOwn = generations.isRolledBack
+        if (!isOwn && latestByNode.get(target.nodeId)?.report?.isRolledBack !== true) return Effect.void
+        const message = `the data directory of node ${isOwn ? base.nodeId : target.nodeId} was replaced by an older copy`
+        return Effect.fail(new NodeUnreachable({ target, message }))
+      })
 
     const guarded =
       (acceptor: NodeLinkAcceptor): NodeLinkAcceptor =>
@@ -232,12 +279,15 @@ const make = (
       ...base,
       accept: (channel, acceptor) => base.accept(channel, guarded(acceptor)),
       connect: (target, channel, acceptor) =>
-        Effect.flatMap(compare(target), () => {
-          const isOwn = generations.isRolledBack
-          if (!isOwn && latestByNode.get(target.nodeId)?.report?.isRolledBack !== true)
-            return Effect.tapError(base.connect(target, channel, guarded(acceptor)), () => forgetRelease(target))
-          const message = `the data directory of node ${isOwn ? base.nodeId : target.nodeId} was replaced by an older copy`
-          return Effect.fail(new NodeUnreachable({ target, message }))
+        Effect.suspend(() => {
+          let held: HeldLink | undefined
+          return Effect.gen(function* () {
+            yield* Effect.zipRight(compare(target), refuseRolledBack(target))
+            const connecting = base.connect(target, channel, (link) => (held = new HeldLink(link)))
+            const link = yield* Effect.tapError(connecting, () => Effect.sync(() => forgetRelease(target.nodeId)))
+            yield* Effect.zipRight(confirm(target), refuseRolledBack(target))
+            return held?.release(guarded(acceptor)) === true ? link : yield* new NodeUnreachable({ target, message: unanswered })
+          }).pipe(Effect.onError(() => Effect.sync(() => held?.link.close("generations were not compared"))))
         })
     }
     return service

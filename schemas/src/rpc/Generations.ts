@@ -28,6 +28,10 @@ export const GenerationReport = Schema.Struct({
   /** The sender has found its directory rolled back, and takes part in nothing else. */
   isRolledBack: Schema.optional(Schema.Boolean),
   /** The answer to that, once the other nodes have all that the receiver has lost. */
-  mayRejoin: Schema.optional(Schema.Boolean)
+  mayRejoin: Schema.optional(Schema.Boolean),
+  /** Counts the sender's requests for a sign of life. The receiver sends a report at once when it rises. */
+  ping: Schema.optional(Schema.Int),
+  /** The latest `ping` that the sender has received. */
+  pong: Schema.optional(Schema.Int)
 })
 export type GenerationReport = typeof GenerationReport.Type
