@@ -59,15 +59,20 @@ export const backUpToS3 = (settings: Settings, url: string, { archives, everyMs,
     if (given !== undefined) return yield* Effect.fail(usage(`give the folder ${folder}: each backup is named after its time`))
     const once = Effect.gen(function* () {
       const { manifest, name, problems } = yield* backups.upload(archives)
+      const pruned = keep === undefined ? Effect.succeed([]) : backups.prune(keep, name)
       if (problems.length > 0) {
-        // It replaces no older backup, and does not end a schedule.
-        const message = incompleteBackup(`${folder}/${name}`, problems)
+        // It replaces only older backups that also lack data, and does not end a schedule.
+        const note = yield* Effect.match(pruned, {
+          onFailure: ({ message }) => `\nOlder backups were not deleted: ${message}`,
+          onSuccess: (names) => (names.length === 0 ? "" : `\nDeleted ${names.join(", ")}.`)
+        })
+        const message = `${incompleteBackup(`${folder}/${name}`, problems)}${note}`
         return everyMs === undefined ? yield* Effect.fail(failed(message)) : void process.stderr.write(`effectmq: ${message}\n`)
       }
       const nodeIds = manifest.archives.map(({ nodeId }) => nodeId)
       const unpruned = ({ message }: Error) =>
         failed(`${folder}/${name} is complete, but older backups were not deleted: ${message}`)
-      const deleted = keep === undefined ? [] : yield* Effect.mapError(backups.prune(keep, name), unpruned)
+      const deleted = yield* Effect.mapError(pruned, unpruned)
       yield* done(
         json,
         `Backed up node ${nodeIds.join(", ")} to ${folder}/${name}.${deleted.length === 0 ? "" : ` Deleted ${deleted.join(", ")}.`}`,

@@ -122,8 +122,8 @@ export class S3Backups {
 
   /**
    * Keeps `newName` and the newest other backups of its cluster, `count` in all, and no abandoned upload. Returns the names of the deleted
-   * backups. A backup that lacks data does not count. Those of other clusters stay: a cluster that was installed again is empty, and must not
-   * replace the backups of its predecessor.
+   * backups. Backups that lack data have a `count` of their own, so they never replace a sound one. Those of other clusters stay: a cluster
+   * that was installed again is empty, and must not replace the backups of its predecessor.
    */
   prune(count: number, newName: string): Effect.Effect<ReadonlyArray<string>, S3BackupError> {
     return Effect.gen(this, function* () {
@@ -134,12 +134,15 @@ export class S3Backups {
       const own = yield* this.manifest(newName)
       const expired: typeof others = []
       let kept = own.lacksData === true ? 0 : 1
+      let keptLacking = 1 - kept
       for (const backup of others.filter(isComplete).toReversed()) {
         // If the manifest cannot be read, the backup may be that of another cluster.
         const manifest = yield* Effect.orElseSucceed(this.manifest(backup[0]), () => undefined)
         if (manifest === undefined || manifest.clusterId !== own.clusterId) continue
-        if (kept >= count) expired.push(backup)
-        else if (manifest.lacksData !== true) kept++
+        const lacksData = manifest.lacksData === true
+        if (kept >= count || (lacksData && keptLacking >= count)) expired.push(backup)
+        else if (lacksData) keptLacking++
+        else kept++
       }
       const abandoned = others.filter(
         (one) => !isComplete(one) && one[1].every(({ modifiedMs }) => modifiedMs < nowMs - abandonedMs)

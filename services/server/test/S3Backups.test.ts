@@ -95,3 +95,17 @@ it.effect("lets neither a backup that lacks data nor one of another cluster repl
     expect(yield* backups.names()).toEqual([second, reinstalled, third])
   })
 )
+
+it.effect("keeps the sound backups while damage lasts, and only the newest of those that lack data", () =>
+  Effect.gen(function* () {
+    const { backups } = yield* setUp
+    const names: Array<string> = []
+    for (const problems of [undefined, undefined, ...Array(5).fill(["a segment is damaged"])]) {
+      yield* TestClock.adjust("1 hour")
+      const { name } = yield* backups.upload([Stream.fromIterable(chunksOf(1, 10, problems))])
+      names.push(name)
+      yield* backups.prune(2, name)
+    }
+    expect(yield* backups.names()).toEqual([...names.slice(0, 2), ...names.slice(-2)])
+  })
+)
