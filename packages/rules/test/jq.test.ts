@@ -24,11 +24,14 @@ it.each([
   ["SELECT jq('-.', 1) AS v, jq('empty', 1) AS w, jq('\"a\\nb\"', 1) AS x $from", "{}", '{"v":[-1],"w":[],"x":["a\\nb"]}'],
   ["FOREACH jq('.[]', payload) DO first(jq('. + 1', item)) AS n INCASE item > 1 $from", "[1,2,3]", '{"n":3} {"n":4}'],
   ["SELECT random() AS r, first(jq('.', r)) = r AS same, same AS r $from", "{}", '{"r":true,"same":true}'],
+  ["SELECT jq('debug', payload) AS v $from", '"jq: error (at x" 2', '{"v":["jq: error (at x",2]}'],
   ["SELECT jq('$ENV.PATH', 1) AS v $from", "{}", '{"v":["/"]}']
 ])("%s", async (sql, payload, expected) => expect(await run(sql, payload)).toBe(expected))
 
 it.each([
   ["'.a |', payload", "{}", "syntax error"],
+  ["'.a', payload", '1 {"a":2}', "Cannot index number"],
+  ["'debug | stderr | if . == 1 then error(null) end', payload", "1 2", "not a string"],
   ["'.', payload", "no JSON", "parse error"],
   ["'error(\"mine\")', payload", "{}", "mine"],
   ["'def f: f; f', payload, 1", "{}", "takes more than 1 ms"],
