@@ -91,6 +91,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>): L
       const data = authenticationData === undefined ? undefined : Buffer.from(authenticationData, "base64")
       answer(admitted(login.adopt(principal), credentials, data), done)
     },
+    tenantOf: (credentials) => login.tenantOf(credentials),
     lossOf: (subject) => login.lossOf(subject),
     whenExpired: (principal, task) => login.whenExpired(principal, task)
   }

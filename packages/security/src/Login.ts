@@ -122,7 +122,7 @@ export class Login {
 
   /** `given.tenant` is the listener's. */
   authenticate(given: Credentials, named?: NamedTenant): Effect.Effect<Principal, LoginRefused> {
-    return orUnavailable(given.tenant, () =>
+    return orUnavailable(named?.tenant ?? this.tenantOf(given), () =>
       Effect.flatMap(this.locate(given, named), (credentials) =>
         Effect.matchEffect(inFairTurn(credentials, this.ports.authenticator.authenticate(credentials)), {
           onFailure: (error) => Effect.fail(refusedIn(credentials)(error)),
@@ -159,6 +159,11 @@ export class Login {
     )
   }
 
+  /** The tenant that a client asks for, before it is authenticated. */
+  tenantOf(given: Pick<Credentials, "tenant" | "username">): string {
+    return this.ports.tenancy?.tenantOf?.(given) ?? given.tenant
+  }
+
   /** Whether clients of that listener can log in by OAUTHBEARER. */
   takesTokens(listener: string): boolean {
     return this.ports.authenticator.providersOf?.(listener).some(({ takes }) => takes === "token") === true
@@ -166,7 +171,7 @@ export class Login {
 
   /** Begins a challenge-response method, such as SCRAM. */
   exchange(method: string, given: Credentials): Effect.Effect<LoginExchange, LoginRefused> {
-    return orUnavailable(given.tenant, () =>
+    return orUnavailable(this.tenantOf(given), () =>
       Effect.flatMap(this.locate(given), (credentials) =>
         Effect.mapBoth(this.ports.authenticator.exchange(method, credentials), {
           onFailure: refusedIn(credentials),

@@ -23,6 +23,8 @@ import type { FollowRights } from "./Rights.js"
 export interface TenancyService {
   /** The credentials as the tenant's authenticator is to see them. Refusals (`not-authorized`) are recorded. */
   locate(credentials: Credentials): Credentials | AuthenticationFailed
+  /** The tenant that `locate` would choose, or the listener's if it would refuse. Records nothing. Absent: the listener's. */
+  readonly tenantOf?: (credentials: Pick<Credentials, "tenant" | "username">) => string
   /** Whether clients of that tenant may be here. */
   readonly exists?: (tenant: string) => boolean
   /** Tells which tenants are gone. */
@@ -59,11 +61,18 @@ export const layer = (given: Options<TenancyOptions> = {}): Layer.Layer<Tenancy,
         return new AuthenticationFailed({ reason: "not-authorized", message: "there is no such tenant" })
       }
 
+      const askedBy = (username: string | undefined) =>
+        (options.current.tenantInUsername ?? true) ? parseUsername(username) : undefined
+
       return {
+        tenantOf: ({ tenant, username }) => {
+          const asked = askedBy(username)?.tenant
+          return asked !== undefined && metadata.image().tenantsById.has(asked) ? asked : tenant
+        },
         locate: (credentials) => {
           const image = metadata.image()
           const { tenant, username, certificateCommonName } = credentials
-          const asked = (options.current.tenantInUsername ?? true) ? parseUsername(username) : undefined
+          const asked = askedBy(username)
           if (asked !== undefined && image.tenantsById.has(asked.tenant)) {
             const isElsewhere = asked.tenant !== tenant
             return {

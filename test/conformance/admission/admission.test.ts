@@ -377,6 +377,23 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     expect((await scene.admin("GET", "/rules/access?tenant=other")).status.received).toBe(0)
   })
 
+  it("a client that is refused before or after its login is reported to its own tenant", async () => {
+    const sql = `SELECT reason_code FROM "$events/client/connack" WHERE username = 'acme:willing' OR username = 'willing'`
+    await scene.admin("PUT", "/users/willing?tenant=acme", { password })
+    await scene.admin("POST", "/acl/rules?tenant=acme", { effect: "deny", action: "all", filter: "#", who: { user: "willing" } })
+    await scene.admin("PUT", "/rules/refused?tenant=acme", { sql, actions: [{ to: "topic", topic: "refused" }] })
+    const login = { username: "acme:willing", password, reconnectPeriod: 0, protocolVersion: 5 } as const
+    for (const more of [{ will: { topic: "gone", payload: Buffer.from("x") } }, { clientId: "c".repeat(65_000) }])
+      await expect(connectAsync(`mqtt://127.0.0.1:${scene.portOf("mqtt.tcp")}`, { ...login, ...more })).rejects.toThrow()
+    const outputs = async () =>
+      (await scene.admin("GET", "/records/refused?tenant=acme")).records.map(({ valueBase64 }: Fields) => atob(valueBase64))
+    await until(async () => (await outputs()).length === 2, "the events arrive")
+    expect((await outputs()).sort()).toEqual([
+      '{"reason_code":"client_identifier_not_valid"}',
+      '{"reason_code":"not_authorized"}'
+    ])
+  })
+
   it("the record of changes has no SQL of a rule", async () => {
     await scene.admin("PUT", "/rules/audited", { sql: `SELECT 'a-secret' AS s FROM "a"`, actions: [{ to: "mqtt", topic: "b" }] })
     const changes = JSON.stringify(await scene.admin("GET", "/changes"))

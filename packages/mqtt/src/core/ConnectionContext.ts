@@ -89,6 +89,8 @@ export interface Login {
   reauthenticate(method: string, credentials: Credentials, done: (exchange: LoginExchange | Refusal) => void): void
   /** Who was let in by another node. */
   relayed?(relayed: RelayedLogin, credentials: Credentials, done: (answer: LoginAnswer) => void): void
+  /** The tenant that a client asks for, before it is authenticated. Absent: the listener's. */
+  tenantOf?(credentials: Pick<Credentials, "tenant" | "username">): string
   /** Why a client that was let in may not stay; undefined: it may. */
   lossOf?(subject: Subject): RightsLoss | undefined
   /** Returns how to cancel. */

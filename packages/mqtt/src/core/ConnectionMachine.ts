@@ -54,6 +54,8 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   /** The same, and afterwards: what was published is taken over later. */
   owner: Session | undefined = undefined
   admission: Admission | undefined = undefined
+  /** The tenant of the login, which is known before the client is admitted. */
+  loginTenant: string | undefined = undefined
   /** The CONNECT while it is judged; undefined otherwise. */
   connect: ConnectPacket | undefined = undefined
   /** Method and conversation of enhanced authentication. */

@@ -13,6 +13,7 @@ interface ReportedConnection {
   readonly options: { readonly tenant: string; readonly nodeName: string }
   readonly connection: Pick<Connection, "remoteAddress" | "remotePort" | "localAddress" | "localPort">
   readonly admission: { readonly principal: Principal } | undefined
+  readonly loginTenant: string | undefined
   readonly clientId: string
   readonly version: number
   readonly connect: ConnectPacket | undefined
@@ -35,8 +36,8 @@ const nameOf = (reasonCode: number): string => {
   return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
 }
 
-const readerOf = ({ admission, context, options }: ReportedConnection, event: AccessEventName, tenant: string | undefined) =>
-  context.accessEvents?.readerOf(tenant ?? admission?.principal.tenant ?? options.tenant, event)
+const readerOf = ({ context, loginTenant, options }: ReportedConnection, event: AccessEventName, tenant: string | undefined) =>
+  context.accessEvents?.readerOf(tenant ?? loginTenant ?? options.tenant, event)
 
 /** A client that is not admitted has the name that it claims. */
 const clientOf = (

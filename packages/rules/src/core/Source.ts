@@ -29,17 +29,20 @@ const outcomes: ReadonlyArray<MessageEvent["event"]> = [
   "delivery.dropped"
 ]
 
-/** The events of a message show any topic's payload, and who is connected. A rule's user must be allowed both. */
-export const filtersOfOutcomes: ReadonlyArray<string> = ["#", "$SYS/brokers/+/clients/#"]
-
 export const accessEventNames: ReadonlyArray<AccessEventName> = [
   "client.connack",
   "client.check_authn_complete",
   "client.check_authz_complete"
 ]
 
-/** A rule that reads these events sees who connects. Its user needs the right that the other events of clients need. */
-export const filtersOfAccess: ReadonlyArray<string> = ["$SYS/brokers/+/clients/#"]
+const clientsFilter = "$SYS/brokers/+/clients/#"
+
+/**
+ * The filters that a rule's user must be allowed to subscribe to. Every such event shows who is connected. The events of messages also show any
+ * topic's payload, and the checks of rights show any topic's name.
+ */
+export const filtersOfEvent = (event: string): ReadonlyArray<string> =>
+  event === "client.connack" || event === "client.check_authn_complete" ? [clientsFilter] : ["#", clientsFilter]
 
 export const filterProblem = (filter: string): string | undefined =>
   /^\$(share|queue|exclusive|delayed)\//.test(filter)

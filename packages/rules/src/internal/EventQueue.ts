@@ -5,6 +5,7 @@
  */
 import { Fifo } from "@effectmq/messaging/core/Fifo"
 import type { Input } from "../core/Frame.js"
+import { filtersOfEvent } from "../core/Source.js"
 import { outageOf } from "./Connector.js"
 import type { Origin, RunningRule } from "./RunningRule.js"
 
@@ -28,11 +29,10 @@ export class EventQueue {
   private waitingBytes = 0
   private isWorking = false
 
-  /** `what` names the events, and `filters` are those that a rule's user must be allowed to subscribe to. */
+  /** `what` names the events in errors. */
   constructor(
     private readonly kind: "outcome" | "access",
-    private readonly what: string,
-    private readonly filters: ReadonlyArray<string>
+    private readonly what: string
   ) {}
 
   get isRead(): boolean {
@@ -97,7 +97,7 @@ export class EventQueue {
       job.note(reason)
     }
     const refusal = job.refusalToRead(this.what, (permissions) =>
-      this.filters.every((filter) => (permissions.quietly ?? permissions).subscribe(filter))
+      filtersOfEvent(event.name).every((filter) => (permissions.quietly ?? permissions).subscribe(filter))
     )
     if (refusal !== undefined) return failed(refusal)
     const frame = rule.frameOf(input)

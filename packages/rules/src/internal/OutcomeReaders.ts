@@ -7,12 +7,11 @@ import type { MessageEvent } from "@effectmq/messaging/core/MessageEvent"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { chainHeader } from "../core/Chain.js"
 import { MessageInput, outcomeInput } from "../core/Inputs.js"
-import { filtersOfOutcomes } from "../core/Source.js"
 import { type Event, EventQueue } from "./EventQueue.js"
 import type { RunningRule } from "./RunningRule.js"
 
 export class OutcomeReaders {
-  private readonly queue = new EventQueue("outcome", "the events of messages", filtersOfOutcomes)
+  private readonly queue = new EventQueue("outcome", "the events of messages")
   /** The events of one message share its parsed payload. */
   private last: MessageInput | undefined
 

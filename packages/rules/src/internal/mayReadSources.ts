@@ -5,11 +5,11 @@ import { mayReadTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { mayUseName, type Permissions } from "@effectmq/security/Authorizer"
-import { filtersOfAccess, filtersOfOutcomes } from "../core/Source.js"
+import { filtersOfEvent } from "../core/Source.js"
 
 type Read =
-  | { readonly is: "outcome" }
-  | { readonly is: "access" }
+  | { readonly is: "outcome"; readonly event: string }
+  | { readonly is: "access"; readonly event: string }
   | { readonly is: "filter"; readonly filter: string }
   | { readonly is: "topic" | "queue"; readonly name: string }
 
@@ -18,8 +18,8 @@ export const mayReadSources =
   (permissions: Permissions): boolean =>
     sources.every((source) => {
       if (source.is === "filter") return permissions.subscribe(source.filter)
-      if (source.is === "outcome") return filtersOfOutcomes.every((filter) => permissions.subscribe(filter))
-      if (source.is === "access") return filtersOfAccess.every((filter) => permissions.subscribe(filter))
+      if (source.is === "outcome" || source.is === "access")
+        return filtersOfEvent(source.event).every((filter) => permissions.subscribe(filter))
       if (source.is === "queue") return mayUseName(permissions, "subscribe", source.name)
       const topic = topicOf(metadata.image(), tenant, source.name)
       return topic !== undefined && mayReadTopic(permissions, topic)

@@ -3,7 +3,7 @@
  */
 import type { AccessEventFields, AccessEvents } from "@effectmq/messaging/core/AccessEvents"
 import { eventInput } from "../core/Inputs.js"
-import { accessEventNames, filtersOfAccess } from "../core/Source.js"
+import { accessEventNames } from "../core/Source.js"
 import { type Event, EventQueue } from "./EventQueue.js"
 import type { WorkList } from "./serveGroup.js"
 
@@ -41,7 +41,7 @@ export const readAccessEvents = (events: AccessEvents, works: WorkList): (() => 
     const work = works.byKey.get(key)
     const tenant = (work ?? before)?.job.tenant
     if (tenant === undefined) return
-    const queue = queuesByTenant.get(tenant) ?? new EventQueue("access", "the events of clients", filtersOfAccess)
+    const queue = queuesByTenant.get(tenant) ?? new EventQueue("access", "the events of clients")
     queue.set(key, work?.job.settings.isPaused === true ? undefined : work?.rule)
     if (queue.isRead) queuesByTenant.set(tenant, queue)
     else queuesByTenant.delete(tenant)

@@ -30,6 +30,8 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   followPacketTrace(machine)
   if (parser.connectBytes !== undefined) parser.tap?.received(parser.connectBytes, 0, parser.connectBytes.length)
   machine.connect = packet
+  machine.loginTenant =
+    machine.relayed?.principal.tenant ?? context.login.tenantOf?.({ tenant: options.tenant, username: packet.username })
   const refusal = judge(packet, options) ?? (context.shuttingDown ? shuttingDown : undefined)
   if (refusal !== undefined) {
     refuseLogin(machine, refusal)
@@ -146,6 +148,7 @@ const answered = (machine: ConnectionMachine, answer: LoginAnswer): void => {
     goOn(machine)
   } else {
     const { principal } = answer.admission
+    machine.loginTenant = principal.tenant
     // The node that relays a client has reported its login.
     if (machine.relayed === undefined) reportLogin(machine, ReasonCode.success, principal.tenant, principal)
     claimId(machine, answer.admission, answer.data)
@@ -194,7 +197,7 @@ const claimId = (machine: ConnectionMachine, client: Authenticated, data: Uint8A
 
 const refuseLogin = (machine: ConnectionMachine, refusal: Refusal): void => {
   const { clientId, connection } = machine
-  const { tenant = machine.admission?.principal.tenant } = refusal
+  const { tenant = machine.loginTenant } = refusal
   const fields = { clientId, address: connection.remoteAddress, reason: refusal.message }
   machine.context.log("info", "client refused", fields, tenant)
   machine.refuse(refusal.reasonCode, refusal.message, tenant)
