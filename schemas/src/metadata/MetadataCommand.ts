@@ -118,7 +118,9 @@ export const PutUser = command("PutUser", {
    * The password hash that the user must have, refused where it has another by now; null: there must be no such user. Leaders before
    * 0.3.0 do not look at it.
    */
-  replacing: Schema.optional(Schema.NullOr(Schema.String))
+  replacing: Schema.optional(Schema.NullOr(Schema.String)),
+  /** Users of this name in other tenants who have the hash `replacing` get the new hash in the same step. Leaders before 0.6.1 ignore it. */
+  withCopies: Schema.optional(Schema.Boolean)
 })
 export const DeleteUser = command("DeleteUser", { tenant, name })
 

@@ -42,8 +42,15 @@ const checkScram = (field: "scram" | "scram512", scram: ScramVerifier | undefine
   return checkInt(`${field}.iterations`, scram.iterations, 4096, 100_000_000)
 }
 
+/** The users of that name and password hash in other tenants. Sorted, because the order of the events must not depend on the image's history. */
+const otherAccounts = (image: Image, tenant: string, name: string, passwordHash: string) =>
+  [...image.tenantsById.keys()].sort().flatMap((other) => {
+    const user = other === tenant ? undefined : userOf(image, other, name)
+    return user?.passwordHash === passwordHash ? [user] : []
+  })
+
 export const putUser: DecideOne<"PutUser"> = (image, command) => {
-  const { replacing, ...user } = command
+  const { replacing, withCopies, ...user } = command
   const { tenant, name } = user
   const known = userOf(image, tenant, name)
   const created = known === undefined
@@ -59,7 +66,13 @@ export const putUser: DecideOne<"PutUser"> = (image, command) => {
   if (full !== undefined) return refuse(full)
   const isExpected = replacing === undefined || (replacing === null ? created : known?.passwordHash === replacing)
   if (!isExpected) return refuse(new UserChanged({ tenant, name, exists: !created }))
-  return put(created, { _tag: "UserPut", ...fieldsOf(user), updatedAtMs: command.atMs })
+  const { atMs: updatedAtMs, passwordHash } = command
+  const copies = withCopies === true && typeof replacing === "string" ? otherAccounts(image, tenant, name, replacing) : []
+  return put(
+    created,
+    { _tag: "UserPut", ...fieldsOf(user), updatedAtMs },
+    ...copies.map((copy): MetadataEvent => defined({ ...copy, _tag: "UserPut", passwordHash, updatedAtMs }))
+  )
 }
 
 export const deleteUser: DecideOne<"DeleteUser"> = (image, { tenant, name }) =>

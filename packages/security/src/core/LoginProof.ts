@@ -39,11 +39,9 @@ export const stillProves = (proof: LoginProof, user: User): boolean =>
   proof.by === "certificate" ||
   (proof.by === "password" ? isSameSalt(proof.salt, passwordSaltOf(user)) : proof.salt === scramSaltOf(user))
 
-/** Whether one hash is a copy of the other. A login may have renewed either since, which keeps its salt. */
+/** Whether one hash is a copy of the other. Equal salts prove nothing between two accounts, because imported hashes may have any salt. */
 export const sharePasswordHash = (left: User, right: User): boolean =>
-  left.passwordHash !== undefined &&
-  (left.passwordHash === right.passwordHash ||
-    (Boolean(passwordSaltOf(left)) && isSameSalt(passwordSaltOf(left), passwordSaltOf(right))))
+  left.passwordHash !== undefined && left.passwordHash === right.passwordHash
 
 export const samePassword = (before: User, after: User): boolean =>
   isSameSalt(passwordSaltOf(before), passwordSaltOf(after)) && scramSaltOf(before) === scramSaltOf(after)

@@ -3,7 +3,8 @@
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { User } from "@effectmq/schemas/metadata/User"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
@@ -26,8 +27,15 @@ export const renewsSecrets = (
     const renewed: RenewSecrets = ({ passwordHash, scram, scram512, updatedAtMs: _, ...user }, password) =>
       Effect.gen(function* () {
         // Without a hash there is nothing by which to see that somebody has changed the user meanwhile.
-        const { renew } = passwordsOf(passwords, metadata.image(), user.tenant)
-        if (passwordHash === undefined || renew === undefined) return
+        if (passwordHash === undefined) return
+        const image = metadata.image()
+        const hasHash = (tenant: string) => userOf(image, tenant, user.name)?.passwordHash === passwordHash
+        // The admin API takes accounts with the hash of the account in `default` for one user, so they are renewed together, at that tenant's cost.
+        const withCopies = hasHash(defaultTenant)
+        // An older leader would renew one of them alone.
+        if (withCopies && !isEveryNodeAtLeast(image, "0.6.1") && [...image.tenantsById.keys()].filter(hasHash).length > 1) return
+        const { renew } = passwordsOf(passwords, image, withCopies ? defaultTenant : user.tenant)
+        if (renew === undefined) return
         const before = {
           passwordHash,
           ...(scram === undefined ? {} : { scram }),
@@ -35,7 +43,7 @@ export const renewsSecrets = (
         }
         const secrets = yield* renew(password, before, isEveryNodeAtLeast(metadata.image(), "0.4.0"))
         if (secrets === undefined) return
-        yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, ...secrets, replacing: passwordHash })
+        yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, ...secrets, replacing: passwordHash, withCopies })
       }).pipe(
         Effect.catchAll((error) => Effect.logDebug("a password was not rehashed", error)),
         Effect.forkIn(scope),
