@@ -23,6 +23,7 @@ import {
   judgeOtherSide,
   judgePublish,
   judgeSubscribe,
+  mayDenyNames,
   publishedTopic,
   rulesOfAnybody,
   type SubjectRule
@@ -143,6 +144,11 @@ class AclPermissions implements Permissions {
 
   deniesName(action: "publish" | "subscribe", name: string): boolean {
     return this.deniesOtherSide("name", action, name)
+  }
+
+  mayDenyNames(action: "publish" | "subscribe", pattern: string): boolean {
+    this.follow()
+    return !this.superuser && mayDenyNames(this.rules, action, pattern)
   }
 
   private deniesOtherSide(side: "topic" | "name", action: "publish" | "subscribe", target: string): boolean {

@@ -50,6 +50,8 @@ export interface Permissions {
   deniesTopic?(action: "publish" | "subscribe", topic: string): boolean
   /** The same for the stream's queue. Absent: every queue that the client may not use is denied. */
   deniesName?(action: "publish" | "subscribe", name: string): boolean
+  /** Whether `deniesName` may be true for a name that the regular expression matches. Absent: only the names that exist are checked. */
+  mayDenyNames?(action: "publish" | "subscribe", pattern: string): boolean
   /** What a rule for that operation of Kafka says of a topic or of `$groups/<id>`. undefined, or absent: there is no such rule. */
   operation?(operation: AclOperation, name: string): boolean | undefined
   /**

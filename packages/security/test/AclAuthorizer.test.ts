@@ -9,7 +9,7 @@ import * as AclAuthorizer from "../src/AclAuthorizer.js"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
 import { Authorizer, type AuthorizerService, type Subject } from "../src/Authorizer.js"
-import { AclRules, judgePublish, judgeSubscribe, substitute } from "../src/core/AclRules.js"
+import { AclRules, judgePublish, judgeSubscribe, mayDenyNames, substitute } from "../src/core/AclRules.js"
 import { intersects, matches } from "../src/core/FilterRelation.js"
 import { rule, TestMetadata } from "./support/TestMetadata.js"
 
@@ -374,4 +374,27 @@ describe("AclRules", () => {
       })
     )
   })
+})
+
+const named = (effect: "allow" | "deny", names: string): AclRule => ({ ...rule(effect, "all", "#"), names })
+
+it.each<[string, ReadonlyArray<AclRule>, boolean]>([
+  ["", [rule("deny", "all", "#"), rule("deny", "all", "pay")], false],
+  ["", [named("allow", ".*"), named("deny", "")], false],
+  ["", [named("deny", "^pay$")], true],
+  ["^pay$", [named("deny", "a")], true],
+  ["^own$", [named("deny", "a")], false],
+  ["^own", [named("deny", "pay")], true],
+  ["^own", [named("deny", "^pay")], false],
+  ["^pays?$", [named("deny", "^pay$")], true],
+  ["^pay\\.", [named("deny", "^pay$")], false],
+  ["^own\\.(a|b)", [named("allow", "^own\\."), named("deny", "")], false],
+  ["^own\\.a|pay", [named("allow", "^own\\."), named("deny", "")], true],
+  ["^own\\.[(]|pay", [named("allow", "^own\\."), named("deny", "")], true],
+  ["^own\\.*", [named("allow", "^own\\."), named("deny", "")], true],
+  ["^own\\d", [named("allow", "^own$"), named("deny", "")], true],
+  ["own|mine", [named("allow", "own|mine"), named("deny", "")], false]
+])("whether the pattern %s may match a denied name, case %#", (pattern, rules, expected) => {
+  const own = new AclRules(rules).of({ user: "anna", clientId: "c1", address: undefined })
+  expect(mayDenyNames(own, "subscribe", pattern)).toBe(expected)
 })

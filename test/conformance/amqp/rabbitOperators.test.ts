@@ -1,6 +1,7 @@
 /**
  * What the operators of RabbitMQ rely on beside queues: limits, tags, shovels, events, metrics and health checks.
  */
+import { createHash } from "node:crypto"
 import { type ChannelModel, type ConsumeMessage, connect } from "amqplib"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { type Certificates, makeCertificates } from "../../support/Certificates.js"
@@ -234,6 +235,42 @@ describe.skipIf(isStandIn || isGuest)("RabbitMQ's operators", () => {
     await set(["policies/shop/covered", { pattern: "^orders$", definition: { "max-age": "1s" } }])
     expect((await maker("DELETE", "policies/shop/cover")).status).toBe(401)
     expect((await maker("DELETE", "policies/shop/own")).status).toBe(204)
+  })
+
+  it("a policymaker cannot discard the messages of queues that it may not read", async () => {
+    await addUser("limited", "bank", "policymaker", { ...all, read: "^own\\." })
+    await set(["queues/bank/pay", { durable: true }], ["queues/bank/own.a", { durable: true }])
+    const maker = managementClient(ports["amqp.http"], "limited:secret")
+    const put = async (name: string, pattern: string, definition: object, more = {}) =>
+      (await maker("PUT", `policies/bank/${name}`, { pattern, definition, ...more })).status
+    for (const definition of [{ "message-ttl": 0 }, { "max-length": 0 }, { expires: 1 }])
+      for (const pattern of ["", "^pay$", "^later"]) expect(await put("drop", pattern, definition), pattern).toBe(401)
+    expect(await put("own", "^own\\.", { "message-ttl": 0 })).toBe(201)
+    expect(await put("idle", "", { "queue-mode": "lazy" }, { priority: -1 })).toBe(201)
+    await set(["policies/bank/letters", { pattern: "^pay$", definition: { "dead-letter-exchange": "amq.fanout" } }])
+    expect(await put("hide", "^pay$", { "queue-mode": "lazy" }, { priority: 9 })).toBe(401)
+    expect(await put("letters", "^own\\.", { "message-ttl": 0 })).toBe(401)
+    expect((await maker("DELETE", "policies/bank/letters")).status).toBe(401)
+    expect((await maker("DELETE", "policies/bank/own")).status).toBe(204)
+  })
+
+  it("namesakes whose hashes have only the salt in common are different users", async () => {
+    const salt = Buffer.from("salt")
+    const hashOf = (password: string) => ({
+      passwordHash: Buffer.concat([salt, createHash("sha256").update(salt).update(password).digest()]).toString("base64"),
+      hashingAlgorithm: "rabbit_password_hashing_sha256"
+    })
+    await set(["vhosts/theirs"])
+    const { passwordHash, hashingAlgorithm } = hashOf("theirs")
+    const users = [{ name: "twin", password_hash: passwordHash, hashing_algorithm: hashingAlgorithm, tags: [] }]
+    const permissions = [{ user: "twin", vhost: "theirs", ...all }]
+    expect((await admin("POST", "definitions", { users, permissions })).status).toBe(204)
+    await native("DELETE", "users/twin")
+    const mine = { ...hashOf("mine"), role: null, tags: ["management"] }
+    expect((await native("PUT", "amqp-users/twin?keepPasswords=true", mine)).status).toBeLessThan(300)
+    const twin = managementClient(ports["amqp.http"], "twin:mine")
+    expect((await twin("GET", "whoami")).status).toBe(200)
+    expect((await twin("GET", "queues/theirs")).status).toBe(401)
   })
 
   it("an imported user keeps its tag's access after a login has renewed its hash", async () => {

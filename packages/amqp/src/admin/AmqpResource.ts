@@ -31,6 +31,7 @@ import { purgeQueue as purge } from "@effectmq/queues/Queue"
 import { emptyTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { checkPolicyRetention } from "../internal/admin/checkPolicyRetention.js"
+import { checkPolicyTargets } from "../internal/admin/checkPolicyTargets.js"
 import { checkAsClient } from "../internal/admin/taggedCallers.js"
 import {
   checkBinding,
@@ -224,6 +225,7 @@ const putPolicy = (isOperator: boolean) =>
       if (problem !== undefined) return yield* preconditionFailed(`policy '${name}': ${problem}`)
     }
     yield* checkPolicyRetention(vhost, name, policy)
+    yield* checkPolicyTargets(vhost, policy, policy)
     yield* asked((done) => vhost.putPolicy(policy, done))
     yield* audited(yield* tenant, `amqp-${policyKind(policy)}-put`, name)
     return created({ name, ...given })
@@ -236,6 +238,7 @@ const deletePolicy = (isOperator: boolean) =>
     if (!vhost.policies.some((policy) => isSamePolicy(policy, { name, isOperator })))
       return yield* Effect.fail(notFound(`there is no policy ${name}`))
     yield* checkPolicyRetention(vhost, name, undefined)
+    yield* checkPolicyTargets(vhost, { name, isOperator }, undefined)
     yield* asked((done) => vhost.deletePolicy(name, done, isOperator))
     yield* audited(yield* tenant, `amqp-${policyKind({ isOperator })}-delete`, name)
     return done

@@ -5,7 +5,7 @@
 import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
 import { checkNotDenied } from "@effectmq/admin/CallerRights"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
-import { deniesName, deniesTopic } from "@effectmq/security/Authorizer"
+import { deniesName, deniesTopic, type Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { mayWriteTopicOf, sharedExchange } from "../exchanges/Route.js"
 import { access, refused } from "./AmqpMessagesResource.js"
@@ -40,13 +40,14 @@ export const checkMayPassOn = (name: string, target: unknown) =>
     )
   })
 
+/** `ownTopic`: the topic that stores a stream. */
+export const deniesDiscarding = (permissions: Permissions, name: string, ownTopic: string | undefined): boolean =>
+  deniesName(permissions, "subscribe", name) || (ownTopic !== undefined && deniesTopic(permissions, "publish", ownTopic))
+
 /** Purging or deleting a queue discards its messages, and deleting an exchange or a binding stops them. */
 export const checkMayDiscard = (tenantId: string, kind: "queue" | "exchange", name: string, ownTopic?: string) =>
-  checkNotDenied(
-    tenantId,
-    `discard the messages of the ${kind} ${name}`,
-    (permissions) =>
-      deniesName(permissions, "subscribe", name) || (ownTopic !== undefined && deniesTopic(permissions, "publish", ownTopic))
+  checkNotDenied(tenantId, `discard the messages of the ${kind} ${name}`, (permissions) =>
+    deniesDiscarding(permissions, name, ownTopic)
   )
 
 const routingPolicyKeys = ["dead-letter-exchange", "dead-letter-routing-key", "alternate-exchange"]

@@ -29,6 +29,7 @@ import {
 } from "./FilterRelation.js"
 import { Pattern } from "../Pattern.js"
 import type { ValidityClock } from "./ValidityClock.js"
+import { covers, mayOverlap, nameRangeOf } from "./NameRange.js"
 
 export interface AclSubject {
   /** undefined for an anonymous client. */
@@ -258,6 +259,9 @@ export const findsName = (rule: AclRule, name: string): boolean => {
   return expression.test(name) ?? rule.effect === "deny"
 }
 
+const mayJudgeName = (rule: AclRule, action: "publish" | "subscribe" | "configure"): boolean =>
+  rule.retain === undefined && rule.keys === undefined && (rule.action === "all" || rule.action === action)
+
 /** May the subject of these rules act on the exchange or queue of that name? */
 export const judgeName = (
   rules: ReadonlyArray<SubjectRule>,
@@ -266,8 +270,7 @@ export const judgeName = (
   allowedByDefault: boolean
 ): Verdict => {
   for (const { rule } of rules) {
-    if (rule.retain !== undefined || (rule.action !== "all" && rule.action !== action)) continue
-    if (rule.keys === undefined && findsName(rule, name)) return { allowed: rule.effect === "allow", rule }
+    if (mayJudgeName(rule, action) && findsName(rule, name)) return { allowed: rule.effect === "allow", rule }
   }
   return { allowed: allowedByDefault, rule: undefined }
 }
@@ -290,6 +293,19 @@ export const judgeOtherSide = (
   if (side === "name") return judgeName(particular, action, target, true)
   const verdict = action === "publish" ? judgePublish(particular, target, false, true) : judgeSubscribe(particular, target, true)
   return verdict.rule === undefined ? { allowed: true, rule: undefined } : verdict
+}
+
+/** Whether `judgeOtherSide` may deny a name that the regular expression matches. True where that cannot be ruled out. */
+export const mayDenyNames = (rules: ReadonlyArray<SubjectRule>, action: "publish" | "subscribe", pattern: string): boolean => {
+  const asked = nameRangeOf(pattern)
+  if (asked.matches === "only") return !judgeOtherSide(rules, "name", action, asked.start).allowed
+  for (const { rule } of rules) {
+    const names = rule.names ?? (rule.filter === "#" ? "" : undefined)
+    if (names === undefined || !mayJudgeName(rule, action) || isCatchAllDenial(rule)) continue
+    if (rule.effect === "deny" && mayOverlap(nameRangeOf(names), asked)) return true
+    if (rule.effect === "allow" && (names === pattern || covers(nameRangeOf(names), asked))) return false
+  }
+  return false
 }
 
 /** `$share/<group>/<filter>` and `$exclusive/<filter>` without the prefix: rules speak of what is delivered. */

@@ -1,0 +1,69 @@
+/**
+ * A policy can discard messages, by a limit or by hiding another policy. So it must not reach a queue or an exchange that a rule denies the caller.
+ */
+import { tenant } from "@effectmq/admin/AdminRequest"
+import { checkNotDenied } from "@effectmq/admin/CallerRights"
+import { lookThrough, nextTurn } from "@effectmq/admin/NamePages"
+import * as Effect from "effect/Effect"
+import { deniesDiscarding } from "../../admin/AmqpRouteRights.js"
+import type { Policy, QueueDefinition } from "../../exchanges/Definitions.js"
+import type { ExchangeDeclaration } from "../../exchanges/Exchange.js"
+import { isIgnoredPolicyKey, isSamePolicy, policyFor } from "../../exchanges/Policies.js"
+import type { VirtualHost } from "../../exchanges/VirtualHost.js"
+
+const discardingKeys = [
+  "message-ttl",
+  "expires",
+  "max-length",
+  "max-length-bytes",
+  "max-age",
+  "overflow",
+  "delivery-limit",
+  "dead-letter-strategy",
+  "consumer-timeout"
+]
+const namesPerTurn = 100
+
+const hasSameEffect = (left: Policy | undefined, right: Policy | undefined): boolean =>
+  [...(left?.definition.keys() ?? []), ...(right?.definition.keys() ?? [])].every(
+    (key) => isIgnoredPolicyKey(key) || left?.definition.get(key)?.value === right?.definition.get(key)?.value
+  )
+
+/** `policy` replaces the policy that `replaced` names; undefined: that policy is deleted. */
+export const checkPolicyTargets = (
+  host: VirtualHost,
+  replaced: Pick<Policy, "name" | "isOperator">,
+  policy: Policy | undefined
+) =>
+  Effect.gen(function* () {
+    const tenantId = yield* tenant
+    const before = [...host.policies]
+    const after = [...before.filter((one) => !isSamePolicy(one, replaced)), ...(policy === undefined ? [] : [policy])]
+    const isChanged = (object: QueueDefinition | ExchangeDeclaration) =>
+      !hasSameEffect(policyFor(before, object), policyFor(after, object))
+    const changed: Array<{ readonly name: string; readonly ownTopic?: string | undefined }> = []
+    yield* lookThrough(host.topology.queuesByName.values(), namesPerTurn, ({ definition, queue }) => {
+      if (isChanged(definition)) changed.push({ name: definition.name, ownTopic: queue.ownTopic })
+      return true
+    })
+    yield* lookThrough(host.topology.exchangesByName.values(), namesPerTurn, ({ declaration }) => {
+      const [old, now] = [before, after].map((all) => policyFor(all, declaration)?.definition.get("alternate-exchange")?.value)
+      if (old !== now) changed.push({ name: declaration.name })
+      return true
+    })
+    for (let at = 0; at < changed.length; at += namesPerTurn) {
+      if (at > 0) yield* nextTurn
+      const names = changed.slice(at, at + namesPerTurn)
+      yield* checkNotDenied(tenantId, "change the policy of a queue or an exchange that is denied to it", (permissions) =>
+        names.some(({ name, ownTopic }) => deniesDiscarding(permissions, name, ownTopic))
+      )
+    }
+    // The pattern also covers queues that are declared later.
+    if (policy === undefined || policy.appliesTo === "exchanges" || !discardingKeys.some((key) => policy.definition.has(key)))
+      return
+    yield* checkNotDenied(
+      tenantId,
+      "limit queues by a pattern that may match names that are denied to it: begin the pattern with ^ and a permitted prefix",
+      (permissions) => permissions.mayDenyNames?.("subscribe", policy.pattern) === true
+    )
+  })
