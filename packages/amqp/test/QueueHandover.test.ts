@@ -38,8 +38,8 @@ it("keeps a queue's later messages behind those that it failed to store, and let
   expect(failing.numbers()).toEqual([1, 2, 3, 4])
 })
 
-/** Returns how many of 20 messages the queues have got when the first tick ends. */
-const givenInFirstTick = (queues: ReadonlyArray<Queue>, uptimeMs: () => number, count: () => number): number => {
+/** Delivers 20 messages to all the queues, and lets no tick end. */
+const deliverInOneTick = (queues: ReadonlyArray<Queue>, uptimeMs = () => 0): void => {
   const time = { nowMs: () => 0, uptimeMs, afterTick: () => {}, after: () => () => {} }
   const handover = new QueueHandover(
     time,
@@ -47,24 +47,18 @@ const givenInFirstTick = (queues: ReadonlyArray<Queue>, uptimeMs: () => number, 
     () => false
   )
   for (let id = 0; id < 20; id++) handover.deliver(messageOf(id), queues, { settled: () => {} })
-  return count()
 }
 
-it("counts the creation of lanes as work, so the first message to many queues has its tick to itself", () => {
+it("counts the creation of lanes as work, so the first message to many queues takes more than one tick", () => {
   const world = new QueueWorld()
   const queues = Array.from({ length: 1000 }, () => world.queue())
-  const given = () =>
-    givenInFirstTick(
-      queues,
-      () => 0,
-      () => queues[0]?.counts().ready ?? 0
-    )
-  expect(given()).toBe(1)
-  expect(given()).toBe(1 + 9)
+  deliverInOneTick(queues)
+  expect(queues.reduce((sum, queue) => sum + queue.counts().ready, 0)).toBe(500)
 })
 
 it("ends a tick by the clock if its work is slower than the budget assumes", () => {
-  const { given, queue } = queueOf("slow")
-  const count = () => given.length / 1000
-  expect(givenInFirstTick(Array(1000).fill(queue), () => 6 * count(), count)).toBe(2)
+  const [fast, slow] = [queueOf("fast"), queueOf("slow")]
+  deliverInOneTick(Array(1000).fill(fast.queue))
+  deliverInOneTick(Array(1000).fill(slow.queue), () => slow.given.length / 100)
+  expect([fast.given.length, slow.given.length]).toEqual([8250, 750])
 })

@@ -7,8 +7,8 @@ import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
 import type { WritePressure } from "../queue/WritePressure.js"
 import { work } from "./Work.js"
 
-/** The budget assumes optimized code, and code that runs for the first time takes about twenty times as long. So the clock ends a tick too. */
-const tickMsMax = 10
+/** The budget assumes optimized code, and code that runs for the first time takes many times as long. So the clock ends a tick too. */
+const tickMsMax = 5
 const unitsPerClockCheck = workUnitsPerTurn / 16
 
 export class PacedTasks {

@@ -10,6 +10,8 @@ import { PacedTasks } from "./PacedTasks.js"
 import { work, workUnits } from "./Work.js"
 
 const retryMs = 1000
+/** A tick can end only between tasks, so a message to many queues takes several. */
+const queuesPerTask = 250
 
 /** Stores the message until the queue has room. */
 export type KeepFor = (queue: Queue, done: (isKept: boolean) => void) => void
@@ -64,10 +66,13 @@ export class QueueHandover {
   deliver(message: AmqpMessage, queues: ReadonlyArray<Queue>, source: Publisher, keepFor?: KeepFor): void {
     if (queues.length === 0) source.settled(0, true)
     const handover = new Handover(this, this.count++, message, queues, source, keepFor)
-    this.tasks.run(() => {
-      work.units += (workUnits.enqueue + (message.bodySize >> 10)) * queues.length
-      for (let index = 0; index < queues.length; index++) this.give(queues[index] as Queue, handover, index)
-    })
+    for (let from = 0; from < queues.length; from += queuesPerTask) {
+      const until = Math.min(from + queuesPerTask, queues.length)
+      this.tasks.run(() => {
+        work.units += (workUnits.enqueue + (message.bodySize >> 10)) * (until - from)
+        for (let index = from; index < until; index++) this.give(queues[index] as Queue, handover, index)
+      })
+    }
   }
 
   private give(queue: Queue, handover: Handover, index: number): void {
