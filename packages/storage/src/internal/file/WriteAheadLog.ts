@@ -52,6 +52,8 @@ export interface WriteAheadLogOptions {
 
 /** Payloads up to this size are copied together; larger ones are written from where they are. */
 const copyBytesMax = 16384
+/** The most entries that are written before other work gets a turn. While the log waits for a file, 100,000 small ones can gather. */
+const entriesPerTurnMax = 8192
 const noBytes = new Uint8Array(0)
 const padding = Buffer.alloc(8)
 
@@ -100,12 +102,17 @@ export class WriteAheadLog<E extends WalEntry> {
   append(entry: E): void {
     this.#gathered.push(entry)
     this.gatheredBytes += frameSizeBytes(entry.payload.length)
-    if (this.#busy || this.#scheduled) return
+    if (!this.#busy) this.#pumpLater()
+  }
+
+  #pumpLater(): void {
+    if (this.#scheduled) return
     this.#scheduled = true
     setImmediate(this.#pumpTask)
   }
 
-  #pump(): void {
+  /** `room`: how many entries may still be written in this turn. */
+  #pump(room = entriesPerTurnMax): void {
     if (this.#busy || this.error !== undefined) return
     const current = this.files.current
     if (this.#gathered.length === 0) {
@@ -116,7 +123,7 @@ export class WriteAheadLog<E extends WalEntry> {
     }
     let count = 0
     let bytes = current?.position === 0 ? walHeaderSizeBytes : 0
-    while (count < this.#gathered.length) {
+    while (count < this.#gathered.length && count < room) {
       const size = frameSizeBytes(this.#gathered[count].payload.length)
       if (count > 0 && bytes + size > this.options.groupBytesMax) break
       bytes += size
@@ -139,7 +146,7 @@ export class WriteAheadLog<E extends WalEntry> {
     this.gatheredBytes -= bytes - (current.position === 0 ? walHeaderSizeBytes : 0)
     current.position += writtenBytes
     current.referencedBytes += bytes - writtenBytes
-    this.#written(group)
+    this.#written(group, room - count)
   }
 
   /** Writes a group at the position of the current file; returns its bytes. */
@@ -195,7 +202,7 @@ export class WriteAheadLog<E extends WalEntry> {
     }, this.#syncIntervalMs)
   }
 
-  #written(group: ReadonlyArray<E>): void {
+  #written(group: ReadonlyArray<E>, room: number): void {
     let syncing = group
     if (group.some((entry) => entry.durability !== "fsync")) {
       const stored = group.filter((entry) => entry.durability !== "fsync")
@@ -208,7 +215,8 @@ export class WriteAheadLog<E extends WalEntry> {
       this.#busy = false
     }
     if (syncing.length > 0 || this.#syncDue) this.#sync(syncing)
-    else this.#pump()
+    else if (room > 0) this.#pump(room)
+    else this.#pumpLater()
   }
 
   #sync(group: ReadonlyArray<E>): void {
