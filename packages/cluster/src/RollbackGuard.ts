@@ -50,7 +50,7 @@ interface Exchange {
   report: GenerationReport | undefined
   /** The number of this node's latest ping. */
   ping: number
-  /** Each callback is told whether its ping was answered before the link ended. */
+  /** Each callback gets true when its ping is answered, or false when the link ends first. */
   readonly waitersByPing: Map<number, (isAnswered: boolean) => void>
 }
 

@@ -8,7 +8,7 @@ import { type JqCall, jqLimits } from "../../core/functions/jq.js"
 
 const jq = await loadJq()
 
-/** jq goes on after an error in one of several input values, and its exit code is that of the last. The output of `debug` is no error. */
+/** jq continues after an error in one of several input values, and its exit code is that of the last. The output of `debug` is no error. */
 const errorIn = (stderr: string): string | undefined => /jq: (error \(at .*)/s.exec(stderr.replace(/^\["DEBUG:",.*$/gm, ""))?.[1]
 
 const resultOf = ({ input, program }: JqCall): JqResult => {
