@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url"
 import { startEffectmq } from "../peers.mjs"
 import { cpuSeconds, freePort, residentBytes, sleep, start, stop } from "../processes.mjs"
 import { number, writeSection } from "../report.mjs"
-import { millionLines } from "./million.mjs"
+import { sizingPage } from "../scale/sizingPage.mjs"
 
 const processes = 4
 const kibGoal = 8
@@ -19,7 +19,6 @@ const bytesPerPair = 40 * 1024
 const filesReserved = 5000
 /** Handshakes are slow: TLS gets this share of the connections, in one process. */
 const tlsShare = 1 / 20
-const sizingPage = new URL("../../../docs/how-to/sizing.md", import.meta.url)
 
 const treeBytes = (pid) =>
   readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8")
@@ -107,6 +106,18 @@ const tableOf = ({ bytes, empty, steps, subscribe }) => {
   ]
 }
 
+const summaryOf = (tcp, tls) => {
+  const row = (name, cell) => `| ${name} | ${cell(tcp)} | ${cell(tls)} |`
+  return [
+    "| what | TCP | TLS |",
+    "| --- | --- | --- |",
+    row("connections measured, and processes", ({ connections, processes }) => `${number(connections)} in ${processes}`),
+    row("resident memory of one more connection", ({ bytes }) => `${number(bytes / 1024)} KiB`),
+    row("processor time of a connect", ({ connectSeconds }) => `${number(connectSeconds * 1000)} ms`),
+    row("processor time of a keep-alive", ({ pingSeconds }) => `${number(pingSeconds * 1e6)} µs`)
+  ]
+}
+
 export const benchSizing = async ({ chosen, write, say, machine }) => {
   const filesMax = Number(execSync("ulimit -Hn", { encoding: "utf8" })) || Number.POSITIVE_INFINITY
   const most = processes * Math.floor(Math.min(filesMax - filesReserved, freemem() / bytesPerPair / processes, 250_000) / 10) * 10
@@ -119,11 +130,8 @@ export const benchSizing = async ({ chosen, write, say, machine }) => {
   const tcp = await grow({ transport: "tcp", processes, sizes: [few, many], idleMs: 4000, subscribers: few }, say)
   const tlsMany = Math.max(3, Math.round(many * processes * tlsShare))
   const tls = await grow({ transport: "tls", processes: 1, sizes: [Math.round(tlsMany / 3), tlsMany], idleMs: 200 }, say)
-  const [lines, million] = [tableOf(tcp), millionLines(tcp, tls)]
-  say([...lines, "", ...million].join("\n"))
-  if (write) {
-    writeSection("sizing", lines, machine)
-    writeSection("million", million, machine, sizingPage)
-  }
+  const summary = summaryOf(tcp, tls)
+  say([...tableOf(tcp), "", ...summary].join("\n"))
+  if (write) writeSection("connections", summary, machine, sizingPage)
   return 0
 }

@@ -1,0 +1,57 @@
+/**
+ * The tables that `npm run bench -- scale --write` puts into docs/how-to/sizing.md.
+ */
+import { number, table, writeSection } from "../report.mjs"
+import { deviceMemory } from "./mqttWorkloads.mjs"
+
+export const sizingPage = new URL("../../../docs/how-to/sizing.md", import.meta.url)
+
+const devices = 1_000_000
+const gibibyte = 2 ** 30
+
+/** One row for each entry of `cells` and one column for each size. A cell is a function of the size. */
+const bySize = (sizes, cells) =>
+  table(
+    Object.entries(cells).map(([what, cell]) => ({
+      what,
+      ...Object.fromEntries(sizes.map((size) => [size === 1 ? "1 node" : `${size} nodes`, cell(size)]))
+    }))
+  )
+
+/** Returns the tables by the names of their sections. It needs the results of all cases that run on real processes. */
+export const sizingTables = ({ costs, notes, sizes }) => {
+  const find = (results, name, size) => results.findLast((result) => result.name === name && result.size === size)
+  const noted = (name) => (size) => find(notes, name, size).busiest
+  const micros = (name, size) => find(costs, name, size).mainThread.busiest
+  const [deviceBytes, emptyMebibytes] = [noted(deviceMemory), noted("resident memory, empty")]
+  const shown = (read, unit) => (size) => `${number(read(size))} ${unit}`
+  const ofCosts = (cell) => {
+    const labelOf = ({ name, per }) => (per === "operation" ? name : `${name}, per ${per}`)
+    return bySize(sizes, Object.fromEntries(costs.map((cost) => [labelOf(cost), (size) => cell(cost.name, size)])))
+  }
+  return {
+    devices: bySize(sizes, {
+      "measured: memory of a node without clients": shown(emptyMebibytes, "MiB"),
+      "measured: idle load of a node": (size) => `${number(noted("idle")(size))}% of a core`,
+      "measured: live memory on the fullest node, for each device in the cluster": shown(deviceBytes, "bytes"),
+      "measured: live memory of 50,000 filters on that node": shown(noted("memory of 50,000 filters"), "MiB"),
+      "measured: live memory of 50,000 retained messages on that node": shown(noted("memory of 50,000 retained messages"), "MiB"),
+      "*extrapolated:* connections of a node": (size) => number(Math.ceil(devices / size)),
+      "*extrapolated:* live memory of a node": shown((size) => (devices * deviceBytes(size)) / gibibyte, "GiB"),
+      "*extrapolated:* memory to give a node": shown(
+        (size) => Math.ceil(emptyMebibytes(size) / 1024 + (3 * devices * deviceBytes(size)) / gibibyte),
+        "GiB"
+      ),
+      "*extrapolated:* time for all devices to reconnect": shown(
+        (size) => (devices * micros("persistent reconnect, any node", size)) / 1e6,
+        "s"
+      )
+    }),
+    capacity: ofCosts((name, size) => number(micros(name, sizes[0]) / micros(name, size))),
+    costs: ofCosts((name, size) => `${number(micros(name, size))} / ${number(find(costs, name, size).writtenBytes)}`)
+  }
+}
+
+export const writeSizingPage = (results, machine) => {
+  for (const [section, text] of Object.entries(sizingTables(results))) writeSection(section, [text], machine, sizingPage)
+}
