@@ -448,11 +448,15 @@ const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, Ten
     meters.gauge(`effectmq_messaging_${name}`, help, sum(of))
   counter("messages_in", "Messages published", ({ counters }) => counters.messagesIn)
   counter("payload_bytes_in", "Payload bytes published", ({ counters }) => counters.bytesIn)
-  counter("deliveries", "Messages handed to subscribers without the log", ({ counters }) => counters.deliveries)
+  counter("deliveries", "Messages delivered from memory, without the MQTT log", ({ counters }) => counters.deliveries)
   counter("logged", "Messages appended to the MQTT log", ({ counters }) => counters.logged)
   counter("unmatched", "Messages that no subscription matched", ({ counters }) => counters.unmatched)
-  counter("shared_dropped", "Messages that no member of a shared group could take", ({ counters }) => counters.sharedDropped)
-  gauge("subscriptions", "Subscriptions now", ({ routes }) => routes.subscriptionCount)
+  counter(
+    "shared_dropped",
+    "Messages that no member of a shared subscription could take",
+    ({ counters }) => counters.sharedDropped
+  )
+  gauge("subscriptions", "Current subscriptions", ({ routes }) => routes.subscriptionCount)
   // Without owners, every group has all of them.
   const counts = ({ peers }: TenantSpace) => peers?.retained !== undefined || group.isFirst()
   gauge("retained_messages", "Retained messages that this node stores", (space) => (counts(space) ? space.retained.count : 0))
@@ -460,6 +464,6 @@ const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, Ten
     counts(space) ? space.retained.bytes : 0
   )
   counter("retained_refused", "Retained messages refused at a limit", ({ retained }) => retained.refusedCount)
-  gauge("delayed_messages", "Delayed messages waiting now", ({ delayed }) => delayed.count)
-  gauge("delayed_bytes", "Bytes of delayed messages now, with topics and properties", ({ delayed }) => delayed.bytes)
+  gauge("delayed_messages", "Pending delayed messages", ({ delayed }) => delayed.count)
+  gauge("delayed_bytes", "Size of pending delayed messages, with topics and properties", ({ delayed }) => delayed.bytes)
 }
