@@ -61,6 +61,7 @@ export const documentation = (): string => {
     "5. The key's default.",
     "",
     "The file must be encoded in UTF-8, and a JSON file can contain comments. In flags and environment variables, write lists and objects as JSON.",
+    "A size or a duration can have [a unit](cli.md#durations-sizes-and-times), as in `1GiB` or `7d`. A number without a unit has the unit that the tables state.",
     "If a key is unknown or a value is invalid, the broker does not start. The error names the key, the value, its source and the expected values.",
     "",
     "- `effectmq config show` prints every key with its value and the source of that value.",

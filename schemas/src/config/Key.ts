@@ -6,6 +6,7 @@ import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import * as Either from "effect/Either"
 import { EngineName, engineNames } from "../Ids.js"
+import { type DurationUnit, parseDuration, parseSize } from "../Units.js"
 
 /** How a value is read from text (environment, flags): as it stands, as JSON, or as JSON or a list with commas. */
 export type TextForm = "verbatim" | "json" | "comma-list"
@@ -43,9 +44,23 @@ const key = <A, I>(schema: Schema.Schema<A, I>, expected: string, form: TextForm
   secret: false
 })
 
-/** A whole number within bounds. */
-export const integer = (words: Words<number> & { readonly min: number; readonly max: number }): Key<number> =>
-  key(Schema.Int.pipe(Schema.between(words.min, words.max)), `a whole number from ${words.min} to ${words.max}`, "json", words)
+const durationUnitByName: Readonly<Record<string, DurationUnit>> = { ms: "ms", s: "s", seconds: "s", minutes: "m", days: "d" }
+
+/** How a key that counts bytes or time reads a value with a unit. Undefined for all other keys. */
+const unitsOf = (unit: string) => {
+  if (unit.startsWith("bytes")) return { parse: parseSize, hint: "in bytes, or with a unit such as 512KiB, 10MB or 1GiB" }
+  const durationUnit = durationUnitByName[unit]
+  if (durationUnit === undefined) return undefined
+  return { parse: (text: string) => parseDuration(text, durationUnit), hint: `in ${unit}, or with a unit such as 90s, 2h or 7d` }
+}
+
+/** A whole number within bounds. A size or a duration may be written with a unit. */
+export const integer = (words: Words<number> & { readonly min: number; readonly max: number }): Key<number> => {
+  const { max, min, unit = "" } = words
+  const plain = key(Schema.Int.pipe(Schema.between(min, max)), `a whole number from ${min} to ${max}`, "json", words)
+  const parse = unitsOf(unit)?.parse
+  return parse === undefined ? plain : { ...plain, spelled: (value) => (typeof value === "string" ? parse(value.trim()) : value) }
+}
 
 /** Any number within bounds. */
 export const decimal = (words: Words<number> & { readonly min: number; readonly max: number }): Key<number> =>
@@ -155,12 +170,13 @@ export const valueOfText = (definition: Key<unknown>, value: string): unknown =>
   }
 }
 
-/** Judges a value; left carries where in the value the fault is and what it is, "" where the value as a whole is wrong. */
+/** Checks a value. Left is a detail to add to `expected`, such as the position of the fault in a list, or "" if there is none. */
 export const judge = <A>(definition: Key<A>, value: unknown): Either.Either<A, string> =>
   Either.mapLeft(
     Schema.decodeUnknownEither(definition.schema, { onExcessProperty: "error" })(definition.spelled?.(value) ?? value),
     (error) => {
       const first = ParseResult.ArrayFormatter.formatErrorSync(error)[0]
-      return first === undefined || first.path.length === 0 ? "" : `at ${first.path.join(".")}: ${first.message}`
+      if (first !== undefined && first.path.length > 0) return `at ${first.path.join(".")}: ${first.message}`
+      return typeof value === "string" ? (unitsOf(definition.unit)?.hint ?? "") : ""
     }
   )

@@ -34,12 +34,14 @@ export const rocketMqKeys = {
     fallback: 6000,
     min: 100,
     max: 3_600_000,
+    unit: "ms",
     doc: "Age at which a producer is first asked about an open transaction [transactionTimeOut]. It is asked again at five times this interval."
   }),
   "rocketmq.held.bytesMax": integer({
     fallback: 256 * 1024 * 1024,
     min: 1024,
     max: 2 ** 40,
+    unit: "bytes",
     doc: "Bytes of delayed messages, retries and open transactions, for each tenant and shard group. They are also kept in memory. Further ones are refused."
   })
 }
