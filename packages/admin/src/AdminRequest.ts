@@ -69,8 +69,12 @@ const issueLengthMax = 1000
 
 const parseErrorToString = (error: ParseResult.ParseError): string => {
   try {
-    return ParseResult.ArrayFormatter.formatErrorSync(error)
-      .map((issue) => (issue.path.length === 0 ? issue.message : `${issue.path.join(".")}: ${issue.message}`))
+    const issues = ParseResult.ArrayFormatter.formatErrorSync(error)
+    // An optional field also fails as `undefined` or `null`, which tells the caller nothing.
+    const useful = issues.filter(({ message }) => !/^Expected (undefined|null), actual /.test(message))
+    return (useful.length === 0 ? issues : useful)
+      .map(({ message, path }) => ({ path, message: message.replace(/^Expected (.*?), actual /s, "expected $1, got ") }))
+      .map(({ message, path }) => (path.length === 0 ? message : `${path.join(".")}: ${message}`))
       .map((text) => (text.length > issueLengthMax ? `${text.slice(0, issueLengthMax)}...` : text))
       .join("; ")
   } catch {

@@ -147,7 +147,7 @@ export const balance = (isDryRun: boolean): Effect.Effect<GroupMoves, MetadataEr
 export const replicate = (copies: number) =>
   change(({ available, generalGroups, image }) => {
     if (copies > available.length) {
-      const reason = `only ${available.length} nodes store data, are alive and not draining`
+      const reason = `each replica needs its own storage node, and the number of available storage nodes is ${available.length}`
       return new InvalidField({ field: "replicas", value: String(copies), reason })
     }
     const chosen = chosenReplicas(image.topicsByName.values())

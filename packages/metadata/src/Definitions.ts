@@ -12,7 +12,7 @@ import * as Schema from "effect/Schema"
 import { Controller, stamp } from "./Controller.js"
 import type { Delta } from "./core/Delta.js"
 import type { Image } from "./core/Image.js"
-import { invalid } from "./core/validate.js"
+import { invalid, invalidBecause } from "./core/validate.js"
 import { Metadata, type MetadataService } from "./Metadata.js"
 
 /** Decoded once: the object can key a `WeakMap` of what is derived from it. */
@@ -64,7 +64,7 @@ export interface Step {
 
 const encode = <A>({ kind, schema, valueLengthMax }: DefinitionKind<A>, name: string, value: A) =>
   Schema.encodeEither(schema)(value).pipe(
-    Either.mapLeft((error) => invalid(kind, name, ParseResult.TreeFormatter.formatErrorSync(error))),
+    Either.mapLeft((error) => invalidBecause(kind, name, ParseResult.TreeFormatter.formatErrorSync(error))),
     Either.map((json) => JSON.stringify(json)),
     Either.filterOrLeft(
       (text) => text.length <= valueLengthMax,

@@ -311,11 +311,11 @@ describe("topics", () => {
       [command("CreateTopic", { tenant, name: "t", retentionMs: 0 }), { field: "retentionMs" }],
       [
         command("CreateTopic", { tenant, name: "t", mqttFilter: "a/#/b" }),
-        { field: "mqttFilter", reason: "# only as the last level" }
+        { field: "mqttFilter", reason: "expected # only as the last level" }
       ],
       [
         command("CreateTopic", { tenant, name: "t", mqttFilter: "a+" }),
-        { field: "mqttFilter", reason: "+ only as a whole level" }
+        { field: "mqttFilter", reason: "expected + only as a whole level" }
       ],
       [command("CreateTopic", { tenant, name: "t", mqttFilter: "" }), { field: "mqttFilter" }],
       [command("CreateTopic", { tenant, name: "t", mqttFilter: "a\u0000" }), { field: "mqttFilter" }],

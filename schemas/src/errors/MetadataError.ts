@@ -11,7 +11,7 @@ export class InvalidField extends Schema.TaggedError<InvalidField>()("InvalidFie
   reason: Schema.String
 }) {
   override get message() {
-    return `${this.field} ${JSON.stringify(this.value)}: ${this.reason}`
+    return `invalid ${this.field} ${JSON.stringify(this.value)}: ${this.reason}`
   }
 }
 

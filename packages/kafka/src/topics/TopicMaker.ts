@@ -99,7 +99,11 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
       const wrong = assignment.find((ids) => ids.length !== 1 || !nodeIds.includes(ids[0] as number))
       if (wrong === undefined) return Effect.succeed(sharesPartitions(image) ? { owners: assignment.flat() } : {})
       return Effect.fail(
-        new InvalidField({ field: "assignment", value: String(wrong.slice(0, 10)), reason: `one of the brokers ${nodeIds}` })
+        new InvalidField({
+          field: "assignment",
+          value: String(wrong.slice(0, 10)),
+          reason: `expected one of the brokers ${nodeIds}`
+        })
       )
     }
     const submit = (

@@ -14,7 +14,7 @@ import { type Image, topicOf } from "./Image.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { isInternalTopic, isStream, moveOf } from "./Placement.js"
 import { checkNodes, placeAsAssigned, replicasOnceAssigned } from "./TopicReplicas.js"
-import { invalid } from "./validate.js"
+import { invalidBecause } from "./validate.js"
 
 type Placed = typeof PartitionPlaced.Type
 
@@ -69,9 +69,9 @@ export const movePartition: DecideOne<"MovePartition"> = (image, command) => {
   const move = moveOf(topic, partition)
   if (replicas === undefined || String(replicas) === String(own?.target))
     return move === undefined ? done() : done(placed(image, topic, partition, undefined))
-  const refused = (reason: string) => refuse(invalid("assignment", String(replicas.slice(0, 10)), reason))
+  const refused = (reason: string) => refuse(invalidBecause("assignment", String(replicas.slice(0, 10)), reason))
   if (own === undefined || isImplicit(own))
-    return refused("the partition cannot move: its node is alone, or runs an earlier release")
+    return refused("the partition cannot move: its node is not in a cluster, or runs an earlier release")
   if (isInternalTopic(name) || isStream(image, topic))
     return refused("a stream stays with its virtual host, which `effectmq cluster` moves")
   const target = checkNodes(image, replicas) ?? placeAsAssigned(image, [replicas])
@@ -96,7 +96,7 @@ export const advanceMove: DecideOne<"AdvanceMove"> = (image, command) => {
   const { engine, epoch, groupId, name, partition, sealedAt, step, tenant } = command
   const topic = topicFor(image, command)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))
-  const refused = (reason: string) => refuse(invalid("step", step, reason))
+  const refused = (reason: string) => refuse(invalidBecause("step", step, reason))
   if (groupOf(image, groupId)?.epoch !== epoch) return refused(`shard group ${groupId} has another owner by now`)
   const move = moveOf(topic, partition)
   if (step === "forget")

@@ -9,7 +9,7 @@ import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline, newGroup, s
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { spread } from "./Placement.js"
-import { checkInt, invalid } from "./validate.js"
+import { checkInt, invalid, invalidBecause } from "./validate.js"
 
 type Assignment = ReadonlyArray<ReadonlyArray<number>>
 
@@ -28,10 +28,11 @@ export const availableNodesOf = (image: Image): ReadonlyArray<number> =>
 export const checkReplicas = (image: Image, replicas: number | undefined): MetadataRefusal | undefined => {
   const nodes = usualCopiesOf(image) === undefined ? 1 : storageNodesOf(image).length
   if (replicas === undefined || replicas <= nodes) return checkInt("replicas", replicas, 1, limits.replicasMax)
-  return invalid(
+  const available = nodes === 1 ? "only 1 node stores data" : `only ${nodes} nodes store data`
+  return invalidBecause(
     "replicas",
     replicas,
-    nodes === 1 ? "1, since one node stores the data" : `at most ${nodes}, the nodes that store data`
+    `each replica needs its own node, and ${available}. Use fewer replicas or add nodes`
   )
 }
 
@@ -44,7 +45,7 @@ export const checkNodes = (image: Image, nodeIds: ReadonlyArray<number>): Metada
     : invalid(
         "assignment",
         String(nodeIds.slice(0, 10)),
-        `different nodes that store data, are alive and not draining: ${available.join(", ")}`
+        `distinct ids from the available storage nodes: ${available.join(", ")}`
       )
 }
 

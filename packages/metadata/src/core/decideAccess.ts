@@ -19,7 +19,16 @@ import { aclRulesOf, banKey, type Image, userOf } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, fieldsOf, put, refuse } from "./Outcome.js"
 import { shareReached, type TableGrowth } from "./TenantShare.js"
-import { checkAddress, checkFilter, checkInt, checkPrincipalName, checkText, checkUserName, invalid } from "./validate.js"
+import {
+  checkAddress,
+  checkFilter,
+  checkInt,
+  checkPrincipalName,
+  checkText,
+  checkUserName,
+  invalid,
+  invalidBecause
+} from "./validate.js"
 
 const checkPasswordHash = (hash: string | undefined) =>
   hash === undefined || (hash.length <= limits.textLengthMax && /^\$[a-z0-9-]{1,32}(\$[A-Za-z0-9+/=.,_-]*){1,5}$/.test(hash))
@@ -94,9 +103,11 @@ const checkAcl = ({ id, position, who, filter, names, keys, action, retain, oper
   checkValidity(validity) ??
   checkAddress("who.address", who.address) ??
   checkFilter("filter", filter) ??
-  (prefix === true && /[+#]|%[cu]/.test(filter) ? invalid("filter", filter, "plain text where it is a prefix") : undefined) ??
+  (prefix === true && /[+#]|%[cu]/.test(filter)
+    ? invalid("filter", filter, "plain text without wildcards, because the filter is a prefix")
+    : undefined) ??
   (operation !== undefined && filter === "#"
-    ? invalid("filter", filter, "+ for all topics, where the rule has an operation")
+    ? invalidBecause("filter", filter, "a rule with an operation must use + to match all topics")
     : undefined) ??
   checkNames(names, filter) ??
   checkKeys({ action, keys, names, retain })
@@ -104,15 +115,15 @@ const checkAcl = ({ id, position, who, filter, names, keys, action, retain, oper
 /** A rule for names says nothing of topics. */
 const checkNames = (names: string | undefined, filter: string) => {
   if (names === undefined) return undefined
-  if (filter !== "#") return invalid("filter", filter, "# where the rule is for names")
+  if (filter !== "#") return invalidBecause("filter", filter, "a rule for exchange and queue names must have the filter #")
   return checkExpression("names", names)
 }
 
 const checkKeys = ({ action, keys, names, retain }: Pick<AclRule, "action" | "keys" | "names" | "retain">) => {
   if (keys === undefined) return undefined
-  if (names === undefined) return invalid("keys", keys, "a rule for keys needs the names of its exchanges")
-  if (action === "configure") return invalid("action", action, "publish, subscribe or all where the rule is for keys")
-  if (retain !== undefined) return invalid("retain", retain, "a routing key has no retain flag")
+  if (names === undefined) return invalidBecause("keys", keys, "a rule for keys needs the names of its exchanges")
+  if (action === "configure") return invalid("action", action, "publish, subscribe or all in a rule for keys")
+  if (retain !== undefined) return invalidBecause("retain", retain, "a routing key has no retain flag")
   return checkExpression("keys", keys)
 }
 
@@ -130,7 +141,7 @@ export const ruleError = (image: Image, rule: AclRule) => {
   const wrong = checkAcl(rule)
   if (wrong !== undefined) return wrong
   if (rule.retain !== undefined && (rule.action === "subscribe" || rule.action === "configure")) {
-    return invalid("retain", rule.retain, "a subscription has no retain flag")
+    return invalidBecause("retain", rule.retain, "a subscription has no retain flag")
   }
   return image.tenantsById.has(rule.tenant) ? undefined : new UnknownTenant({ tenant: rule.tenant })
 }

@@ -8,11 +8,12 @@ import { groupOf, isImplicit, quorumOf, reducedTo } from "./Groups.js"
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
-import { checkInt, checkText, invalid } from "./validate.js"
+import { checkInt, checkText, invalid, invalidBecause } from "./validate.js"
 
 const checkGroup = (image: Image, { copies, epoch, groupId, owner, primary, replicas, revision }: ShardGroup) => {
   const known = image.groupsById.get(String(groupId))
-  if (revision !== (known?.revision ?? 0) + 1) return invalid("revision", revision, `group ${groupId} has changed meanwhile`)
+  if (revision !== (known?.revision ?? 0) + 1)
+    return invalidBecause("revision", revision, `group ${groupId} has changed meanwhile`)
   if (replicas.length > 0 && !replicas.includes(primary)) return invalid("primary", primary, "one of the replicas")
   const stranger = replicas.find((nodeId) => !image.nodesById.has(String(nodeId)) && known?.replicas.includes(nodeId) !== true)
   if (stranger !== undefined) return new UnknownNode({ nodeId: stranger })

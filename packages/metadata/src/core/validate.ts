@@ -16,8 +16,13 @@ const isPrincipalName = Schema.is(PrincipalName)
 
 const shownMax = 200
 
-export const invalid = (field: string, value: unknown, reason: string): InvalidField =>
+/** `reason` is a sentence of its own. */
+export const invalidBecause = (field: string, value: unknown, reason: string): InvalidField =>
   new InvalidField({ field, value: String(value).slice(0, shownMax), reason })
+
+/** `expected` describes a valid value. */
+export const invalid = (field: string, value: unknown, expected: string): InvalidField =>
+  invalidBecause(field, value, `expected ${expected}`)
 
 export const checkTenant = (value: string): Checked =>
   isTenantId(value) ? undefined : invalid("tenant", value, "1 to 128 letters, digits, dots, underscores or hyphens")

@@ -175,9 +175,7 @@ const send = (
   if (target === topic && dueMs === undefined) message.cache = receivedFrame(publish, machine.version)
   const { pipeline } = context
   if (pipeline?.isActiveFor(publish.properties?.userProperties) === true) pass(machine, pipeline, message, token)
-  else if (!route(machine, message, qos === 0 ? undefined : machine.answers, token)) {
-    refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
-  }
+  else if (!route(machine, message, qos === 0 ? undefined : machine.answers, token)) refuseOverLimit(machine, qos, token)
 }
 
 /** False where a limit of delayed or retained messages refuses it. */
@@ -205,6 +203,16 @@ const route = (machine: ConnectionMachine, message: Message, acknowledger: Ackno
   return true
 }
 
+const explain = (machine: ConnectionMachine, qos: number, token: number, reason: string): void => {
+  if (qos > 0 && machine.version === 5 && machine.problemInformation) machine.answers.explain(token, reason)
+}
+
+const refuseOverLimit = (machine: ConnectionMachine, qos: number, token: number): void => {
+  const kind = machine.lastDueMs === undefined ? "retained" : "delayed"
+  explain(machine, qos, token, `the message exceeds a limit for ${kind} messages (settings mqtt.${kind}.*)`)
+  refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+}
+
 const codeByRefusal: Readonly<Record<Refusal["code"], number>> = {
   invalid: ReasonCode.payloadFormatInvalid,
   denied: ReasonCode.notAuthorized,
@@ -228,19 +236,19 @@ const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, to
   machine.charge(8 + (size >> 7))
   if (refusal?.divert !== undefined) return divert(machine, qos, token, refusal.divert)
   if (refusal !== undefined) {
-    if (qos > 0 && machine.version === 5 && machine.problemInformation) machine.answers.explain(token, refusal.reason)
+    explain(machine, qos, token, refusal.reason)
     return refuseLater(machine, qos, token, codeByRefusal[refusal.code])
   }
   const message = draft.result()
   const answers = qos === 0 ? undefined : machine.answers
   if (trace === undefined) {
-    if (!route(machine, message, answers, token)) refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+    if (!route(machine, message, answers, token)) refuseOverLimit(machine, qos, token)
     return
   }
   trace.around(message, answers, (acknowledger) => {
     if (route(machine, message, acknowledger, token)) return
     trace.end("quota")
-    refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
+    refuseOverLimit(machine, qos, token)
   })
 }
 
