@@ -7,7 +7,7 @@ import type { Browser, Page } from "playwright-core"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { launchBrowser, stumblingBlocks } from "../support/Browser.js"
-import { adminOf, producerAt } from "../support/Pipelines.js"
+import { adminOf, kafkaAt, producerAt } from "../support/Pipelines.js"
 import { needs } from "../support/Tool.js"
 
 const canRun = needs("the dashboard's detail pages in a browser", "chromium")
@@ -157,6 +157,57 @@ describe.runIf(canRun)("the dashboard's detail pages", () => {
     await page.getByRole("dialog").getByRole("button", { name: "Send dead letters back" }).click()
     await page.getByText("Sent 2 messages back to invoices. 0 messages left.").waitFor()
     expect((await channel.checkQueue("invoices")).messageCount).toBe(2)
+  })
+
+  it("shows what happened in a queue before its page was opened", async () => {
+    const channel = await connection.createConfirmChannel()
+    await channel.assertQueue("reports")
+    for (let count = 0; count < 7; count++) channel.sendToQueue("reports", Buffer.from("x"))
+    await channel.waitForConfirms()
+    const lengths = async () =>
+      (await admin.call("GET", "amqp/details/queues/reports/history")).samples.map(({ ready }: { ready: number }) => ready)
+    await expect.poll(lengths).toContain(7)
+    await channel.purgeQueue("reports")
+    await expect.poll(async () => (await lengths()).at(-1)).toBe(0)
+    await open("queues/reports")
+    const chart = page.getByRole("region", { name: "Queued messages" })
+    await chart.getByText("0 ready").waitFor()
+    const pointAtOldest = async () => {
+      await chart.locator(".u-over").hover({ position: { x: 5, y: 20 } })
+      await chart.locator(".u-over").hover({ position: { x: 2, y: 20 } })
+      return chart.locator(".values").textContent()
+    }
+    await expect.poll(pointAtOldest).toContain(`${(await lengths())[0]} ready`)
+    await look("queue-history")
+  })
+
+  it("shows a consumer group's state, total lag and assignments, also of partitions without an offset", async () => {
+    await admin.put("topics/payments", { partitions: 2 })
+    const producer = await producerAt(broker.kafkaPort)
+    await producer.send({ topic: "payments", messages: ["a", "b", "c"].map((value) => ({ partition: 0, value })) })
+    await producer.disconnect()
+    const consumer = kafkaAt(broker.kafkaPort).consumer({ groupId: "ledger", maxWaitTimeInMs: 100 })
+    await consumer.subscribe({ topic: "payments" })
+    await consumer.run({ autoCommit: false, eachMessage: async () => {} })
+    await consumer.commitOffsets([{ topic: "payments", partition: 0, offset: "1" }])
+    await open("groups/ledger")
+    await page
+      .locator(".figures")
+      .filter({ hasText: /State\s*stable\s*Total lag\s*2\s*Members\s*1/ })
+      .waitFor()
+    await shows("Members", 0, "payments: 0, 1")
+    await shows("Partitions", 1, "kafkajs")
+    await look("group")
+    await consumer.disconnect()
+  })
+
+  it("shows the size of the data directory in the overview", async () => {
+    await open("")
+    await page
+      .getByRole("region", { name: "Disk (MiB)" })
+      .getByText(/^[\d.]+ [KM]iB of data, .* free$/)
+      .waitFor()
+    await look("overview")
   })
 
   it("lists subscriptions, and the traffic of each MQTT client", async () => {

@@ -44,6 +44,7 @@ import * as FleetResource from "./FleetResource.js"
 import * as HistoryResource from "./HistoryResource.js"
 import { auditedRoute, auditWrongTokens } from "./internal/auditedRoute.js"
 import { checkRoute } from "./internal/checkRoute.js"
+import * as DiagnosticsResource from "./internal/DiagnosticsResource.js"
 import { serveScrape } from "./internal/serveScrape.js"
 import { serveView } from "./internal/serveView.js"
 import { acceptTokens, enforceBans } from "./internal/principalCallers.js"
@@ -73,6 +74,7 @@ const ownRouter = HttpRouter.concatAll(
   TraceResource.router,
   StatusResource.router,
   BrokersResource.router,
+  DiagnosticsResource.router,
   ClusterResource.router,
   BackupResource.router,
   TenantsResource.router,
@@ -138,6 +140,7 @@ const ownWords = [
   "/api/v1/status",
   "/api/v1/cluster",
   "/api/v1/history",
+  "/api/v1/diagnostics",
   "/api/v1/backup",
   "/api/v1/trace"
 ]

@@ -48,6 +48,8 @@ export interface AdminServerOptions {
   /** Also listens there, with TLS. */
   readonly tls?: AdminTls | undefined
   readonly timeouts?: AdminTimeouts
+  /** Whether it serves the dashboard's files. The default is true. */
+  readonly dashboard?: boolean
 }
 
 export interface AdminTls {
@@ -190,7 +192,7 @@ const make = (options: AdminServerOptions) =>
     }
     let api: ApiApp | undefined
     const metrics = liveOf<boolean>(options.metrics)
-    const dashboard = yield* Effect.provide(Dashboard.make, NodeFileSystem.layer)
+    const dashboard = options.dashboard === false ? undefined : yield* Effect.provide(Dashboard.make, NodeFileSystem.layer)
     const healthAndMetrics = HttpRouter.concat(Health.router, Scrape.router)
     const asCaller: ApiApp = Effect.flatMap(Effect.zip(guard(gate), HttpServerRequest.HttpServerRequest), ([caller, request]) =>
       Effect.provideService(api ?? Effect.fail(notServing), AdminCaller, { ...caller, address: addressOf(request) })
@@ -199,7 +201,7 @@ const make = (options: AdminServerOptions) =>
       Effect.locally(asCaller, currentRequester, requesterOf(defaultTenant, addressOf(request)))
     )
     const app = Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
-      request.url.startsWith(apiPrefix) ? guarded : (dashboard(request) ?? (metrics.current ? healthAndMetrics : Health.router))
+      request.url.startsWith(apiPrefix) ? guarded : (dashboard?.(request) ?? (metrics.current ? healthAndMetrics : Health.router))
     )
     const limited = HttpIncomingMessage.withMaxBodySize(withErrors(app), Option.some(FileSystem.Size(bodyBytesMax)))
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(limited))

@@ -29,6 +29,7 @@ import { processFolder } from "./ProcessLayout.js"
 import { configuredNow, ServerSettings } from "./ServerSettings.js"
 import { version } from "@effectmq/schemas/Version"
 import { AdminError, audited, ofMetadata, query } from "./AdminRequest.js"
+import { recordBackup } from "./internal/lastBackup.js"
 import { processBackups } from "./ProcessBackups.js"
 import { BackupQuery } from "./Queries.js"
 
@@ -52,11 +53,11 @@ export const settingsText = ({ settings, sources }: Resolved): string => {
   return `${secrets.join("")}${stringify(values)}`
 }
 
-/** The files one after the other, and what was in them at the end. */
+/** The files one after the other, and what was in them at the end. `whenComplete` runs after them if no data was missing. */
 const archive = (
   files: Stream.Stream<BackupFile, StorageError>,
   about: Omit<BackupContents, "files">,
-  folder = ""
+  { folder = "", whenComplete = Effect.void }: { readonly folder?: string; readonly whenComplete?: Effect.Effect<void> }
 ): Stream.Stream<Uint8Array, StorageError> => {
   const listed: Array<BackupContents["files"][number]> = []
   const problems = [...(about.problems ?? [])]
@@ -85,7 +86,9 @@ const archive = (
     const all = { ...about, problems: problems.length === 0 ? undefined : problems, files: listed }
     const last = entry(fileOfBytes(backupNames.contents, Buffer.from(JSON.stringify(all, undefined, 2))))
     const warning = Effect.annotateLogs(Effect.logError("a backup is incomplete"), { problem: problems[0] })
-    return problems.length === 0 ? last : Stream.concat(Stream.execute(warning), last)
+    return problems.length === 0
+      ? Stream.concat(last, Stream.execute(whenComplete))
+      : Stream.concat(Stream.execute(warning), last)
   })
   return files.pipe(Stream.flatMap(entry), Stream.concat(contents))
 }
@@ -157,7 +160,7 @@ const aboutNow = Effect.gen(function* () {
 /** The first process sets the pace, and hangs up if its own reader is idle. */
 const ofProcess = (index: number) =>
   Effect.zipWith(engineFiles, aboutNow, ({ files, problems }, about) =>
-    archive(files, { ...about, problems }, `${processFolder(index)}/`)
+    archive(files, { ...about, problems }, { folder: `${processFolder(index)}/` })
   )
 
 const ofNode = (scope: Scope.CloseableScope, bytesPerSecond: number) =>
@@ -171,9 +174,10 @@ const ofNode = (scope: Scope.CloseableScope, bytesPerSecond: number) =>
     const clusterId = (yield* Metadata).image().cluster?.clusterId
     const about = { ...(yield* aboutNow), clusterId, processes: others.length + 1, problems }
     yield* audited("", "backup", `node ${about.nodeId}`)
+    const whenComplete = recordBackup((yield* ServerSettings).atStart.settings["data.dir"], about.madeAtMs)
     const taken = yield* closesWhenIdle(scope)
     return Stream.flatten(Stream.fromIterable(others)).pipe(
-      Stream.concat(archive(Stream.concat(shards, rest), about)),
+      Stream.concat(archive(Stream.concat(shards, rest), about, { whenComplete })),
       Stream.concat(Stream.make(tarEnd)),
       Stream.tap(() => Effect.sync(taken)),
       Stream.mapEffect(paced(bytesPerSecond))

@@ -5,20 +5,26 @@ import { memoryUsage } from "node:process"
 import type { History as Answer, HistorySample } from "@effectmq/schemas/admin/History"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
-import { diskSpace } from "@effectmq/storage/DiskSpace"
+import { directoryBytes, diskSpace } from "@effectmq/storage/DiskSpace"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Context from "effect/Context"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { NodeState } from "./NodeState.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { ok } from "./AdminRequest.js"
+import { parentNodeOf } from "./ProcessLayout.js"
 import { ServedProtocols } from "./Protocol.js"
 import { sumHistory } from "./sumFigures.js"
 
 const intervalMs = 5000
 const samplesMax = 360
+
+/** A walk through a large data directory is followed by a pause that is this many times as long. */
+const walkPauseFactor = 200
+const walkPauseMsMax = 600_000
 
 export interface HistoryService {
   samples(): ReadonlyArray<HistorySample>
@@ -47,6 +53,13 @@ export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metad
     const protocols = [...(yield* ServedProtocols).values()]
     const counters = protocols.flatMap((one) => one.meters ?? [])
     const syncMsNow = meanSyncMs(meters)
+    let dataBytes: number | undefined
+    const measureData = Effect.gen(function* () {
+      const [elapsed, bytes] = yield* Effect.timed(directoryBytes(settings["data.dir"]))
+      dataBytes = bytes
+      yield* Effect.sleep(Math.min(Math.max(intervalMs, walkPauseFactor * Duration.toMillis(elapsed)), walkPauseMsMax))
+    })
+    const sampleProtocols = Effect.forEach(protocols, (one) => one.sample?.(metadata.image().tenantsById.keys()) ?? Effect.void)
     const take = Effect.gen(function* () {
       const now = meters.snapshot()
       const sum = (names: ReadonlyArray<string>) => names.reduce((total, name) => total + (now.get(name) ?? 0), 0)
@@ -63,11 +76,17 @@ export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metad
         waiting: waiting.reduce((total, count) => total + count, 0),
         ...(syncMs === undefined ? {} : { syncMs }),
         ...(eventLoopSeconds === undefined ? {} : { eventLoopMs: 1000 * eventLoopSeconds }),
-        ...(disk === undefined ? {} : { diskFreeBytes: disk.freeBytes, diskTotalBytes: disk.totalBytes })
+        ...(disk === undefined ? {} : { diskFreeBytes: disk.freeBytes, diskTotalBytes: disk.totalBytes }),
+        ...(dataBytes === undefined ? {} : { dataBytes })
       })
       if (samples.length > samplesMax) samples.shift()
     })
     yield* take.pipe(Effect.repeat(Schedule.spaced(intervalMs)), Effect.forkScoped)
+    if (settings["admin.dashboard.enabled"]) {
+      yield* sampleProtocols.pipe(Effect.repeat(Schedule.spaced(intervalMs)), Effect.forkScoped)
+      // The first process measures the folders of the others too. The delay keeps the walk out of the node's start.
+      if (parentNodeOf(settings) === undefined) yield* Effect.forever(measureData).pipe(Effect.delay(1000), Effect.forkScoped)
+    }
     return { samples: () => samples }
   })
 )

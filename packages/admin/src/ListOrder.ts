@@ -51,6 +51,12 @@ export const sumSubscribers = (parts: ReadonlyArray<Subscribers>): Subscribers =
   }
 }
 
+const ofEachNode: MergedList = {
+  order: () => by<{ readonly nodeId: number }>(({ nodeId }) => nodeId),
+  limit: 10_000,
+  isOfAllRoles: true
+}
+
 /** By the first part of the path. */
 export const mergedLists: Readonly<Record<string, MergedList>> = {
   backlog: { order: () => by<BacklogEntry>(({ messages }) => -messages), limit: 10 },
@@ -59,6 +65,7 @@ export const mergedLists: Readonly<Record<string, MergedList>> = {
   "client-errors": { order: () => by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)) },
   connections: {},
   subscribers: { sum: (answers) => sumSubscribers(answers as ReadonlyArray<Subscribers>) },
-  encryption: { order: () => by<{ readonly nodeId: number }>(({ nodeId }) => nodeId), limit: 10_000, isOfAllRoles: true },
+  encryption: ofEachNode,
+  diagnostics: ofEachNode,
   delayed: { order: () => by<DelayedSummary>(({ dueMs }) => dueMs) }
 }

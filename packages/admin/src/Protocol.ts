@@ -88,6 +88,8 @@ export interface ProtocolAdmin {
   readonly meters?: { readonly messagesIn: string; readonly messagesOut: string }
   /** Messages that wait for its clients, for `/history`. */
   waiting?(meters: ReadonlyMap<string, number>, tenants: Iterable<string>): Effect.Effect<number>
+  /** Records the history that the protocol's own charts show. It is called every few seconds, unless the dashboard is disabled. */
+  sample?(tenants: Iterable<string>): Effect.Effect<void>
   /** For the alarm `sessions-near-limit`. */
   persistentSessions?(tenant: string): number
   /** Ends what a deleted tenant left, unless the protocol follows the metadata itself. */

@@ -12,6 +12,7 @@ import { ChangeList } from "@effectmq/schemas/admin/Changes"
 import * as Cluster from "@effectmq/schemas/admin/Cluster"
 import * as Config from "@effectmq/schemas/admin/Config"
 import { ConnectionList } from "@effectmq/schemas/admin/Connections"
+import { Diagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import * as History from "@effectmq/schemas/admin/History"
 import * as Logins from "@effectmq/schemas/admin/Logins"
 import * as Messages from "@effectmq/schemas/admin/Messages"
@@ -89,6 +90,7 @@ export const routes: Routes = {
 
   "GET /status": viewer("The node: phase, listeners, memory, all meters", { answer: Status.Status }),
   "GET /brokers": viewer("Each reachable broker, with its alarms", { answer: Schema.Array(Status.BrokerSummary) }),
+  "GET /diagnostics": viewer("Limits, disk, clock, certificates and last backup of each node", { answer: Diagnostics }),
   "GET /history": viewer("Metrics of the last half hour", { answer: History.History }),
   "GET /alarms": viewer("Active and resolved alarms", { answer: Alarms.AlarmList }),
   "GET /changes": viewer("Recent changes, and who made them", { query: Queries.ChangesQuery, answer: ChangeList }),

@@ -47,6 +47,20 @@ export const AmqpQueueDetails = Schema.Struct({
 })
 export type AmqpQueueDetails = typeof AmqpQueueDetails.Type
 
+/** `published` and `delivered` count since the queue was opened on its node. */
+export const AmqpQueueSample = Schema.Struct({
+  atMs: Schema.Number,
+  ready: Schema.Number,
+  unacknowledged: Schema.Number,
+  published: Schema.Number,
+  delivered: Schema.Number
+})
+export type AmqpQueueSample = typeof AmqpQueueSample.Type
+
+/** Oldest first. Empty if the dashboard is disabled on the node that has the virtual host. */
+export const AmqpQueueHistory = Schema.Struct({ samples: Schema.Array(AmqpQueueSample) })
+export type AmqpQueueHistory = typeof AmqpQueueHistory.Type
+
 export const AmqpExchangeDetails = Schema.Struct({ ...AmqpExchangeSummary.fields, ...applied })
 export type AmqpExchangeDetails = typeof AmqpExchangeDetails.Type
 

@@ -32,7 +32,9 @@ export const GroupMember = Schema.Struct({
   /** null: it is no static member. */
   instanceId: Schema.NullOr(Schema.String),
   clientId: Schema.String,
-  address: Schema.String
+  address: Schema.String,
+  /** The partitions that it reads. Absent for members that are not consumers, such as Kafka Connect workers, and from releases up to 0.6.0. */
+  assignment: Schema.optional(Schema.Array(Schema.Struct({ topic: Schema.String, partitions: Schema.Array(Schema.Int) })))
 })
 export type GroupMember = typeof GroupMember.Type
 

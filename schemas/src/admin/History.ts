@@ -18,7 +18,9 @@ export const HistorySample = Schema.Struct({
   eventLoopMs: Schema.optional(Schema.Number),
   /** Of the disk with the data directory. */
   diskFreeBytes: Schema.optional(Schema.Number),
-  diskTotalBytes: Schema.optional(Schema.Number)
+  diskTotalBytes: Schema.optional(Schema.Number),
+  /** The space that the data directory takes. Absent until it is first measured, and if the dashboard is disabled. */
+  dataBytes: Schema.optional(Schema.Number)
 })
 export type HistorySample = typeof HistorySample.Type
 

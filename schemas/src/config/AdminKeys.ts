@@ -1,5 +1,5 @@
 /**
- * Keys of the admin API beyond this machine: TLS, and signing in.
+ * Keys of the admin API: TLS, signing in, and the dashboard.
  */
 import { flag, integer, optionalText, port, secretText, text } from "./Key.js"
 
@@ -21,5 +21,9 @@ export const adminKeys = {
     max: 43_200,
     unit: "minutes",
     doc: "How long a sign-in lasts."
+  }),
+  "admin.dashboard.enabled": flag({
+    fallback: true,
+    doc: "Serves the dashboard, and samples the queues and the size of the data directory for its charts. The admin API works without it."
   })
 }

@@ -97,7 +97,8 @@ export const atStartGroups: ReadonlyArray<Group> = [
       "admin.tls.port",
       "admin.tls.certFile",
       "admin.tls.keyFile",
-      "admin.tls.keyPassphrase"
+      "admin.tls.keyPassphrase",
+      "admin.dashboard.enabled"
     ]
   },
   { reason: "the virtual hosts are opened with it", keys: ["amqp.events.enabled"] },

@@ -2,6 +2,7 @@
  * Texts of others as people may safely read them, and figures as people read them. What comes from clients is shown and never obeyed.
  */
 import { indentJson } from "@effectmq/schemas/ExactJson"
+import { formatSize } from "@effectmq/schemas/Units"
 
 const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
 
@@ -23,17 +24,7 @@ export const short = (text: string): string => {
   return shown.length > shortMax || text.length > 2 * shortMax ? `${shown.slice(0, shortMax)}…` : shown
 }
 
-const units = ["B", "KiB", "MiB", "GiB", "TiB"]
-
-export const bytes = (count: number): string => {
-  let unit = 0
-  let value = count
-  while (value >= 1024 && unit < units.length - 1) {
-    value /= 1024
-    unit++
-  }
-  return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`
-}
+export const bytes = formatSize
 
 export const number = (value: number): string => value.toLocaleString("en")
 

@@ -3,7 +3,7 @@
  */
 import { readFileSync } from "node:fs"
 import { expect, it } from "vitest"
-import { adviceFor } from "../page/node/advice.js"
+import { adviceFor } from "@effectmq/schemas/admin/alarmAdvice"
 
 const manual = readFileSync(new URL("../../../docs/reference/protocols/mqtt-extensions.md", import.meta.url), "utf8")
 

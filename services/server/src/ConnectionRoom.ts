@@ -11,6 +11,9 @@ const othersMax = 4096
 export const connectionsPossible = (openFiles: number | undefined): number =>
   openFiles === undefined ? Number.POSITIVE_INFINITY : openFiles - Math.min(Math.ceil(openFiles / 4), othersMax)
 
+/** A limit of open files that is enough for this many connections. */
+export const openFilesNeeded = (connections: number): number => connections + othersMax
+
 export const withRoom = (settings: Settings, possible: number): Settings =>
   settings["limits.connectionsMax"] <= possible ? settings : { ...settings, "limits.connectionsMax": possible }
 

@@ -76,6 +76,7 @@ const admin = (settings: Settings, live: Live<Settings>) =>
       sessionMinutes: now["admin.signIn.sessionMinutes"]
     })),
     tls: adminTls(settings),
+    dashboard: settings["admin.dashboard.enabled"],
     metrics: live.map((now) => now["metrics.enabled"])
   })
 

@@ -22,7 +22,7 @@ export const callerRoutes = expand(`
 
 /** Closed to a role that is limited to a tenant. Those that give access to messages are for administrators, who may grant themselves any right. */
 export const clusterRoutes = expand(`
-  GET /status /brokers /history /alarms /changes /trace /backup /audit/:chain /encryption /config /amqp-users
+  GET /status /brokers /diagnostics /history /alarms /changes /trace /backup /audit/:chain /encryption /config /amqp-users
   GET /cluster /cluster/groups /cluster/export /cluster/nodes/:nodeId/loss
   POST /cluster/nodes /cluster/drain /cluster/balance /cluster/replicate /cluster/leader /cluster/snapshot
   DELETE /cluster/nodes/:nodeId
@@ -51,6 +51,7 @@ export const tenantRoutes = expand(`
   POST /sessions/:clientId/kick /sessions/:clientId/clear /groups/:group/reset /rocketmq-groups/:group/reset
   GET /amqp/queues /amqp/queues/:name /amqp/exchanges /amqp/bindings /amqp/policies /amqp/operator-policies /amqp/routing
   GET /amqp/details/queues /amqp/details/queues/:name /amqp/details/exchanges /amqp/details/exchanges/:name /amqp-connections
+  GET /amqp/details/queues/:name/history
   GET|PUT /amqp-labels
   PUT|DELETE /amqp/policies/:name /rules/:name
   GET /connectors /connectors/:name

@@ -18,6 +18,8 @@ import { AmqpServer, type AmqpServerService } from "../AmqpServer.js"
 import * as HostsResource from "../internal/admin/HostsResource.js"
 import * as NodesResource from "../internal/admin/NodesResource.js"
 import * as ParametersResource from "../internal/admin/ParametersResource.js"
+import { QueueHistory } from "../internal/admin/QueueHistory.js"
+import * as QueueHistoryResource from "../internal/admin/QueueHistoryResource.js"
 import * as ShovelsResource from "../internal/admin/ShovelsResource.js"
 import { checkHostOfRequest } from "../internal/admin/taggedCallers.js"
 import * as AmqpDetailsResource from "./AmqpDetailsResource.js"
@@ -96,6 +98,10 @@ const routes: Routes = {
     answer: Schema.Array(Details.AmqpQueueDetails)
   }),
   "GET /amqp/details/queues/:name": viewer("One such queue", { tag, query, answer: Details.AmqpQueueDetails }),
+  "GET /amqp/details/queues/:name/history": viewer("The queue's length and traffic in the last half hour", {
+    query,
+    answer: Details.AmqpQueueHistory
+  }),
   "GET /amqp/details/exchanges": viewer("A page of exchanges with policies", {
     tag,
     query: Queries.NamesQuery,
@@ -208,10 +214,10 @@ const homesOf = (server: AmqpServerService): Homes => ({
   }
 })
 
-export const amqpAdmin = (server: AmqpServerService): ProtocolAdmin => ({
+const adminWith = (server: AmqpServerService, history: QueueHistory): ProtocolAdmin => ({
   resources: {
     routes,
-    router: HttpRouter.provideService(router, AmqpServer, server),
+    router: HttpRouter.provideService(HttpRouter.concat(router, QueueHistoryResource.router(history)), AmqpServer, server),
     lists: { "amqp-connections": {}, "amqp-nodes": {} },
     homes: { amqp: homesOf(server) }
   },
@@ -224,5 +230,8 @@ export const amqpAdmin = (server: AmqpServerService): ProtocolAdmin => ({
       })
     ),
   meters: { messagesIn: "effectmq_amqp_published_total", messagesOut: "effectmq_amqp_delivered_total" },
-  waiting: (meters) => Effect.succeed(meters.get("effectmq_amqp_messages_ready") ?? 0)
+  waiting: (meters) => Effect.succeed(meters.get("effectmq_amqp_messages_ready") ?? 0),
+  sample: (tenants) => QueueHistoryResource.sampleQueues(server, history, tenants)
 })
+
+export const amqpAdmin = (server: AmqpServerService): ProtocolAdmin => adminWith(server, new QueueHistory())

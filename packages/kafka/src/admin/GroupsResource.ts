@@ -54,7 +54,8 @@ const summaryOf = (tenantId: string, group: Group, { lag, unavailable }: GroupPr
   return { tenant: tenantId, group: group.classic.groupId, type, state, members: members.length, lag, ...missing }
 }
 
-const viewOf = (tenantId: string, group: Group, progress: GroupProgress): GroupView => {
+const viewOf = (tenantId: string, operations: GroupOperations, group: Group, progress: GroupProgress): GroupView => {
+  const assignments = operations.assignments(group)
   const { generation, members, protocol = null } = overviewOf(group)
   return {
     ...summaryOf(tenantId, group, progress),
@@ -64,7 +65,8 @@ const viewOf = (tenantId: string, group: Group, progress: GroupProgress): GroupV
       memberId,
       instanceId,
       clientId,
-      address: clientHost.replace(/^\//, "")
+      address: clientHost.replace(/^\//, ""),
+      assignment: assignments.get(memberId)
     })),
     partitions: progress.partitions.map(({ committedMs, ...rest }) => ({ ...rest, committedAtMs: committedMs }))
   }
@@ -84,7 +86,7 @@ const listGroups = Effect.gen(function* () {
 const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
   operations.find(groupId).pipe(
     Effect.flatMap((group) =>
-      Effect.map(operations.reachableProgress(group), (progress) => ok(viewOf(tenantId, group, progress)))
+      Effect.map(operations.reachableProgress(group), (progress) => ok(viewOf(tenantId, operations, group, progress)))
     ),
     Effect.mapError(refused)
   )

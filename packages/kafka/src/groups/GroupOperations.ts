@@ -2,11 +2,13 @@
  * What an operator sees of the groups of a tenant, and does with them, beside the protocol.
  */
 import type { Coordinators } from "../internal/Coordinators.js"
-import type { UnavailablePartition } from "@effectmq/schemas/admin/Groups"
+import type { GroupMember, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import { readAssignment } from "../internal/groups/core/ConsumerProtocol.js"
+import { byTopic } from "../internal/groups/core/PartitionKey.js"
 import { removeGroup } from "../internal/removeGroup.js"
 import { shareLag } from "../internal/shares/core/shareText.js"
 import { fenceShares } from "../internal/shares/shareStore.js"
@@ -80,6 +82,26 @@ export class GroupOperations {
       const group = this.elsewhere(groupId) === undefined ? this.coordinator.group(groupId) : undefined
       return group === undefined ? Effect.fail(unknownGroup(groupId)) : Effect.succeed(group)
     })
+  }
+
+  /** The partitions of each member, by member id. A classic group that does not use the consumer protocol has none. */
+  assignments({ classic, modern }: Group): ReadonlyMap<string, GroupMember["assignment"]> {
+    if (modern === undefined) {
+      const consumers = classic.protocolType === "consumer" ? [...classic.members.all()] : []
+      return new Map(
+        consumers.map(({ assignment, memberId }) => [memberId, readAssignment(assignment)?.assignedPartitions ?? []])
+      )
+    }
+    return new Map(
+      Array.from(modern.state.subscriptionsById.keys(), (memberId) => {
+        const { assigned, revoking } = modern.state.assignmentOf(memberId)
+        const assignment = [...byTopic([...assigned.keys(), ...revoking.keys()])].flatMap(([topicId, partitions]) => {
+          const topic = this.topics.byUuid(this.topics.uuidOf({ topicId }))
+          return topic === undefined ? [] : [{ topic: topic.name, partitions }]
+        })
+        return [memberId, assignment]
+      })
+    )
   }
 
   /** By topic and partition, for every partition that it has committed something of. One on a lost node does not hide the others. */

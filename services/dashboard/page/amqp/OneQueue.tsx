@@ -2,17 +2,17 @@
  * One queue: its rates, settings, messages, consumers and bindings.
  */
 import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
-import type { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import type { AmqpConnectionSummary, AmqpQueueDetails, AmqpQueueHistory } from "@effectmq/schemas/admin/AmqpDetails"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
 import { Figures, Pairs, pairsOf, RouteLink } from "../details.js"
 import { useLive } from "../live.js"
-import { RecentChart } from "../node/RecentChart.js"
 import { bytes, count, number, rate, short } from "../text.js"
 import { ItemHead, Name, NameLink, Problem } from "../ui.js"
 import { Bindings } from "./Bindings.js"
 import { Consumers } from "./Consumers.js"
 import { Publish } from "./Publish.js"
+import { QueueCharts } from "./QueueCharts.js"
 import { QueueMessages } from "./QueueMessages.js"
 
 export const QueueActs = ({ queue, done }: { readonly queue: AmqpQueueSummary; readonly done: () => void }) => (
@@ -61,6 +61,7 @@ const Settings = ({ queue }: { readonly queue: AmqpQueueDetails }) => (
 
 export const OneQueue = ({ name }: { readonly name: string }) => {
   const asked = useLive<AmqpQueueDetails>(["amqp", "details", "queues", name])
+  const history = useLive<AmqpQueueHistory>(["amqp", "details", "queues", name, "history"])
   const consumers = useLive<ReadonlyArray<AmqpConnectionSummary>>(["amqp-connections"], { queue: name })
   const queue = asked.data
   return (
@@ -84,12 +85,7 @@ export const OneQueue = ({ name }: { readonly name: string }) => {
             ]}
           />
           <div class="charts">
-            <RecentChart
-              title="Messages per second"
-              values={{ in: queue.rates.published, out: queue.rates.delivered }}
-              show={rate}
-            />
-            <RecentChart title="Queued messages" values={{ ready: queue.ready, unacked: queue.unacknowledged }} show={number} />
+            <QueueCharts queue={queue} history={history.data} />
             <Settings queue={queue} />
           </div>
           {queue.topic === undefined ? (

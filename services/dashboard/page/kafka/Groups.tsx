@@ -1,13 +1,32 @@
 /**
  * Consumer groups of Kafka clients: how far each is behind.
  */
-import type { GroupMember, GroupPartition, GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
+import { assignmentText, groupPartitions, type PartitionRow } from "@effectmq/schemas/admin/groupPartitions"
+import type { GroupMember, GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
 import { call } from "../api.js"
 import { SaveCsv } from "../SaveCsv.js"
 import { useLive } from "../live.js"
 import { Act } from "../ask.js"
+import { Figures } from "../details.js"
 import { number, short } from "../text.js"
 import { Ago, Field, Form, ItemHead, Name, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+
+const lagOf = ({ lag, unavailable }: GroupSummary): string => `${number(lag)}${unavailable ? " or more" : ""}`
+
+const orDash = (value: number | undefined): string => (value === undefined ? "–" : number(value))
+
+const Summary = ({ group }: { readonly group: GroupView }) => (
+  <Figures
+    of={[
+      ["State", group.state],
+      ["Total lag", lagOf(group)],
+      ["Members", number(group.members)],
+      ["Type", group.type ?? "classic"],
+      ["Assignor", <Name key="assignor" text={group.protocol ?? ""} />],
+      [(group.type ?? "classic") === "classic" ? "Generation" : "Epoch", number(group.generation)]
+    ]}
+  />
+)
 
 const One = ({ name }: { readonly name: string }) => {
   const group = useLive<GroupView>(["groups", name])
@@ -18,17 +37,20 @@ const One = ({ name }: { readonly name: string }) => {
       <Problem
         of={group.data?.unavailable?.map((each) => `${each.topic} ${each.partition} is unavailable: ${each.reason}.`).join(" ")}
       />
-      <Table<GroupPartition>
+      {group.data && <Summary group={group.data} />}
+      <Table<PartitionRow>
         label="Partitions"
-        items={group.data?.partitions}
+        items={group.data && groupPartitions(group.data)}
         id={(each) => `${each.topic} ${each.partition}`}
         none={group.data?.unavailable ? "All partitions are unavailable." : "No committed offsets."}
         columns={[
           { head: "Topic", cell: (each) => <NameLink place="topics" name={each.topic} /> },
           { head: "Partition", cell: (each) => each.partition, right: true },
-          { head: "Offset", cell: (each) => number(each.offset), right: true },
-          { head: "Lag", cell: (each) => number(each.lag), right: true },
-          { head: "Committed", cell: (each) => <Ago ms={each.committedAtMs} /> }
+          { head: "Offset", cell: ({ progress }) => orDash(progress?.offset), right: true },
+          { head: "End offset", cell: ({ progress }) => orDash(progress?.endOffset), right: true },
+          { head: "Lag", cell: ({ progress }) => orDash(progress?.lag), right: true },
+          { head: "Committed", cell: ({ progress }) => (progress ? <Ago ms={progress.committedAtMs} /> : "–") },
+          { head: "Assigned to", cell: ({ members }) => <Name text={members.map(({ clientId }) => clientId).join(", ")} /> }
         ]}
       />
       <h2>Members</h2>
@@ -40,7 +62,8 @@ const One = ({ name }: { readonly name: string }) => {
         columns={[
           { head: "Member", cell: (each) => <Name text={each.memberId} /> },
           { head: "Client id", cell: (each) => <Name text={each.clientId} /> },
-          { head: "Address", cell: (each) => each.address }
+          { head: "Address", cell: (each) => each.address },
+          { head: "Assigned partitions", cell: (each) => <Name text={assignmentText(each)} /> }
         ]}
       />
       {group.data?.members === 0 ? (
@@ -90,7 +113,7 @@ const List = () => {
           { head: "Type", cell: (each) => each.type ?? "classic" },
           { head: "State", cell: (each) => each.state },
           { head: "Members", cell: (each) => each.members, right: true },
-          { head: "Lag", cell: (each) => `${number(each.lag)}${each.unavailable ? " or more" : ""}`, right: true },
+          { head: "Lag", cell: lagOf, right: true },
           {
             head: "Actions",
             unseen: true,

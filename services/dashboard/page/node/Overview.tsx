@@ -1,13 +1,13 @@
 /**
  * The first page answers what an operator asks first: is it well, who is connected, what piles up, what is slow, what changed.
  */
+import { adviceFor } from "@effectmq/schemas/admin/alarmAdvice"
 import type { AlarmList } from "@effectmq/schemas/admin/Alarms"
 import type { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { useLive } from "../live.js"
 import { date, duration, visible } from "../text.js"
 import { Problem, Table } from "../ui.js"
-import { adviceFor } from "./advice.js"
 import { Changed } from "./Changes.js"
 import { Connected } from "./Connected.js"
 import { NodeTable } from "./Nodes.js"

@@ -4,21 +4,10 @@
 import type { History, HistorySample } from "@effectmq/schemas/admin/History"
 import { useLive } from "../live.js"
 import { bytes, number, rate } from "../text.js"
-import { Chart } from "./charts.js"
-
-/** What each second brought, from totals at both ends of it; none where the broker started in between. */
-const ratesOf = (samples: History["samples"], of: (sample: HistorySample) => number): Array<number | null> =>
-  samples.map((sample, at) => {
-    const before = samples[at - 1]
-    if (before === undefined || sample.atMs <= before.atMs || of(sample) < of(before)) return null
-    return ((of(sample) - of(before)) * 1000) / (sample.atMs - before.atMs)
-  })
+import { Chart, ratesOf } from "./charts.js"
 
 const mebibyte = 1024 ** 2
 const gibibyte = 1024 ** 3
-
-const diskUsed = ({ diskFreeBytes, diskTotalBytes }: HistorySample): number | null =>
-  diskFreeBytes === undefined || diskTotalBytes === undefined ? null : (diskTotalBytes - diskFreeBytes) / gibibyte
 
 export const Trends = () => {
   const history = useLive<History>(["history"])
@@ -26,6 +15,8 @@ export const Trends = () => {
   const of = (value: (sample: HistorySample) => number | null) => samples.map(value)
   const times = samples.map(({ atMs }) => atMs / 1000)
   const free = samples.at(-1)?.diskFreeBytes
+  const [diskUnit, diskUnitBytes] = (samples.at(-1)?.dataBytes ?? 0) < gibibyte ? ["MiB", mebibyte] : ["GiB", gibibyte]
+  const diskUsed = of(({ dataBytes }) => (dataBytes === undefined ? null : dataBytes / diskUnitBytes))
   // What is not there yet has its place already.
   if (samples.length < 2) return <p class="quiet trends-to-come">Collecting data…</p>
   return (
@@ -59,10 +50,10 @@ export const Trends = () => {
         show={(value) => bytes(value * mebibyte)}
       />
       <Chart
-        title="Disk (GiB)"
+        title={`Disk (${diskUnit})`}
         times={times}
-        lines={[{ label: free === undefined ? "used" : `used, ${bytes(free)} free`, values: of(diskUsed) }]}
-        show={(value) => bytes(value * gibibyte)}
+        lines={[{ label: free === undefined ? "of data" : `of data, ${bytes(free)} free`, values: diskUsed }]}
+        show={(value) => bytes(Math.round(value * diskUnitBytes))}
       />
     </div>
   )

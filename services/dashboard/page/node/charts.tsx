@@ -16,6 +16,17 @@ export interface Line {
   readonly values: ReadonlyArray<number | null>
 }
 
+/** The rate per second between each sample and the one before it. It is null where the counter was reset. */
+export const ratesOf = <A extends { readonly atMs: number }>(
+  samples: ReadonlyArray<A>,
+  of: (sample: A) => number
+): Array<number | null> =>
+  samples.map((sample, at) => {
+    const before = samples[at - 1]
+    if (before === undefined || sample.atMs <= before.atMs || of(sample) < of(before)) return null
+    return ((of(sample) - of(before)) * 1000) / (sample.atMs - before.atMs)
+  })
+
 const clock = (seconds: number): string =>
   new Date(seconds * 1000).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hour12: false })
 

@@ -1,5 +1,5 @@
 /**
- * What to do about each alarm.
+ * What to do about each alarm, as the dashboard and `effectmq doctor` show it.
  */
 const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-takes-no-writes": "Free disk space or replace the disk. If the log is fenced, restart the node.",
@@ -18,7 +18,7 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "delayed-near-limit": "Cancel delayed messages, or raise mqtt.delayed.countMax.",
   "delayed-bytes-near-limit": "Cancel delayed messages, or raise mqtt.delayed.bytesMax.",
   "metadata-fault": "Check this node's log, fix its disk and restart it.",
-  "metadata-no-leader": "A majority of nodes must be running and connected. Check the unreachable nodes below.",
+  "metadata-no-leader": "A majority of nodes must be running and connected. Check the unreachable nodes.",
   "data-unreachable": "Restart the offline nodes: they hold the only copy of some data.",
   "replicas-missing":
     "Start the nodes that are down, or add one. Data with one copy is replicated with effectmq cluster replicate.",
