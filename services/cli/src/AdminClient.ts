@@ -19,10 +19,10 @@ export const json = Options.boolean("json").pipe(Options.withDescription("print 
 export const adminOptions = {
   json,
   admin: Options.text("admin").pipe(
-    Options.withDescription("admin API URL, such as http://127.0.0.1:9644 (or EFFECTMQ_ADMIN_URL)"),
+    Options.withDescription("admin API URL; default: EFFECTMQ_ADMIN_URL, or http://127.0.0.1:9644"),
     Options.optional
   ),
-  token: Options.redacted("token").pipe(Options.withDescription("the admin token (or EFFECTMQ_ADMIN_TOKEN)"), Options.optional),
+  token: Options.redacted("token").pipe(Options.withDescription("admin token; default: EFFECTMQ_ADMIN_TOKEN"), Options.optional),
   tenant: Options.text("tenant").pipe(Options.withDescription("the tenant to act on"), Options.withDefault("default"))
 }
 
@@ -68,7 +68,7 @@ const refusal = (status: number, text: string): CliFailure => {
     const body = Schema.decodeUnknownSync(AdminErrorBody)(parseWithBigInts(text))
     return status === 400 ? usage(body.message) : failed(body.message)
   } catch {
-    return failed(`the admin API answered ${status}`)
+    return failed(`the admin API responded with HTTP status ${status}`)
   }
 }
 
@@ -117,7 +117,7 @@ const request = <A>(
             )
     })
     if (answer instanceof CliFailure) return yield* Effect.fail(answer)
-    if (answer.stale !== null) process.stderr.write(`effectmq: this may be stale: ${answer.stale}\n`)
+    if (answer.stale !== null) process.stderr.write(`effectmq: this result may be stale: ${answer.stale}\n`)
     return answer.read
   })
 

@@ -5,14 +5,12 @@
  * word is the one that is being typed. A broker that does not answer soon offers no names.
  */
 import { keyNames } from "@effectmq/schemas/config/Settings"
-import { AclAction } from "@effectmq/schemas/metadata/AclRule"
-import { BanKind } from "@effectmq/schemas/metadata/Ban"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, call } from "./AdminClient.js"
-import * as Help from "./Help.js"
+import { type CommandInfo, findCommand, findOption, nameOf as commandNameOf } from "./CommandTree.js"
 
 const bash = `_effectmq() {
   local IFS=$'\\n'
@@ -58,6 +56,7 @@ const listedAt: Readonly<Record<string, string>> = {
   "retained delete": "retained",
   "delayed cancel": "delayed",
   "acl delete": "acl",
+  "queue show": "amqp/queues",
   "queue purge": "amqp/queues",
   "queue delete": "amqp/queues",
   "exchange delete": "amqp/exchanges",
@@ -66,16 +65,6 @@ const listedAt: Readonly<Record<string, string>> = {
   "cluster remove": "cluster",
   "cluster replace": "cluster",
   "cluster transfer": "cluster"
-}
-
-const banKinds = [BanKind.literals]
-const ruleEffects = ["allow", "deny"]
-
-/** Words that a command takes as its first argument, its second, and so on. */
-const choices: Readonly<Record<string, ReadonlyArray<ReadonlyArray<string>>>> = {
-  "acl add": [ruleEffects, AclAction.literals],
-  "ban add": banKinds,
-  "ban delete": banKinds
 }
 
 const takesKey = new Set(["config show", "config set", "config unset"])
@@ -113,36 +102,24 @@ const namesAt = (path: string, words: ReadonlyArray<string>): Effect.Effect<Read
     Effect.orElseSucceed(() => [])
   )
 
-/** Options with whether they take a value, from the page that people read. */
-const optionsOf = (found: Help.Found): ReadonlyMap<string, boolean> =>
-  new Map(
-    [...Help.page(found).matchAll(/^ +(?:(-\w), )?(--[a-z][a-z-]*)( \S)?/gm)].flatMap(([, short, long, value]) =>
-      [short, long].flatMap((name) => (name === undefined ? [] : [[name, value !== undefined] as const]))
-    )
-  )
-
 /** What the last of the words may become. */
-export const candidates = (
-  root: Parameters<typeof Help.find>[0],
-  commands: Parameters<typeof Help.find>[1],
-  words: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<string>> =>
+export const candidates = (root: CommandInfo, words: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<string>> =>
   Effect.gen(function* () {
     const typed = words.at(-1) ?? ""
     const before = words.slice(0, -1)
-    const found = Help.find(root, commands, before)
-    const path = found.path.slice(1).join(" ")
-    const options = optionsOf(found)
+    const found = findCommand(root, before)
+    const path = found.path.join(" ")
+    const takesValue = (word = "") => findOption(found, word)?.value !== undefined
     const last = before.at(-1) ?? ""
     const ofWords = function* () {
       if (last === "--set") return keyNames.map((name) => `${name}=`)
       if (last in listedForOption) return yield* namesAt(listedForOption[last] as string, before)
-      if (options.get(last) === true) return []
-      if (typed.startsWith("-")) return [...options.keys()].filter((name) => name.startsWith("--"))
-      if (found.bare && found.children.length > 0) return found.children.map(([name]) => name)
-      const given = before.filter((word, at) => !word.startsWith("-") && options.get(before[at - 1] ?? "") !== true)
-      const place = given.length - (found.path.length - 1)
-      const choice = choices[path]?.[place]
+      if (takesValue(last)) return findOption(found, last)?.choices ?? []
+      if (typed.startsWith("-")) return found.options.map(({ name }) => name)
+      if (before.length === found.path.length && found.subcommands.length > 0) return found.subcommands.map(commandNameOf)
+      const given = before.filter((word, at) => !word.startsWith("-") && !takesValue(before[at - 1]))
+      const place = given.length - found.path.length
+      const choice = found.parameters[place]?.choices
       if (choice !== undefined) return choice
       if (place > 0) return []
       if (takesKey.has(path)) return keyNames

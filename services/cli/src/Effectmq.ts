@@ -13,6 +13,7 @@ import { ban } from "./commands/Ban.js"
 import { cluster } from "./commands/Cluster.js"
 import { config } from "./commands/Config.js"
 import { connector } from "./commands/Connector.js"
+import { doctor } from "./commands/Doctor.js"
 import { encryption } from "./commands/Encryption.js"
 import { group } from "./commands/Group.js"
 import { rocketmq } from "./commands/RocketMq.js"
@@ -33,10 +34,11 @@ import { topic } from "./commands/Topic.js"
 import { trace } from "./commands/Trace.js"
 import { user } from "./commands/User.js"
 
-/** As they are listed: what one starts with first. */
-export const commands = [
+/** In the order of the help: the commands that a new user needs come first. */
+const commands = [
   start,
   status,
+  doctor,
   pub,
   sub,
   topic,
@@ -74,6 +76,6 @@ export const commands = [
 ] as const
 
 export const effectmq = Command.make("effectmq").pipe(
-  Command.withDescription("a message broker: run, administer and try it"),
+  Command.withDescription("run and administer the EffectMQ message broker"),
   Command.withSubcommands(commands)
 )

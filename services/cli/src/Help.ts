@@ -1,158 +1,84 @@
 /**
- * What `--help` prints: one line for each command, argument and option, no wider than a terminal. It is made from the same
- * descriptions as the parser, whose own pages are many screens long.
+ * What `--help` prints: one row for each subcommand, argument and option, then examples, all within the width of a terminal.
  */
-import * as CliConfig from "@effect/cli/CliConfig"
-import * as CommandDescriptor from "@effect/cli/CommandDescriptor"
-import type { HelpDoc } from "@effect/cli/HelpDoc"
-import type { Span } from "@effect/cli/HelpDoc/Span"
-import * as HashMap from "effect/HashMap"
+import { type CommandInfo, fullNameOf, nameOf, type Parameter } from "./CommandTree.js"
+import { examplesByCommand } from "./Examples.js"
+import { wrap } from "./Output.js"
 
-type Descriptor = CommandDescriptor.Command<unknown>
+type Row = readonly [name: string, about: string]
 
-/** A command as `Command.make` makes it. */
-interface Described {
-  readonly descriptor: Descriptor
-}
-
-export interface Found {
-  /** The words of the command, `effectmq` first. */
-  readonly path: ReadonlyArray<string>
-  readonly help: HelpDoc
-  readonly children: ReadonlyArray<readonly [name: string, command: Descriptor]>
-  /** Whether the words name a command and nothing comes after them. */
-  readonly bare: boolean
-}
-
-const config = CliConfig.make({ showBuiltIns: false })
 const widthMax = 110
-const textMax = 34
+const nameWidthMax = 34
+/** A group of commands shows one example for each of its first subcommands. */
+const groupExamplesMax = 3
 
-/** Those one level below; a command without any tells itself. */
-const childrenOf = (command: Descriptor, name: string): Found["children"] =>
-  HashMap.toEntries(CommandDescriptor.getSubcommands(command))
-    .filter(([child]) => child !== name)
-    .sort(([left], [right]) => (left < right ? -1 : 1))
-
-/** The command that the words name, as far as they name one: the root, one of its commands, or one of theirs. */
-export const find = (root: Described, commands: ReadonlyArray<Described>, words: ReadonlyArray<string>): Found => {
-  const path = ["effectmq"]
-  let command = root.descriptor
-  // Seen from the root a group of commands looks like a single one: the group itself is asked.
-  let children = commands.map(({ descriptor }) => [[...CommandDescriptor.getNames(descriptor)].join(), descriptor] as const)
-  for (const word of words) {
-    const child = children.find(([name]) => name === word)
-    if (child === undefined) break
-    path.push(word)
-    command = child[1]
-    children = [...childrenOf(command, word)]
-  }
-  return { path, help: CommandDescriptor.getHelp(command, config), children, bare: words.length === path.length - 1 }
-}
-
-const spanToString = (span: Span): string =>
-  span._tag === "Sequence"
-    ? spanToString(span.left) + spanToString(span.right)
-    : typeof span.value === "string"
-      ? span.value
-      : spanToString(span.value)
-
-const flatten = (doc: HelpDoc): ReadonlyArray<HelpDoc> =>
-  doc._tag === "Sequence" ? [...flatten(doc.left), ...flatten(doc.right)] : [doc]
-
-const paragraphs = (doc: HelpDoc): ReadonlyArray<string> =>
-  flatten(doc).flatMap((part) => (part._tag === "Paragraph" ? [spanToString(part.value)] : []))
-
-/** A word where a command should be, and is none; undefined where the parser knows better what is wrong. */
-export const unknownCommand = ({ path, children }: Found, words: ReadonlyArray<string>): string | undefined => {
-  const word = words[path.length - 1]
-  return children.length === 0 || word === undefined || word.startsWith("-")
-    ? undefined
-    : `${path.join(" ")} has no command ${word}; it has ${children.map(([name]) => name).join(", ")}`
-}
-
-/** What the name of the option says already. */
-const isNoise = (text: string): boolean =>
-  /^(A user-defined |A true or false |An integer|A floating |One of the following|This option may be repeated|This option must be repeated|This argument may)/.test(
-    text
-  )
-
-/** `This setting is optional. Defaults to: 5` */
-const defaultOf = (texts: ReadonlyArray<string>): string => {
-  const found = texts.map((text) => /Defaults to: (.+)$/.exec(text)?.[1]).find((value) => value !== undefined)
-  return found === undefined ? "" : ` (default ${found})`
-}
-
-const rowOf = (name: Span, about: HelpDoc): readonly [string, string] => {
-  const texts = paragraphs(about)
-  const said = texts.filter((text) => !isNoise(text) && !text.startsWith("This setting is optional"))
-  const bare = spanToString(name)
-    .replace(/ redacted\b/, " text")
-    .replace(/^\((-.*)\) 1\+$/, "($1)...")
-    .replace(/^\((-.*)\)(\.\.\.)?$/, "$1$2")
-  return [bare.startsWith("--") ? `    ${bare}` : bare, `${said.join(". ")}${defaultOf(texts)}`]
-}
-
-/** The definitions below each headline. */
-const sectionsOf = (doc: HelpDoc): ReadonlyMap<string, ReadonlyArray<readonly [string, string]>> => {
-  const sections = new Map<string, Array<readonly [string, string]>>()
-  let head = ""
-  for (const part of flatten(doc)) {
-    if (part._tag === "Header") head = spanToString(part.value)
-    else if (part._tag === "DescriptionList" && head !== "COMMANDS") {
-      const rows = sections.get(head) ?? []
-      rows.push(...part.definitions.map(([name, about]) => rowOf(name, about)))
-      sections.set(head, rows)
-    }
-  }
-  return sections
-}
-
-const wrap = (text: string, width: number): ReadonlyArray<string> => {
-  const lines: Array<string> = [""]
-  for (const word of text.split(" ")) {
-    const line = lines[lines.length - 1] ?? ""
-    if (line !== "" && line.length + 1 + word.length > width) lines.push(word)
-    else lines[lines.length - 1] = line === "" ? word : `${line} ${word}`
-  }
-  return lines
-}
-
-const columns = (rows: ReadonlyArray<readonly [string, string]>): ReadonlyArray<string> => {
-  const width = Math.min(textMax, Math.max(...rows.map(([name]) => name.length)))
+const columns = (rows: ReadonlyArray<Row>): ReadonlyArray<string> => {
+  const width = Math.min(nameWidthMax, Math.max(...rows.map(([name]) => name.length)))
   return rows.flatMap(([name, about]) => {
     const lines = wrap(about, widthMax - width - 4)
-    const first =
-      name.length > width ? [`  ${name}`, `  ${"".padEnd(width)}  ${lines[0]}`] : [`  ${name.padEnd(width)}  ${lines[0]}`]
-    return [...first, ...lines.slice(1).map((line) => `  ${"".padEnd(width)}  ${line}`)].map((line) => line.trimEnd())
+    const isOnOwnLine = name.length > width
+    const indented = lines.map((line, at) => `  ${(at === 0 && !isOnOwnLine ? name : "").padEnd(width)}  ${line}`.trimEnd())
+    return isOnOwnLine ? [`  ${name}`, ...indented] : indented
   })
 }
 
-const describedAs = (doc: HelpDoc): string => {
-  const parts = flatten(doc)
-  const at = parts.findIndex((part) => part._tag === "Header" && spanToString(part.value) === "DESCRIPTION")
-  const next = parts[at + 1]
-  return at >= 0 && next?._tag === "Paragraph" ? spanToString(next.value) : ""
+const aboutOf = ({ description, fallback }: Parameter, notes: ReadonlyArray<string> = []): string => {
+  const all = fallback === undefined ? notes : [...notes, `default: ${fallback}`]
+  return all.length === 0 ? description : `${description} (${all.join(", ")})`
 }
 
-/** The page of a command. */
-export const page = ({ path, help, children }: Found): string => {
-  const sections = sectionsOf(help)
-  const parameters = sections.get("ARGUMENTS") ?? []
-  const options = sections.get("OPTIONS") ?? []
+const optionRow = (option: Parameter): Row => {
+  const { aliases, isRepeatable, isRequired, name, value } = option
+  const names = aliases.length === 0 ? `    ${name}` : [...aliases, name].join(", ")
+  const notes = [...(isRequired ? ["required"] : []), ...(isRepeatable ? ["repeatable"] : [])]
+  return [value === undefined ? names : `${names} ${value}${isRepeatable ? "..." : ""}`, aboutOf(option, notes)]
+}
+
+const usageOf = ({ isRepeatable, isRequired, name }: Parameter): string => {
+  const word = isRepeatable ? `${name}...` : name
+  return isRequired ? word : `[${word}]`
+}
+
+/** Each is a command line for a POSIX shell. */
+export const examplesOf = ({ path, subcommands }: CommandInfo): ReadonlyArray<string> =>
+  examplesByCommand[path.join(" ")]?.map((words) => ["effectmq", ...path, words].join(" ").trimEnd()) ??
+  subcommands.slice(0, groupExamplesMax).flatMap((subcommand) => examplesOf(subcommand).slice(0, 1))
+
+const unitNotes: Readonly<Record<string, string>> = {
+  duration: "A duration has the unit ms, s, m, h, d or w, as in 90s, 1h30m or 7d.",
+  size: "A size has the unit B, KiB, MiB, GiB or TiB (powers of 1024), or kB, MB, GB or TB (powers of 1000).",
+  time: "A time is a date such as 2026-01-31T09:00Z, or a duration such as 2h, which means that long ago."
+}
+
+export const page = (command: CommandInfo): string => {
+  const { description, options, parameters, path, subcommands } = command
+  const name = fullNameOf(command)
+  const section = (title: string, lines: ReadonlyArray<string>) => (lines.length === 0 ? [] : [[`${title}:`, ...lines]])
   const usage = [
-    ...path,
-    ...(children.length > 0 ? ["COMMAND"] : []),
-    ...parameters.map(([name]) => name.trim().replace(/ .*$/, "")),
+    name,
+    ...(subcommands.length > 0 ? ["COMMAND"] : []),
+    ...parameters.map(usageOf),
     ...(options.length > 0 ? ["[options]"] : [])
-  ].join(" ")
-  const lines = [`${path.join(" ")}: ${describedAs(help)}`, "", `Usage: ${usage}`]
-  if (parameters.length > 0) lines.push("", ...columns(parameters))
-  if (options.length > 0) lines.push("", ...columns(options))
-  if (children.length > 0) {
-    const rows = children.map(([name, child]) => [name, describedAs(CommandDescriptor.getHelp(child, config))] as const)
-    lines.push("", ...columns(rows), "", `Run ${path.join(" ")} COMMAND --help for details.`)
-    if (path.length === 1) lines.push("effectmq --version; effectmq --completions bash | zsh | fish for your shell.")
-  }
-  return lines.join("\n")
+  ]
+  const notes = [
+    ...Object.entries(unitNotes).flatMap(([word, note]) => (options.some(({ value }) => value === word) ? [note] : [])),
+    ...(subcommands.length > 0 ? [`Run ${name} COMMAND --help for details.`] : []),
+    ...(path.length === 0
+      ? ["effectmq --version prints the version. effectmq --completions bash|zsh|fish prints a completion script."]
+      : [])
+  ]
+  return [
+    wrap(`${name}: ${description}`, widthMax),
+    [`Usage: ${usage.join(" ")}`],
+    ...section("Commands", columns(subcommands.map((one) => [nameOf(one), one.description]))),
+    ...section("Arguments", columns(parameters.map((one) => [one.name, aboutOf(one)]))),
+    ...section("Options", columns(options.map(optionRow))),
+    ...section(
+      "Examples",
+      examplesOf(command).map((example) => `  ${example}`)
+    ),
+    ...(notes.length === 0 ? [] : [notes])
+  ]
+    .map((lines) => lines.join("\n"))
+    .join("\n\n")
 }

@@ -12,6 +12,7 @@ import type { Scope } from "effect/Scope"
 import type { IClientOptions, MqttClient } from "mqtt"
 import type { CliFailure } from "./CliFailure.js"
 import { failed, unreachable, usage } from "./CliFailure.js"
+import { mqttReason } from "./MqttReasons.js"
 
 const connectTimeoutMs = 10_000
 
@@ -21,18 +22,26 @@ const text = (name: string, description: string) =>
 export const mqttOptions = {
   broker: text(
     "broker",
-    "broker URL: mqtt://, mqtts://, ws:// or wss:// (or EFFECTMQ_MQTT_URL; default mqtt://127.0.0.1:1883)"
+    "broker URL: mqtt://, mqtts://, ws:// or wss://; default: EFFECTMQ_MQTT_URL, or mqtt://127.0.0.1:1883"
   ).pipe(Options.withAlias("b")),
-  host: text("host", "broker host, instead of --broker; also -h HOST"),
-  port: Options.integer("port").pipe(Options.withAlias("p"), Options.withDescription("its port"), Options.optional),
-  user: text("user", "user name").pipe(Options.withAlias("u")),
-  password: Options.redacted("password").pipe(Options.withAlias("P"), Options.withDescription("password"), Options.optional),
+  host: text("host", "broker host, instead of --broker; also -h HOST; default: 127.0.0.1"),
+  port: Options.integer("port").pipe(
+    Options.withAlias("p"),
+    Options.withDescription("broker port; default: 1883, or 8883 with TLS"),
+    Options.optional
+  ),
+  user: text("user", "user name; default: none").pipe(Options.withAlias("u")),
+  password: Options.redacted("password").pipe(
+    Options.withAlias("P"),
+    Options.withDescription("password; default: none"),
+    Options.optional
+  ),
   id: text("id", "client id; default: assigned by the broker").pipe(Options.withAlias("i")),
-  caFile: text("ca-file", "PEM file of the CAs to verify the broker's certificate with"),
-  certFile: text("cert-file", "PEM file of a client certificate"),
-  keyFile: text("key-file", "PEM file of its key"),
+  caFile: text("ca-file", "PEM file of the CAs to verify the broker's certificate with; default: Node's CAs"),
+  certFile: text("cert-file", "PEM file of a client certificate; default: none"),
+  keyFile: text("key-file", "PEM file of the client certificate's key; default: none"),
   protocol: Options.choice("protocol", ["3.1.1", "5"]).pipe(
-    Options.withDescription("version of MQTT"),
+    Options.withDescription("MQTT version"),
     Options.withDefault("5" as const)
   )
 }
@@ -104,7 +113,7 @@ export const connect = (
 ): Effect.Effect<MqttClient, CliFailure, Scope | FileSystem.FileSystem> =>
   Effect.gen(function* () {
     if (Option.isSome(target.broker) && Option.isSome(target.host))
-      return yield* Effect.fail(usage("give --broker or --host, not both"))
+      return yield* Effect.fail(usage("use either --broker or --host, not both"))
     if (Option.isSome(target.port) && !(target.port.value >= 1 && target.port.value <= 65535)) {
       return yield* Effect.fail(usage(`--port ${target.port.value}: expected 1 to 65535`))
     }
@@ -150,6 +159,15 @@ export const connect = (
         )
     )
     yield* Effect.async<void, CliFailure>((resume) => {
+      // The library's error for a refusal has the code, but not the broker's explanation.
+      client.once("packetreceive", (packet) => {
+        if (packet.cmd !== "connack") return
+        const code = packet.reasonCode ?? packet.returnCode ?? 0
+        if (code === 0) return
+        resume(
+          Effect.fail(failed(`the broker refused the connection: ${mqttReason(code, packet.properties?.reasonString).words}`))
+        )
+      })
       client.once("connect", () => resume(Effect.void))
       client.once("error", (error) => resume(Effect.fail(failureOf(url, error))))
       client.once("close", () => resume(Effect.fail(unreachable(`${url} closed the connection`))))

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 export type Cell = string | number | boolean | null | undefined
 
 // What comes from clients may hold control characters: a terminal must not obey them.
-const printable = (text: string): string =>
+export const printable = (text: string): string =>
   text.replace(
     /[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
@@ -33,6 +33,17 @@ export const table = (heads: ReadonlyArray<string>, rows: ReadonlyArray<Readonly
         .trimEnd()
     )
     .join("\n")
+}
+
+/** Breaks a text at spaces into lines of at most `width` characters. A longer word gets a line of its own. */
+export const wrap = (text: string, width: number): ReadonlyArray<string> => {
+  const lines: Array<string> = [""]
+  for (const word of text.split(" ")) {
+    const last = lines[lines.length - 1] ?? ""
+    if (last !== "" && last.length + 1 + word.length > width) lines.push(word)
+    else lines[lines.length - 1] = last === "" ? word : `${last} ${word}`
+  }
+  return lines
 }
 
 export const line = (text: string): Effect.Effect<void> =>

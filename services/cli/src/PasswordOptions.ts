@@ -10,7 +10,7 @@ import { failed, usage } from "./CliFailure.js"
 
 export const passwordOptions = {
   password: Options.redacted("password").pipe(
-    Options.withDescription("the password; visible to other users of this machine, so prefer --password-stdin or the prompt"),
+    Options.withDescription("the password, which other users of this machine can then see; default: ask for it"),
     Options.optional
   ),
   passwordStdin: Options.boolean("password-stdin").pipe(Options.withDescription("read the password from standard input"))
@@ -39,16 +39,18 @@ const askedFor = (asked: "once" | "twice") =>
     if (asked === "once") return first
     const second = Redacted.value(yield* Prompt.password({ message: "Again" }))
     return first === second ? first : yield* Effect.fail(usage("the passwords do not match"))
-  }).pipe(Effect.catchTag("QuitException", () => Effect.fail(failed("given up"))))
+  }).pipe(Effect.catchTag("QuitException", () => Effect.fail(failed("cancelled at the password prompt"))))
 
 /** Before the broker is asked for anything. */
 export const oneAtMost = ({ password, passwordStdin }: PasswordChoice) =>
-  Option.isSome(password) && passwordStdin ? Effect.fail(usage("give --password or --password-stdin, not both")) : Effect.void
+  Option.isSome(password) && passwordStdin
+    ? Effect.fail(usage("use either --password or --password-stdin, not both"))
+    : Effect.void
 
 export const passwordOf = (choice: PasswordChoice, asked: "once" | "twice" = "twice") =>
   Effect.gen(function* () {
     if (Option.isSome(choice.password)) return Redacted.value(choice.password.value)
     if (choice.passwordStdin) return yield* readStdin
     if (process.stdin.isTTY === true) return yield* askedFor(asked)
-    return yield* Effect.fail(usage("give the password with --password-stdin or --password"))
+    return yield* Effect.fail(usage("a password is required: use --password-stdin or --password"))
   })

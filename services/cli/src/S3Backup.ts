@@ -56,7 +56,10 @@ export interface UploadOptions {
 export const backUpToS3 = (settings: Settings, url: string, { archives, everyMs, json, keep }: UploadOptions) =>
   Effect.gen(function* () {
     const { backups, name: given, url: folder } = yield* openFolder(settings, url)
-    if (given !== undefined) return yield* Effect.fail(usage(`give the folder ${folder}: each backup is named after its time`))
+    if (given !== undefined)
+      return yield* Effect.fail(
+        usage(`the URL must name only the folder, ${folder}, because each backup is named after its time`)
+      )
     const once = Effect.gen(function* () {
       const { manifest, name, problems } = yield* backups.upload(archives)
       const pruned = keep === undefined ? Effect.succeed([]) : backups.prune(keep, name)
@@ -93,7 +96,9 @@ const newestOf = ({ backups, url }: BackupFolder) =>
     const name = (yield* backups.names()).at(-1)
     if (name === undefined) return yield* Effect.fail(failed(`there is no backup in ${url}`))
     if ((yield* backups.manifest(name)).archives.length === 1) return name
-    return yield* Effect.fail(failed(`name the backup, the same on every node. The newest is ${url}/${name}`))
+    return yield* Effect.fail(
+      failed(`the URL must name one backup, which must be the same on every node. The newest is ${url}/${name}`)
+    )
   })
 
 const download = ({ backups }: BackupFolder, name: string, nodeId: number, nodeIds: string | undefined, folder: string) =>

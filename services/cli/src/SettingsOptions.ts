@@ -2,7 +2,7 @@
  * Options of the commands that read the configuration, and how they read it.
  */
 import process from "node:process"
-import type { Resolved } from "@effectmq/schemas/config/Settings"
+import { defaults, type Resolved } from "@effectmq/schemas/config/Settings"
 import * as Options from "@effect/cli/Options"
 import type * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
@@ -13,19 +13,22 @@ import { usage } from "./CliFailure.js"
 export const settingsOptions = {
   config: Options.text("config").pipe(
     Options.withAlias("c"),
-    Options.withDescription("configuration file, YAML or JSON (or EFFECTMQ_CONFIG)"),
+    Options.withDescription("configuration file, YAML or JSON; default: EFFECTMQ_CONFIG, or no file"),
     Options.optional
   ),
   dataDir: Options.text("data-dir").pipe(
-    Options.withDescription("data directory; short for --set data.dir=DIR"),
+    Options.withDescription(`data directory, short for --set data.dir=DIR; default: ${defaults["data.dir"]}`),
     Options.optional
   ),
   port: Options.integer("port").pipe(
     Options.withAlias("p"),
-    Options.withDescription("MQTT port; short for --set mqtt.tcp.port=N"),
+    Options.withDescription(`MQTT port, short for --set mqtt.tcp.port=N; default: ${defaults["mqtt.tcp.port"]}`),
     Options.optional
   ),
-  set: Options.text("set").pipe(Options.withDescription("key=value (repeatable); see effectmq config show"), Options.repeated)
+  set: Options.text("set").pipe(
+    Options.withDescription("a setting as key=value; effectmq config show lists the keys"),
+    Options.repeated
+  )
 }
 
 export interface SettingsChoice {

@@ -14,10 +14,12 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Completion from "./Completion.js"
 import { CliFailure, exitCodes, usage } from "./CliFailure.js"
-import { commands, effectmq } from "./Effectmq.js"
+import { commandTree, findCommand } from "./CommandTree.js"
+import { effectmq } from "./Effectmq.js"
 import * as Help from "./Help.js"
 import { fromMosquittoOptions, takesText } from "./MosquittoOptions.js"
-import { line } from "./Output.js"
+import { line, printable } from "./Output.js"
+import { unknownCommand, usageError } from "./UsageErrors.js"
 
 const exitCodeOf = (exit: Exit.Exit<unknown, unknown>): number => {
   if (Exit.isSuccess(exit) || Cause.isInterruptedOnly(exit.cause)) return 0
@@ -26,7 +28,7 @@ const exitCodeOf = (exit: Exit.Exit<unknown, unknown>): number => {
     // The command's own parser has said already what is wrong.
     if (ValidationError.isValidationError(failure.value)) return exitCodes.usage
     if (failure.value instanceof CliFailure) {
-      process.stderr.write(`effectmq: ${failure.value.message}\n`)
+      process.stderr.write(`effectmq: ${printable(failure.value.message)}\n`)
       return exitCodes[failure.value.kind]
     }
   }
@@ -35,35 +37,21 @@ const exitCodeOf = (exit: Exit.Exit<unknown, unknown>): number => {
 }
 
 const given = process.argv.slice(2)
-const found = Help.find(effectmq, commands, given)
+const tree = commandTree(effectmq)
+const found = findCommand(tree, given)
+const [commandName] = found.path
 // The parser itself would take `-h HOST` for a question.
-const words = found.path[1] === "pub" || found.path[1] === "sub" ? fromMosquittoOptions(given) : given
+const words = commandName === "pub" || commandName === "sub" ? fromMosquittoOptions(given) : given
 const beforeOperands = words.includes("--") ? words.slice(0, words.indexOf("--")) : words
 
 /** A group of commands alone is a question too. */
 const helpWanted =
   beforeOperands.some((word, at) => (word === "--help" || word === "-h") && !takesText(words[at - 1])) ||
-  (found.bare && found.children.length > 0)
-
-/** The parser takes an option that lacks its value for one that it does not know. */
-const lacksValue = (plain: string): string | undefined => {
-  const option = /^Received unknown argument: '(--[a-z-]+)'$/.exec(plain)?.[1]
-  const takesValue = option !== undefined && new RegExp(`${option} [a-z]`).test(Help.page(found))
-  return takesValue && !/^[^-]/.test(words[words.indexOf(option) + 1] ?? "") ? `${option} wants a value` : undefined
-}
-
-/** What the parser says of wrong usage: plain, and with where to read more. */
-const printUsage = (text: unknown) => {
-  const said = String(text)
-    .replace(/\u001b\[[0-9;]*m/g, "")
-    .trim()
-  const plain = (lacksValue(said) ?? said).replace("is not a integer", "is not a whole number")
-  process.stderr.write(`effectmq: ${plain}\nSee ${found.path.join(" ")} --help\n`)
-}
+  (words.length === found.path.length && found.subcommands.length > 0)
 
 const command = Effect.gen(function* () {
   if (words[0] === "__complete") {
-    const found = yield* Completion.candidates(effectmq, commands, words.slice(words[1] === "--" ? 2 : 1))
+    const found = yield* Completion.candidates(tree, words.slice(words[1] === "--" ? 2 : 1))
     return found.length === 0 ? undefined : yield* line(found.join("\n"))
   }
   if (words[0] === "--completions") {
@@ -71,10 +59,11 @@ const command = Effect.gen(function* () {
     return yield* script === undefined ? Effect.fail(usage("--completions: expected bash, zsh or fish")) : line(script)
   }
   if (helpWanted) return yield* line(Help.page(found))
-  const unknown = Help.unknownCommand(found, words)
+  const unknown = unknownCommand(found, words)
   if (unknown !== undefined) return yield* Effect.fail(usage(unknown))
   const console = { ...(yield* Console.consoleWith(Effect.succeed)) }
-  console.error = (text: unknown) => Effect.sync(() => printUsage(text))
+  console.error = (text: unknown) =>
+    Effect.sync(() => process.stderr.write(`effectmq: ${usageError(found, words, String(text))}\n`))
   return yield* Console.withConsole(
     Command.run(effectmq, { name: "effectmq", version })([...process.argv.slice(0, 2), ...words]),
     console
@@ -106,11 +95,11 @@ const stop = () => {
 process.on("SIGINT", stop)
 process.on("SIGTERM", stop)
 // A broker reads its configuration again.
-if (found.path[1] !== "start") process.on("SIGHUP", stop)
+if (commandName !== "start") process.on("SIGHUP", stop)
 
 fiber.addObserver((exit) => {
   const code = exitCodeOf(exit)
-  if (stoppingSinceMs !== undefined || found.path[1] === "start" || process.stdout.writableLength === 0) process.exit(code)
+  if (stoppingSinceMs !== undefined || commandName === "start" || process.stdout.writableLength === 0) process.exit(code)
   // A pipe takes 64 KiB at once, and `exit` would drop the rest. A signal ends the wait for its reader.
   stoppingSinceMs = Number.NEGATIVE_INFINITY
   process.stdout.write("", () => process.exit(code))

@@ -181,12 +181,13 @@ describe("exit codes", { timeout }, () => {
     expect(await run(["topic", "creat", "x"])).toMatchObject({
       code: 2,
       stdout: "",
-      stderr: "effectmq: effectmq topic has no command creat; it has alter, create, delete, export, list, read, show\n"
+      stderr:
+        'effectmq: unknown command "creat". Did you mean create?\nThe commands of effectmq topic are: create, list, show, read, export, alter, delete\n'
     })
     expect(await run(["pub"])).toMatchObject({
       code: 2,
       stdout: "",
-      stderr: "effectmq: Expected to find option: '--topic'\nSee effectmq pub --help\n"
+      stderr: "effectmq: the option --topic is required\nSee effectmq pub --help\n"
     })
     for (const [parameters, words] of [
       [["sub", "-t", "a/#/b"], "--topic a/#/b: expected a filter"],
@@ -196,8 +197,8 @@ describe("exit codes", { timeout }, () => {
       [["user", "delete", ""], "the name must not be empty"],
       [["user", "add", "shop:alice"], "invalid user name: use 1 to 256 characters, without colons"],
       [["user", "add", "alice", "--password", "a", "--password-stdin"], "not both"],
-      [["start", "--data-dir"], "effectmq: --data-dir wants a value\nSee effectmq start --help"],
-      [["status", "--tenant", "shop"], "unknown argument: '--tenant'"],
+      [["start", "--data-dir"], "effectmq: --data-dir needs a value\nSee effectmq start --help"],
+      [["status", "--tenant", "shop"], "unknown option --tenant"],
       [["config", "validate", "--set", "mqtt.tcp.port"], "expected key=value"],
       [["config", "validate", "--set", "no value"], "expected key=value"]
     ] as const) {
@@ -216,7 +217,9 @@ describe("exit codes", { timeout }, () => {
     const add = await run(["acl", "add", "--help"])
     expect(add.stdout).toContain("Usage: effectmq acl add <allow|deny> <publish|subscribe|configure|all> <filter> [options]\n")
     expect(add.stdout).toMatch(/^ {6}--client-id text +only for this client id$/m)
-    expect((await run(["sub", "--help"])).stdout).toMatch(/^ {2}-t, --topic text\.\.\. +filter to subscribe to \(repeatable\)$/m)
+    expect((await run(["sub", "--help"])).stdout).toMatch(
+      /^ {2}-t, --topic text\.\.\. +filter to subscribe to \(required, repeatable\)$/m
+    )
     const widths = [root.stdout, add.stdout, (await run(["pub", "-h"])).stdout].flatMap((text) => text.split("\n"))
     expect(Math.max(...widths.map((line) => line.length))).toBeLessThanOrEqual(112)
   })

@@ -27,23 +27,28 @@ const whoToString = (rule: AclRule): string => {
 const add = Command.make(
   "add",
   {
-    effect: Args.choice([["allow", "allow"] as const, ["deny", "deny"] as const], { name: "allow|deny" }),
+    effect: Args.choice([["allow", "allow"] as const, ["deny", "deny"] as const], { name: "allow|deny" }).pipe(
+      Args.withDescription("effect of the rule")
+    ),
     action: Args.choice(
       AclAction.literals.map((action) => [action, action] as const) as [["publish", "publish"], ...Array<["all", "all"]>],
       { name: "publish|subscribe|configure|all" }
-    ),
+    ).pipe(Args.withDescription("action that the rule applies to")),
     names: optional(
       "names",
-      "apply to AMQP exchanges and queues whose names match this regular expression, not to topics; the filter must be #"
+      "apply to AMQP exchanges and queues whose names match this regular expression, not to topics; the filter must be #; default: topics"
     ),
-    keys: optional("keys", "with --names: apply to the routing and binding keys that match this regular expression"),
+    keys: optional(
+      "keys",
+      "with --names: apply to the routing and binding keys that match this regular expression; default: none"
+    ),
     filter: Args.text({ name: "filter" }).pipe(
       Args.withDescription("topic filter with + and #; %c is the client id, %u the user")
     ),
     prefix: Options.boolean("prefix").pipe(Options.withDescription("treat the filter as a literal topic prefix")),
     operation: Options.text("operation").pipe(
       Options.withSchema(AclOperation),
-      Options.withDescription("the rule also decides this Kafka operation, such as describe or alter-configs"),
+      Options.withDescription("the rule also decides this Kafka operation, such as describe or alter-configs; default: none"),
       Options.optional
     ),
     user: optional("user", "only for this user"),
@@ -58,7 +63,7 @@ const add = Command.make(
       Options.withDescription("position in the rule order; default: last"),
       Options.optional
     ),
-    id: optional("id", "name of the rule; a rule of that name is replaced"),
+    id: optional("id", "name of the rule; a rule of that name is replaced; default: a generated id"),
     ...validityOptions,
     ...adminOptions
   },
@@ -110,11 +115,14 @@ const listRules = Command.make("list", adminOptions, (options) =>
   })
 ).pipe(Command.withDescription("list rules in evaluation order"))
 
-const deleteRule = Command.make("delete", { id: Args.text({ name: "id" }), ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["acl", "rules", options.id] }, Schema.Undefined),
-    done(options.json, `Deleted rule ${options.id}.`)
-  )
+const deleteRule = Command.make(
+  "delete",
+  { id: Args.text({ name: "id" }).pipe(Args.withDescription("id of the rule, from effectmq acl list")), ...adminOptions },
+  (options) =>
+    Effect.zipRight(
+      call(options, { method: "DELETE", path: ["acl", "rules", options.id] }, Schema.Undefined),
+      done(options.json, `Deleted rule ${options.id}.`)
+    )
 ).pipe(Command.withDescription("delete a rule"))
 
 const setDefault = Command.make(
@@ -122,7 +130,7 @@ const setDefault = Command.make(
   {
     effect: Args.choice([["allow", "allow"] as const, ["deny", "deny"] as const, ["configuration", null] as const], {
       name: "allow|deny|configuration"
-    }),
+    }).pipe(Args.withDescription("the default effect; configuration returns to the setting auth.defaultAcl")),
     ...adminOptions
   },
   (options) =>

@@ -53,19 +53,22 @@ export const tryAcl = Command.make(
       Args.withDescription("a topic, a filter, or with --name an exchange or queue; for a rule: its action")
     ),
     filter: Args.text({ name: "filter" }).pipe(Args.withDescription("for a rule: its topic filter"), Args.optional),
-    user: optional("user", "for this user"),
-    group: Options.text("group").pipe(Options.withDescription("a group that its token or LDAP names"), Options.repeated),
-    role: optional("role", "a role that its token names; for a rule: the role it applies to"),
+    user: optional("user", "the user to check; default: an anonymous client"),
+    group: Options.text("group").pipe(Options.withDescription("a group from the user's token or from LDAP"), Options.repeated),
+    role: optional("role", "a role from the user's token; for a rule: the role it applies to; default: none"),
     clientId: optional("client-id", "for this client id; default: the user name"),
-    address: optional("address", "for a client at this address"),
+    address: optional("address", "the client's address; default: 127.0.0.1"),
     retain: Options.boolean("retain").pipe(Options.withDescription("for a publish with the retain flag")),
     name: Options.boolean("name").pipe(Options.withDescription("ask about an AMQP exchange or queue of that name")),
-    key: optional("key", "ask about this routing or binding key of the topic exchange of that name"),
+    key: optional("key", "ask about this routing or binding key of the topic exchange of that name; default: none"),
     prefix: Options.boolean("prefix").pipe(Options.withDescription("for a rule: treat its filter as a literal topic prefix")),
-    names: optional("names", "for a rule: exchanges and queues whose names match this regular expression"),
-    keys: optional("keys", "for a rule with --names: keys that match this regular expression"),
-    position: Options.integer("position").pipe(Options.withDescription("for a rule: its position"), Options.optional),
-    id: optional("id", "for a rule: the rule it would replace"),
+    names: optional("names", "for a rule: exchanges and queues whose names match this regular expression; default: topics"),
+    keys: optional("keys", "for a rule with --names: keys that match this regular expression; default: none"),
+    position: Options.integer("position").pipe(
+      Options.withDescription("for a rule: its position; default: last"),
+      Options.optional
+    ),
+    id: optional("id", "for a rule: the rule it would replace; default: none"),
     ...adminOptions
   },
   (options) =>
@@ -96,7 +99,9 @@ export const tryAcl = Command.make(
       }
       const ruled = AclAction.literals.find((word) => word === options.second)
       if (ruled === undefined || Option.isNone(options.filter)) {
-        return yield* Effect.fail(usage(`a rule is tried as ${options.first} ${AclAction.literals.join("|")} FILTER`))
+        return yield* Effect.fail(
+          usage(`to try a rule, use effectmq acl try ${options.first} ${AclAction.literals.join("|")} FILTER`)
+        )
       }
       const body = {
         effect: options.first,

@@ -24,13 +24,14 @@ import { failed, usage } from "../CliFailure.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { done, json, line, list } from "../Output.js"
 import { textOf } from "../TextFile.js"
+import { showQueue } from "./QueueShow.js"
 
 const name = (what: string) => Args.text({ name: "name" }).pipe(Args.withDescription(`name of the ${what}`))
 
 const tableOption = (option: string, description: string) =>
   Options.text(option).pipe(Options.withDescription(description), Options.withDefault("{}"))
 
-const argumentsOption = tableOption("arguments", `as JSON, for instance '{"x-max-length":1000}'`)
+const argumentsOption = tableOption("arguments", `arguments as JSON, such as '{"x-max-length":1000}'`)
 
 const tableOf = (text: string) =>
   Effect.try({
@@ -67,7 +68,7 @@ const declareQueue = Command.make(
       const queue = yield* call(options, { method: "PUT", path: ["amqp", "queues", options.name], body }, AmqpQueueSummary)
       yield* done(options.json, `Declared queue ${queue.name}.`, queue)
     })
-).pipe(Command.withDescription("make a queue"))
+).pipe(Command.withDescription("declare a queue"))
 
 const purgeQueue = Command.make("purge", { name: name("queue"), ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -85,7 +86,7 @@ const deleteQueue = Command.make("delete", { name: name("queue"), ...adminOption
 
 export const queue = Command.make("queue").pipe(
   Command.withDescription("manage AMQP queues"),
-  Command.withSubcommands([listQueues, declareQueue, purgeQueue, deleteQueue])
+  Command.withSubcommands([listQueues, showQueue, declareQueue, purgeQueue, deleteQueue])
 )
 
 const listExchanges = Command.make("list", adminOptions, (options) =>
@@ -104,7 +105,10 @@ const declareExchange = Command.make(
   "declare",
   {
     name: name("exchange"),
-    type: Options.text("type").pipe(Options.withDescription("direct, fanout, topic, headers..."), Options.withDefault("direct")),
+    type: Options.text("type").pipe(
+      Options.withDescription("exchange type, such as direct, fanout, topic or headers"),
+      Options.withDefault("direct")
+    ),
     arguments: argumentsOption,
     transient,
     autoDelete,
@@ -134,9 +138,12 @@ export const exchange = Command.make("exchange").pipe(
 )
 
 const bindingOptions = {
-  source: Args.text({ name: "exchange" }),
-  destination: Args.text({ name: "destination" }).pipe(Args.withDescription("a queue")),
-  routingKey: Options.text("key").pipe(Options.withDescription("the binding's routing key"), Options.withDefault("")),
+  source: Args.text({ name: "exchange" }).pipe(Args.withDescription("the source exchange")),
+  destination: Args.text({ name: "destination" }).pipe(Args.withDescription("a queue, or with --to-exchange an exchange")),
+  routingKey: Options.text("key").pipe(
+    Options.withDescription("the binding's routing key; default: empty"),
+    Options.withDefault("")
+  ),
   toExchange: Options.boolean("to-exchange").pipe(Options.withDescription("the destination is an exchange")),
   arguments: argumentsOption,
   ...adminOptions
@@ -214,6 +221,7 @@ const setPolicy = Command.make(
     pattern: Args.text({ name: "pattern" }).pipe(Args.withDescription("a regular expression for names")),
     definition: Args.text({ name: "definition" }).pipe(Args.withDescription(`as JSON, for instance '{"message-ttl":60000}'`)),
     appliesTo: Options.choice("apply-to", ["all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"]).pipe(
+      Options.withDescription("what the policy applies to"),
       Options.withDefault("all" as const)
     ),
     priority: Options.integer("priority").pipe(Options.withDescription("the highest priority wins"), Options.withDefault(0)),
@@ -250,7 +258,10 @@ const parsed = (path: string, content: string) =>
 
 const importDefinitions = Command.make(
   "import",
-  { file: Args.fileContent({ name: "file" }).pipe(Args.withDescription("as RabbitMQ exports it")), ...adminOptions },
+  {
+    file: Args.fileContent({ name: "file" }).pipe(Args.withDescription("a definitions file, as RabbitMQ exports it")),
+    ...adminOptions
+  },
   (options) =>
     Effect.gen(function* () {
       const body = yield* parsed(options.file[0], yield* textOf(...options.file))
@@ -267,6 +278,6 @@ const importDefinitions = Command.make(
 ).pipe(Command.withDescription("import users, virtual hosts, queues and other definitions from RabbitMQ"))
 
 export const definitions = Command.make("definitions").pipe(
-  Command.withDescription("RabbitMQ definitions files"),
+  Command.withDescription("import RabbitMQ definitions files"),
   Command.withSubcommands([importDefinitions])
 )

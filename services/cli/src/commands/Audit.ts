@@ -11,34 +11,19 @@ import * as Schema from "effect/Schema"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { date, json, line, list } from "../Output.js"
+import { quantityOption, time } from "../UnitOptions.js"
 
 const optional = (name: string, about: string) => Options.text(name).pipe(Options.withDescription(about), Options.optional)
-
-const unitsMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-
-const timeOf = (given: Option.Option<string>) => {
-  if (Option.isNone(given)) return Effect.succeed(undefined)
-  const ago = /^(\d+)([smhd])$/.exec(given.value)
-  const ms =
-    ago !== null
-      ? Date.now() - Number(ago[1]) * unitsMs[ago[2]]
-      : /^\d{4}-/.test(given.value)
-        ? Date.parse(given.value)
-        : Number.NaN
-  return Number.isNaN(ms)
-    ? Effect.fail(usage(`expected a time such as 2h, 7d or 2026-01-31T12:00Z, got ${given.value}`))
-    : Effect.succeed(Math.max(0, ms))
-}
 
 const search = Command.make(
   "search",
   {
-    since: optional("since", "from this time on: 2h, 7d, 2026-01-31T12:00Z"),
-    until: optional("until", "up to this time"),
+    since: Options.optional(quantityOption("since", time, "only records from this time on")),
+    until: Options.optional(quantityOption("until", time, "only records up to this time")),
     chain: Options.choice("chain", auditChains).pipe(Options.withDescription("only this chain"), Options.optional),
     kind: optional("kind", "only this kind, such as login-failed"),
     ofTenant: optional("tenant", "only this tenant"),
-    contains: optional("contains", "a part of the user, client, address, action, target or detail"),
+    contains: optional("contains", "only records with this text in the user, client, address, action, target or detail"),
     limit: Options.integer("limit").pipe(Options.withDescription("number of most recent records"), Options.withDefault(100)),
     ...nodeOptions
   },
@@ -50,8 +35,8 @@ const search = Command.make(
         kind,
         tenant,
         contains,
-        sinceMs: yield* timeOf(options.since),
-        untilMs: yield* timeOf(options.until),
+        sinceMs: Option.getOrUndefined(options.since),
+        untilMs: Option.getOrUndefined(options.until),
         limit: 10_000
       }
       let found: ReadonlyArray<AuditRecord> = []
@@ -105,20 +90,25 @@ const verifyChain = (target: AdminTarget, chain: AuditChainName, heads: Set<stri
 const verify = Command.make(
   "verify",
   {
-    expect: Options.text("expect").pipe(Options.withDescription("a head that an earlier run has printed"), Options.repeated),
+    expect: Options.text("expect").pipe(
+      Options.withDescription("a head that an earlier run printed, which must still be in its chain"),
+      Options.repeated
+    ),
     ...nodeOptions
   },
   (options) =>
     Effect.gen(function* () {
       const wrong = options.expect.find((head) => !/^(changes|access):\d+:[0-9a-f]{64}$/.test(head))
-      if (wrong !== undefined) return yield* Effect.fail(usage(`expected chain:offset:hash, got ${wrong}`))
+      if (wrong !== undefined) return yield* Effect.fail(usage(`--expect ${wrong}: expected chain:offset:hash`))
       const heads = new Set(options.expect)
       const results = yield* Effect.forEach(auditChains, (chain) => verifyChain(options, chain, heads))
       for (const head of heads) {
         const [name, offset] = head.split(":")
         const isOld = results.some(({ chain, startOffset }) => chain === name && Number(offset) < startOffset)
         return yield* Effect.fail(
-          failed(`${head} is not in its chain: ${isOld ? "it is older than what is kept" : "records were removed or rewritten"}`)
+          failed(
+            `${head} is not in its chain: ${isOld ? "it is older than the retained records" : "records were removed or rewritten"}`
+          )
         )
       }
       if (options.json) return yield* json(results)

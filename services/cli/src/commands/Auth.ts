@@ -18,11 +18,14 @@ const optional = (name: string, description: string) =>
 const tryLogin = Command.make(
   "try",
   {
-    user: Args.text({ name: "user" }).pipe(Args.withDescription("without a user, the password is a token"), Args.optional),
+    user: Args.text({ name: "user" }).pipe(
+      Args.withDescription("user name; without it, the password is checked as a token"),
+      Args.optional
+    ),
     ...passwordOptions,
-    listener: optional("listener", "such as kafka.tls or admin; default mqtt.tcp"),
-    clientId: optional("client-id", "the client's id, for bans"),
-    address: optional("address", "the client's address, for bans"),
+    listener: optional("listener", "listener whose login chain is used, such as kafka.tls or admin; default: mqtt.tcp"),
+    clientId: optional("client-id", "the client's id, for bans; default: none"),
+    address: optional("address", "the client's address, for bans; default: none"),
     ...adminOptions
   },
   (options) =>

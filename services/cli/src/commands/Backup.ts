@@ -19,38 +19,41 @@ import { date, done } from "../Output.js"
 import { backUpToS3, isS3Url, listBackups, restoreFromS3 } from "../S3Backup.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 import { unpack, unwritable } from "../unpackArchive.js"
-import { durationMsOf } from "../ValidityOptions.js"
+import { megabytes, period, quantityOption } from "../UnitOptions.js"
 
 const directory = Args.text({ name: "directory" })
 
-const speed = Options.integer("megabytes-per-second").pipe(
-  Options.withDescription("rate limit, to protect client traffic"),
-  Options.withDefault(50)
-)
+const speed = quantityOption(
+  "megabytes-per-second",
+  megabytes,
+  "how much is copied per second (a number is MB), to protect client traffic; default: 50MB"
+).pipe(Options.withDefault(50_000_000))
 
 const optionalText = (name: string, description: string) =>
   Options.text(name).pipe(Options.withDescription(description), Options.optional)
 
 const s3Options = {
   nodes: Options.text("node").pipe(
-    Options.withDescription("S3: admin API URL of a node of the cluster (repeatable), a voter last"),
+    Options.withDescription("S3: admin API URL of a node to back up; name a voter last; default: the node of --admin"),
     Options.repeated
   ),
   keep: Options.integer("keep").pipe(
-    Options.withDescription("S3: delete all but so many of the newest backups"),
+    Options.withDescription("S3: keep this many backups and delete older ones; default: keep all"),
     Options.optional
   ),
-  every: optionalText("every", "S3: keep running and back up at this interval, such as 6h or 1d"),
+  every: Options.optional(
+    quantityOption("every", period, "S3: keep running and back up at this interval; default: back up once")
+  ),
   list: Options.boolean("list").pipe(Options.withDescription("S3: only list the backups of the folder")),
   config: settingsOptions.config,
   set: settingsOptions.set
 }
 
-const cutOff = failed("backup failed: the broker stopped sending, see its log")
+const cutOff = failed("backup failed: the broker stopped sending data. See its log for the cause")
 
 /** The node is asked each time the stream is run. */
-const archiveOf = (target: AdminTarget, megabytesPerSecond: number): Stream.Stream<Uint8Array, CliFailure> =>
-  receive(target, { path: ["backup"], query: { bytesPerSecond: Math.max(1, megabytesPerSecond) * 1_000_000 } }).pipe(
+const archiveOf = (target: AdminTarget, bytesPerSecond: number): Stream.Stream<Uint8Array, CliFailure> =>
+  receive(target, { path: ["backup"], query: { bytesPerSecond: Math.max(1_000_000, bytesPerSecond) } }).pipe(
     Effect.map((content) =>
       Stream.fromReadableStream(
         () => content,
@@ -70,17 +73,16 @@ export const backup = Command.make(
   },
   (options) =>
     Effect.gen(function* () {
-      const [keep, every] = [Option.getOrUndefined(options.keep), Option.getOrUndefined(options.every)]
+      const [keep, everyMs] = [Option.getOrUndefined(options.keep), Option.getOrUndefined(options.every)]
       if (isS3Url(options.directory)) {
         const { settings } = yield* loadSettings({ ...options, dataDir: Option.none(), port: Option.none() })
         if (options.list) return yield* listBackups(settings, options.directory, options.json)
         if (keep !== undefined && keep < 1) return yield* Effect.fail(usage("--keep must be at least 1"))
-        const everyMs = every === undefined ? undefined : yield* durationMsOf("every", every)
         const admins = options.nodes.length === 0 ? [options.admin] : options.nodes.map(Option.some)
         const archives = admins.map((admin) => archiveOf({ ...options, admin }, options.speed))
         return yield* backUpToS3(settings, options.directory, { archives, keep, everyMs, json: options.json })
       }
-      if ((keep ?? every ?? options.nodes[0] ?? options.set[0]) !== undefined || options.list || Option.isSome(options.config))
+      if ((keep ?? everyMs ?? options.nodes[0] ?? options.set[0]) !== undefined || options.list || Option.isSome(options.config))
         return yield* Effect.fail(usage("--node, --keep, --every, --list, --config and --set need a target s3://BUCKET/FOLDER"))
       const files = yield* FileSystem.FileSystem
       const target = resolve(options.directory)
@@ -109,7 +111,10 @@ export const restore = Command.make(
   "restore",
   {
     directory: directory.pipe(Args.withDescription("a backup: a directory, or s3://BUCKET/FOLDER/NAME")),
-    nodeIds: optionalText("node-ids", "S3: refuse a backup that does not have exactly these nodes, such as 1,2,3"),
+    nodeIds: optionalText(
+      "node-ids",
+      "S3: refuse a backup that does not have exactly these nodes, such as 1,2,3; default: any nodes"
+    ),
     ...settingsOptions
   },
   (options) =>

@@ -13,11 +13,12 @@ import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { date, done, list } from "../Output.js"
+import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
 
 const kind = Args.choice(
   BanKind.literals.map((each) => [each, each] as const) as unknown as [[BanKind, BanKind], ...Array<[BanKind, BanKind]>],
   { name: "user|clientId|address|pattern" }
-)
+).pipe(Args.withDescription("what the ban applies to"))
 const value = Args.text({ name: "value" }).pipe(
   Args.withDescription("a name, an address or block, or a pattern of client ids with * and ?")
 )
@@ -27,8 +28,13 @@ const add = Command.make(
   {
     kind,
     value,
-    reason: Options.text("reason").pipe(Options.withDescription("the reason, shown in the list"), Options.withDefault("")),
-    seconds: Options.integer("for").pipe(Options.withDescription("duration in seconds; default: permanent"), Options.optional),
+    reason: Options.text("reason").pipe(
+      Options.withDescription("the reason, shown in the list; default: none"),
+      Options.withDefault("")
+    ),
+    seconds: Options.optional(
+      quantityOption("for", wholeSeconds, "how long the ban lasts (a number is seconds); default: permanent")
+    ),
     ...adminOptions
   },
   (options) =>

@@ -27,7 +27,7 @@ const localNodesMax = 9
 
 const nodeId = Args.integer({ name: "node" }).pipe(Args.withDescription("node id"))
 const address = Args.text({ name: "host:port" }).pipe(Args.withDescription("address of the node's RPC listener"))
-const file = Options.text("file").pipe(Options.withDescription("file of the snapshot"))
+const file = Options.text("file").pipe(Options.withDescription("path of the metadata file"))
 
 const checkAddress = (text: string) =>
   isNodeAddress(text) ? Effect.void : Effect.fail(usage(`expected host:port of the node's RPC listener, got ${text}`))
@@ -44,7 +44,8 @@ const status = Command.make("status", nodeOptions, (options) =>
       ["leader", answer.leaderId === 0 ? "none" : `node ${answer.leaderId}`],
       ["term", answer.term]
     ])
-    const since = answer.staleMs === undefined ? "" : ` It has heard of no leader for ${Math.floor(answer.staleMs / 1000)} s.`
+    const since =
+      answer.staleMs === undefined ? "" : ` It has had no contact with a leader for ${Math.floor(answer.staleMs / 1000)} s.`
     if (answer.stale)
       yield* line(`No quorum: this is the last state that node ${answer.askedNodeId} knew, and it may be stale.${since}`)
     yield* line("")
@@ -76,7 +77,7 @@ const status = Command.make("status", nodeOptions, (options) =>
     if (remarks.length > 0) yield* line(`\n${remarks.join("\n")}`)
     if (groups !== undefined) yield* line(`\n${groupsText(groups)}`)
   })
-).pipe(Command.withDescription("nodes, roles, term, leader, positions in the log, lag and hash of the image"))
+).pipe(Command.withDescription("show the nodes, the leader, replication lag and the shard groups"))
 
 /** A node is given a minute to catch up, and a leader must be found before; then the broker says what is wrong. */
 const addMsMax = 90_000
@@ -95,7 +96,7 @@ const add = Command.make(
   {
     nodeId,
     address,
-    learner: Options.boolean("learner").pipe(Options.withDescription("without a vote")),
+    learner: Options.boolean("learner").pipe(Options.withDescription("add the node as a learner, without a vote")),
     ...nodeOptions
   },
   (options) =>
@@ -236,7 +237,7 @@ const firstPort = (name: string, what: string, port: number) =>
 const local = Command.make(
   "local",
   {
-    nodes: Options.integer("nodes").pipe(Options.withDescription("how many"), Options.withDefault(3)),
+    nodes: Options.integer("nodes").pipe(Options.withDescription("number of nodes"), Options.withDefault(3)),
     dataDir: Options.text("data-dir").pipe(
       Options.withDescription("directory with the nodes' data directories"),
       Options.withDefault("./data-local")
@@ -257,14 +258,17 @@ const local = Command.make(
       }
       const own = set.find((each) => isOwnSetting(each.replace(/=.*$/s, "")))
       if (own !== undefined) {
-        return yield* Effect.fail(usage(`--set ${own}: each node has its own; see the options for ports and --data-dir`))
+        return yield* Effect.fail(
+          usage(`--set ${own}: this setting differs for each node. Use the port options or --data-dir instead`)
+        )
       }
       const nodes = localNodes(count, dataDir, ports)
       const listening = nodes.flatMap((node) => Object.entries(node).filter(([name]) => name.endsWith("Port")))
       const taken = new Set<unknown>()
       for (const [, port] of listening) {
         if (port < 1 || port > 65535) return yield* Effect.fail(usage(`invalid port ${port}: must be between 1 and 65535`))
-        if (taken.has(port)) return yield* Effect.fail(usage(`port ${port} would be needed twice: choose ports farther apart`))
+        if (taken.has(port))
+          return yield* Effect.fail(usage(`port ${port} would be needed twice: choose ports that are farther apart`))
         taken.add(port)
       }
       const secret = yield* localSecret(dataDir)

@@ -48,7 +48,7 @@ const printOne = (asJson: boolean, entry: ConfigEntry) =>
     ["what it is", entry.doc]
   ])
 
-const key = Args.text({ name: "key" }).pipe(Args.withDescription("for instance log.level"))
+const key = Args.text({ name: "key" }).pipe(Args.withDescription("name of a setting, such as log.level"))
 
 const show = Command.make(
   "show",
@@ -74,7 +74,9 @@ const show = Command.make(
     })
 ).pipe(Command.withDescription("print every key, or one, with its value and where it came from"))
 
-const value = Args.text({ name: "value" }).pipe(Args.withDescription("lists and objects as JSON"))
+const value = Args.text({ name: "value" }).pipe(
+  Args.withDescription("the new value; sizes and durations may have a unit, and lists and objects are JSON")
+)
 
 const set = Command.make("set", { key, value, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
@@ -101,7 +103,7 @@ const validate = Command.make("validate", { ...settingsOptions, json }, (options
     if (problems.length > 0) return yield* Effect.fail(usage(problems.join("\n")))
     yield* done(options.json, "The configuration is valid.", { valid: true })
   })
-).pipe(Command.withDescription("check file, environment and flags"))
+).pipe(Command.withDescription("check the configuration file, environment and flags without starting a broker"))
 
 const document = Command.make("document", {}, () =>
   Effect.gen(function* () {
@@ -111,6 +113,6 @@ const document = Command.make("document", {}, () =>
 ).pipe(Command.withDescription("print the page docs/reference/configuration.md"))
 
 export const config = Command.make("config").pipe(
-  Command.withDescription("the configuration"),
+  Command.withDescription("show, validate and change the configuration"),
   Command.withSubcommands([show, set, unset, validate, document])
 )

@@ -1,18 +1,21 @@
 /**
  * `effectmq connection`: the clients of Kafka and AMQP that are connected.
  */
+import process from "node:process"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import { ConnectionList } from "@effectmq/schemas/admin/Connections"
-import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { date, done, list } from "../Output.js"
 
-const contains = Options.text("contains").pipe(Options.withDescription("only those with this text"), Options.optional)
+const contains = Options.text("contains").pipe(
+  Options.withDescription("only connections that contain this text"),
+  Options.optional
+)
 
 const listConnections = Command.make("list", { contains, ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -26,7 +29,7 @@ const listConnections = Command.make("list", { contains, ...adminOptions }, (opt
       one.address,
       date(one.sinceMs)
     ])
-    if (more) yield* Console.error("There are more. Narrow the list with --contains.")
+    if (more) process.stderr.write("effectmq: there are more connections. Narrow the list with --contains.\n")
   })
 ).pipe(Command.withDescription("list connected clients"))
 

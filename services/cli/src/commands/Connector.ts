@@ -11,11 +11,24 @@ import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { done, list, record } from "../Output.js"
-import { choice, controls, headersOf, integer, jobOptions, name, startOf, stateOf, statusFields, text, texts } from "./Jobs.js"
+import {
+  choice,
+  controls,
+  duration,
+  headersOf,
+  integer,
+  jobOptions,
+  name,
+  startOf,
+  stateOf,
+  statusFields,
+  text,
+  texts
+} from "./Jobs.js"
 
 const common = {
-  topic: text("topic", "send this stored topic"),
-  filter: text("filter", "send what is published to this MQTT filter; with neither, rules feed it"),
+  topic: text("topic", "send the records of this stored topic; default: none"),
+  filter: text("filter", "send the messages that match this MQTT filter; default: without --topic, only the outputs of rules"),
   ...jobOptions
 }
 
@@ -32,18 +45,18 @@ const webhook = Command.make(
   "webhook",
   {
     name,
-    url: Args.text({ name: "url" }).pipe(Args.withDescription("its path and query may be a template")),
-    method: choice("method", ["POST", "PUT", "PATCH"], "default: POST"),
-    headers: texts("header", "NAME=TEMPLATE"),
-    body: text("body", "a template; default: the payload"),
-    timeoutSeconds: integer("timeout", "request timeout in seconds; default: 15"),
+    url: Args.text({ name: "url" }).pipe(Args.withDescription("URL to call; its path and query may be a template")),
+    method: choice("method", ["POST", "PUT", "PATCH"], "HTTP method; default: POST"),
+    headers: texts("header", "HTTP header as NAME=TEMPLATE"),
+    body: text("body", "template for the request body; default: the payload"),
+    timeoutSeconds: duration("timeout", "request timeout (a number is seconds); default: 15s"),
     attemptsMax: integer("attempts", "dead-letter a message after this many error responses; default: never"),
     batch: choice(
       "batch",
       ["jsonl", "text", "influxdb", "elasticsearch"],
-      "send many messages in a request, each as a line; --body is then a line"
+      "send many messages in a request, each as a line; --body is then a line; default: one message per request"
     ),
-    batchSize: integer("batch-size", "the most messages in a request; default: 1000"),
+    batchSize: integer("batch-size", "maximum messages per request; default: 1000"),
     ...common
   },
   ({ attemptsMax, batch, batchSize, body, method, timeoutSeconds, url, ...options }) =>
@@ -60,10 +73,10 @@ const mqtt = Command.make(
       Args.withDescription("mqtt://, mqtts://, ws:// or wss://, with user:password@ if needed")
     ),
     subscribe: texts("subscribe", "subscribe to this filter on the other broker"),
-    localPrefix: text("local-prefix", "prefix for incoming topics"),
-    remotePrefix: text("remote-prefix", "prefix for outgoing topics"),
-    clientId: text("client-id", "at the other broker"),
-    version: choice("mqtt-version", ["5", "3.1.1"], "default: 5"),
+    localPrefix: text("local-prefix", "prefix for incoming topics; default: none"),
+    remotePrefix: text("remote-prefix", "prefix for outgoing topics; default: none"),
+    clientId: text("client-id", "client id at the other broker; default: a generated id"),
+    version: choice("mqtt-version", ["5", "3.1.1"], "MQTT version; default: 5"),
     ...common
   },
   ({ clientId, localPrefix, remotePrefix, subscribe, url, version, ...options }) =>
@@ -74,13 +87,13 @@ const shovel = Command.make(
   "shovel",
   {
     name,
-    fromUrl: text("from-url", "amqp:// or amqps:// of the source; default: this broker"),
-    fromQueue: text("from-queue", "the source queue"),
-    fromExchange: text("from-exchange", "or an exchange of the other broker"),
-    fromKey: text("from-key", "the binding key for --from-exchange"),
-    toUrl: text("to-url", "of the destination; default: this broker"),
-    toQueue: text("to-queue", "the destination queue"),
-    toExchange: text("to-exchange", "or an exchange; default: that of the message"),
+    fromUrl: text("from-url", "amqp:// or amqps:// URL of the source; default: this broker"),
+    fromQueue: text("from-queue", "source queue; default: none"),
+    fromExchange: text("from-exchange", "source exchange on the other broker, instead of a queue; default: none"),
+    fromKey: text("from-key", "binding key for --from-exchange; default: empty"),
+    toUrl: text("to-url", "URL of the destination; default: this broker"),
+    toQueue: text("to-queue", "destination queue; default: none"),
+    toExchange: text("to-exchange", "destination exchange, instead of a queue; default: that of the message"),
     toKey: text("to-key", "the routing key; default: that of the message"),
     prefetch: integer("prefetch", "maximum unacknowledged messages; default: 200"),
     ...common
@@ -98,11 +111,11 @@ const kafka = Command.make(
   {
     name,
     url: Args.text({ name: "url" }).pipe(Args.withDescription("kafka:// or, with TLS, kafkas://, with user:password@ if needed")),
-    remoteTopic: Args.text({ name: "remote-topic" }),
+    remoteTopic: Args.text({ name: "remote-topic" }).pipe(Args.withDescription("topic in the other cluster")),
     intoTopic: text("into", "copy the remote topic into this topic; default: send to the remote topic"),
-    group: text("group", "with --into: the remote consumer group that keeps the position"),
-    brokers: texts("broker", "a further broker to begin with, as host:port"),
-    mechanism: choice("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"], "of SASL; default: PLAIN"),
+    group: text("group", "with --into: the remote consumer group that keeps the position; default: none"),
+    brokers: texts("broker", "another bootstrap broker, as host:port"),
+    mechanism: choice("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"], "SASL mechanism; default: PLAIN"),
     ...common
   },
   ({ brokers, group, intoTopic, mechanism, remoteTopic, url, ...options }) =>
@@ -114,10 +127,10 @@ const postgres = Command.make(
   {
     name,
     url: Args.text({ name: "url" }).pipe(Args.withDescription("postgres://user:password@host/database")),
-    table: Args.text({ name: "table" }),
-    columns: texts("column", "NAME=EXPRESSION; default: the properties of the JSON payload"),
+    table: Args.text({ name: "table" }).pipe(Args.withDescription("table to write to")),
+    columns: texts("column", "a column as NAME=EXPRESSION; default: the properties of the JSON payload"),
     upsertKeys: texts("upsert", "a column of the unique key by which rows are replaced"),
-    batchSize: integer("batch-size", "the most rows in a transaction; default: 5000"),
+    batchSize: integer("batch-size", "maximum rows per transaction; default: 5000"),
     ...common
   },
   ({ batchSize, table, upsertKeys, url, ...options }) =>
@@ -131,13 +144,13 @@ const parquet = Command.make(
   {
     name,
     target: Args.text({ name: "folder|s3://bucket/prefix" }).pipe(
-      Args.withDescription("the keys for S3 are those in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+      Args.withDescription("where the files go; S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
     ),
-    endpoint: text("endpoint", "of S3; default: AWS in the region"),
-    region: text("region", "of S3; default: us-east-1"),
+    endpoint: text("endpoint", "S3 endpoint; default: AWS in the region"),
+    region: text("region", "S3 region; default: us-east-1"),
     schema: text("schema", "the subject that gives the columns; default: that of the topic"),
-    partitionBy: choice("partition-by", ["hour", "day"], "default: hour"),
-    flushSeconds: integer("flush", "seconds of records per file; default: 60"),
+    partitionBy: choice("partition-by", ["hour", "day"], "start a new folder for each hour or day; default: hour"),
+    flushSeconds: duration("flush", "time span of the records in one file (a number is seconds); default: 1m"),
     ...common
   },
   ({ flushSeconds, partitionBy, region = "us-east-1", schema, target, ...options }) => {
@@ -145,7 +158,8 @@ const parquet = Command.make(
     const [, bucket, prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
     if (bucket === undefined) return put(options, { ...own, folder: resolve(target) })
     const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = process.env
-    if (!accessKeyId || !secretAccessKey) return Effect.fail(usage("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"))
+    if (!accessKeyId || !secretAccessKey)
+      return Effect.fail(usage("a target in S3 needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"))
     const { endpoint = `https://s3.${region}.amazonaws.com` } = options
     return put(options, { ...own, s3: { endpoint, region, bucket, prefix, accessKeyId, secretAccessKey } })
   }
@@ -184,6 +198,6 @@ const show = Command.make("show", { name, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("show a connector with its last errors"))
 
 export const connector = Command.make("connector").pipe(
-  Command.withDescription("webhooks, bridges to other brokers, PostgreSQL and Parquet files"),
+  Command.withDescription("manage connectors: webhooks, bridges to other brokers, PostgreSQL and Parquet files"),
   Command.withSubcommands([webhook, mqtt, shovel, kafka, postgres, parquet, listConnectors, show, ...controls("connector")])
 )

@@ -71,6 +71,6 @@ const rotate = Command.make("rotate", { wait, ...nodeOptions }, (options) =>
 ).pipe(Command.withDescription("generate new keys under the current master key, and re-encrypt all data"))
 
 export const encryption = Command.make("encryption").pipe(
-  Command.withDescription("encryption at rest"),
+  Command.withDescription("monitor encryption at rest, and rotate its keys"),
   Command.withSubcommands([status, rotate])
 )

@@ -24,12 +24,18 @@ export const devices = Command.make(
   "devices",
   {
     names: Args.text({ name: "name" }).pipe(Args.withDescription("names of the devices"), Args.repeated),
-    file: Options.fileContent("file").pipe(Options.withDescription("a file with a name on each line"), Options.optional),
+    file: Options.fileContent("file").pipe(
+      Options.withDescription("a file with a name on each line; default: none"),
+      Options.optional
+    ),
     prefix: Options.text("prefix").pipe(
-      Options.withDescription("with --count: names are this and a number"),
+      Options.withDescription("with --count: prefix of the numbered names"),
       Options.withDefault("device-")
     ),
-    count: Options.integer("count").pipe(Options.withDescription("number of devices, numbered from 1"), Options.optional),
+    count: Options.integer("count").pipe(
+      Options.withDescription("number of devices, numbered from 1; default: 0"),
+      Options.optional
+    ),
     rotate: Options.boolean("rotate").pipe(Options.withDescription("devices that exist get a new secret")),
     ...adminOptions
   },
@@ -42,7 +48,7 @@ export const devices = Command.make(
       const names = [
         ...new Set([...options.names, ...lines.map((each) => each.trim()).filter((each) => each !== ""), ...numbered])
       ]
-      if (names.length === 0) return yield* Effect.fail(usage("give names, --file or --count"))
+      if (names.length === 0) return yield* Effect.fail(usage("name the devices, or use --file or --count"))
       let skipped = 0
       if (!options.json) yield* line("name,secret")
       for (let at = 0; at < names.length; at += namesPerCall) {
@@ -61,9 +67,12 @@ export const devices = Command.make(
 export const hashing = Command.make(
   "hashing",
   {
-    cost: Options.text("cost").pipe(Options.withDescription("scrypt's N = 2^cost, from 4 to 16, or standard"), Options.optional),
+    cost: Options.text("cost").pipe(
+      Options.withDescription("scrypt's N = 2^cost, from 4 to 16, or standard; default: unchanged"),
+      Options.optional
+    ),
     imported: Options.choice("imported", ["keep", "replace"]).pipe(
-      Options.withDescription("whether a login rehashes an imported password"),
+      Options.withDescription("whether a login rehashes an imported password; default: unchanged"),
       Options.optional
     ),
     ...adminOptions

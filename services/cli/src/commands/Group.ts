@@ -1,6 +1,7 @@
 /**
  * `effectmq group`: consumer groups of Kafka clients.
  */
+import { assignmentText } from "@effectmq/schemas/admin/groupPartitions"
 import { GroupList, type GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
@@ -12,6 +13,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, record, table } from "../Output.js"
+import { time } from "../UnitOptions.js"
 
 const name = Args.text({ name: "group" }).pipe(Args.withDescription("id of the group"))
 
@@ -41,8 +43,14 @@ const show = (asJson: boolean, group: GroupView) =>
       ["protocol", group.protocol],
       ["lag", lagOf(group)]
     ])
-    const members = group.memberList.map((member) => [member.memberId, member.instanceId, member.clientId, member.address])
-    if (members.length > 0) yield* line(`\n${table(["member", "instance", "client", "address"], members)}`)
+    const members = group.memberList.map((member) => [
+      member.memberId,
+      member.instanceId,
+      member.clientId,
+      member.address,
+      assignmentText(member) || undefined
+    ])
+    if (members.length > 0) yield* line(`\n${table(["member", "instance", "client", "address", "assigned partitions"], members)}`)
     const unavailable = group.unavailable?.map(({ topic, partition, reason }) => [topic, partition, reason])
     if (unavailable !== undefined) yield* line(`\n${table(["topic", "partition", "unavailable"], unavailable)}`)
     const partitions = group.partitions.map((each) => [
@@ -59,23 +67,24 @@ const show = (asJson: boolean, group: GroupView) =>
 
 const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
   Effect.flatMap(call(options, { path: ["groups", options.name] }, GroupView), (group) => show(options.json, group))
-).pipe(Command.withDescription("show a group's members and its offsets per partition"))
+).pipe(Command.withDescription("show a group's members, their assignments, and its offsets"))
 
-/** `earliest`, `latest`, an offset, or a time that JavaScript's `Date` reads. */
+const targets = "earliest, latest, an offset, or a time such as 2026-01-31T12:00Z or 2h (ago)"
+
+export const toOption = Options.text("to").pipe(Options.withDescription(targets))
+
 export const targetOf = (to: string) => {
   if (to === "earliest" || to === "latest") return Effect.succeed({ to })
   if (/^\d{1,15}$/.test(to)) return Effect.succeed({ to: Number(to) })
-  const timeMs = /^\d{4}-\d\d-\d\d/.test(to) ? Date.parse(to) : Number.NaN
-  return Number.isNaN(timeMs)
-    ? Effect.fail(usage(`--to ${to}: expected earliest, latest, an offset, or a time like 2026-01-31T12:00:00Z`))
-    : Effect.succeed({ timeMs })
+  const timeMs = time.parse(to)
+  return timeMs === undefined ? Effect.fail(usage(`--to ${to}: expected ${targets}`)) : Effect.succeed({ timeMs })
 }
 
 const reset = Command.make(
   "reset",
   {
     name,
-    to: Options.text("to").pipe(Options.withDescription("earliest, latest, an offset, or a time like 2026-01-31T12:00:00Z")),
+    to: toOption,
     topic: Options.text("topic").pipe(
       Options.withDescription("only this topic, even if the group has not read it; default: all its topics"),
       Options.optional

@@ -12,23 +12,32 @@ import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
 import { type Cell, date, done } from "../Output.js"
+import { quantityOption, seconds, time } from "../UnitOptions.js"
 
-export const name = Args.text({ name: "name" })
+export const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the rule or connector"))
 
 const absent = <A>(option: Options.Options<A>, description: string) =>
   option.pipe(Options.withDescription(description), Options.optional, Options.map(Option.getOrUndefined))
 
 export const text = (flag: string, description: string) => absent(Options.text(flag), description)
 export const integer = (flag: string, description: string) => absent(Options.integer(flag), description)
+export const duration = (flag: string, description: string) =>
+  quantityOption(flag, seconds, description).pipe(Options.optional, Options.map(Option.getOrUndefined))
 export const choice = <const A extends ReadonlyArray<string>>(flag: string, choices: A, description: string) =>
   absent(Options.choice(flag, choices), description)
 export const texts = (flag: string, description: string) =>
   Options.text(flag).pipe(Options.withDescription(description), Options.repeated)
 
 export const jobOptions = {
-  start: text("start", "where to start in a stored topic: earliest, latest, an offset, or a time such as 2026-01-31T09:00Z"),
+  start: text(
+    "start",
+    "where to start in a stored topic: earliest, latest, an offset, or a time such as 2026-01-31T09:00Z or 2h (ago); default: latest, or earliest for Parquet"
+  ),
   user: text("user", "act with this user's rights; default: all rights in the tenant"),
-  deadLetterTopic: text("dead-letter", "the dead-letter topic"),
+  deadLetterTopic: text(
+    "dead-letter",
+    "topic for messages that cannot be processed; default: none for a rule, connector.NAME.dead for a connector"
+  ),
   replace: Options.boolean("replace").pipe(Options.withDescription("replace an existing one with that name")),
   ...adminOptions
 }
@@ -36,10 +45,10 @@ export const jobOptions = {
 export const startOf = (given: string | undefined): Effect.Effect<StartAt | undefined, CliFailure> => {
   if (given === undefined || given === "earliest" || given === "latest") return Effect.succeed(given)
   if (/^\d+$/.test(given)) return Effect.succeed({ offset: Number(given) })
-  const timeMs = /^\d{4}-\d\d-\d\d/.test(given) ? Date.parse(given) : Number.NaN
-  return timeMs >= 0
+  const timeMs = time.parse(given)
+  return timeMs !== undefined
     ? Effect.succeed({ timeMs })
-    : Effect.fail(usage(`--start ${given}: expected earliest, latest, an offset or a time`))
+    : Effect.fail(usage(`--start ${given}: expected earliest, latest, an offset, or ${time.expected}`))
 }
 
 export const headersOf = (
@@ -106,7 +115,7 @@ const apply = (noun: "rule" | "connector") =>
         const names = definitions.map(([name]) => name)
         yield* done(options.json, `Applied ${names.join(", ") || "nothing"}.`, names)
       })
-  ).pipe(Command.withDescription(`create or replace the ${noun}s of files`))
+  ).pipe(Command.withDescription(`create or replace the ${noun}s that files define`))
 
 /** `apply`, `pause`, `resume` and `delete`. */
 export const controls = (noun: "rule" | "connector") => {

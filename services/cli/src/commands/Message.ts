@@ -12,7 +12,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { date, done, line, list, payloadOf, record } from "../Output.js"
 
 const limit = Options.integer("limit").pipe(Options.withDescription("maximum number to list"), Options.withDefault(100))
-const topic = Args.text({ name: "topic" })
+const topic = Args.text({ name: "topic" }).pipe(Args.withDescription("MQTT topic"))
 const heads = ["topic", "qos", "bytes", "publisher", "published", "expires"]
 
 const cellsOf = (message: RetainedSummary) => [
@@ -61,7 +61,7 @@ const deleteRetained = Command.make("delete", { topic, ...adminOptions }, (optio
 ).pipe(Command.withDescription("delete the retained message of a topic"))
 
 export const retained = Command.make("retained").pipe(
-  Command.withDescription("retained MQTT messages"),
+  Command.withDescription("inspect and delete retained MQTT messages"),
   Command.withSubcommands([listRetained, showRetained, deleteRetained])
 )
 
@@ -80,14 +80,17 @@ const listDelayed = Command.make("list", { limit, ...adminOptions }, (options) =
   })
 ).pipe(Command.withDescription("list delayed messages"))
 
-const cancelDelayed = Command.make("cancel", { id: Args.text({ name: "id" }), ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["delayed", options.id] }, Schema.Undefined),
-    done(options.json, `Cancelled message ${options.id}.`)
-  )
+const cancelDelayed = Command.make(
+  "cancel",
+  { id: Args.text({ name: "id" }).pipe(Args.withDescription("id of the message, from effectmq delayed list")), ...adminOptions },
+  (options) =>
+    Effect.zipRight(
+      call(options, { method: "DELETE", path: ["delayed", options.id] }, Schema.Undefined),
+      done(options.json, `Cancelled message ${options.id}.`)
+    )
 ).pipe(Command.withDescription("cancel a delayed message"))
 
 export const delayed = Command.make("delayed").pipe(
-  Command.withDescription("delayed MQTT messages"),
+  Command.withDescription("list and cancel delayed MQTT messages"),
   Command.withSubcommands([listDelayed, cancelDelayed])
 )

@@ -10,13 +10,16 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { IClientPublishOptions, MqttClient } from "mqtt"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
-import { disconnectReason } from "../DisconnectReason.js"
 import { connect, mqttOptions, readBytes, rejected } from "../MqttClient.js"
+import { mqttReason } from "../MqttReasons.js"
+import { seconds } from "../UnitOptions.js"
 
 type Properties = NonNullable<IClientPublishOptions["properties"]>
 
-const propertyHelp =
-  "MQTT 5 property as name=value (repeatable): content-type, response-topic, correlation-data, message-expiry (seconds), payload-format (0 or 1), user.<name>"
+const propertyNames =
+  "content-type, response-topic, correlation-data, message-expiry (a duration), payload-format (0 or 1) or user.NAME"
+
+const expirySecondsMax = 0xffffffff
 
 /** Properties from `name=value` texts; undefined for none. */
 export const propertiesOf = (given: ReadonlyArray<string>) =>
@@ -28,6 +31,7 @@ export const propertiesOf = (given: ReadonlyArray<string>) =>
       if (at < 1) return yield* Effect.fail(usage(`--property ${each}: expected name=value`))
       const name = each.slice(0, at)
       const value = each.slice(at + 1)
+      const expirySeconds = name === "message-expiry" ? (seconds.parse(value) ?? -1) : -1
       if (name.startsWith("user.")) {
         const list = (userProperties[name.slice(5)] ??= [])
         list.push(value)
@@ -35,8 +39,8 @@ export const propertiesOf = (given: ReadonlyArray<string>) =>
       else if (name === "response-topic") properties.responseTopic = value
       else if (name === "correlation-data") properties.correlationData = Buffer.from(value)
       else if (name === "payload-format" && (value === "0" || value === "1")) properties.payloadFormatIndicator = value === "1"
-      else if (name === "message-expiry" && /^\d{1,10}$/.test(value)) properties.messageExpiryInterval = Number(value)
-      else return yield* Effect.fail(usage(`--property ${each}: expected ${propertyHelp.slice(propertyHelp.indexOf("): ") + 3)}`))
+      else if (expirySeconds >= 0 && expirySeconds <= expirySecondsMax) properties.messageExpiryInterval = expirySeconds
+      else return yield* Effect.fail(usage(`--property ${each}: expected ${propertyNames}`))
     }
     if (Object.keys(userProperties).length > 0) properties.userProperties = userProperties
     return Object.keys(properties).length === 0 ? undefined : properties
@@ -45,14 +49,37 @@ export const propertiesOf = (given: ReadonlyArray<string>) =>
 const publish = (client: MqttClient, topic: string, payload: string | Buffer, options: IClientPublishOptions) =>
   Effect.tryPromise({ try: () => client.publishAsync(topic, payload, options), catch: rejected })
 
-/** The library would keep the messages for a reconnection that never comes. */
-const connectionLost = (client: MqttClient) =>
+const notAuthorized = 135
+
+/**
+ * Fails when the broker refuses a message or ends the connection. The library's own error omits the broker's explanation, and after
+ * a disconnect it would keep the messages for a reconnection that never comes.
+ */
+const refusal = (client: MqttClient) =>
   Effect.async<never, CliFailure>((resume) => {
-    const fail = (code: number) =>
-      resume(Effect.fail(failed(`the connection ended before everything was published: ${disconnectReason(code).words}`)))
-    client.once("disconnect", ({ reasonCode }) => fail(reasonCode ?? 0))
-    client.once("close", () => fail(0))
-    if (!client.connected) fail(0)
+    const fail = (message: string) => resume(Effect.fail(failed(message)))
+    const ended = (code: number, reasonString?: string) =>
+      fail(`the connection ended before everything was published: ${mqttReason(code, reasonString).words}`)
+    client.on("packetreceive", (packet) => {
+      if (packet.cmd === "disconnect") ended(packet.reasonCode ?? 0, packet.properties?.reasonString)
+      if (packet.cmd !== "puback" && packet.cmd !== "pubrec") return
+      const { properties, reasonCode = 0 } = packet
+      if (reasonCode < 0x80) return
+      const hint =
+        reasonCode === notAuthorized ? "\nTo see which rule applies, run effectmq acl try publish TOPIC --user NAME." : ""
+      fail(`the broker refused the message: ${mqttReason(reasonCode, properties?.reasonString).words}${hint}`)
+    })
+    client.once("close", () => ended(0))
+    if (!client.connected) ended(0)
+  })
+
+/** QoS 0 has no acknowledgement. A DISCONNECT that the messages have caused arrives before the response to this ping. */
+const roundTrip = (client: MqttClient) =>
+  Effect.async<void>((resume) => {
+    client.on("packetreceive", ({ cmd }) => {
+      if (cmd === "pingresp") resume(Effect.void)
+    })
+    client.sendPing()
   })
 
 // In Latin-1 each byte is one character, so lines in any encoding pass unchanged.
@@ -78,10 +105,14 @@ export const pub = Command.make(
   "pub",
   {
     topic: Options.text("topic").pipe(Options.withAlias("t"), Options.withDescription("topic to publish to")),
-    message: Options.text("message").pipe(Options.withAlias("m"), Options.withDescription("the payload"), Options.optional),
+    message: Options.text("message").pipe(
+      Options.withAlias("m"),
+      Options.withDescription("the payload; one of --message, --file, --lines and --stdin is required; default: none"),
+      Options.optional
+    ),
     file: Options.text("file").pipe(
       Options.withAlias("f"),
-      Options.withDescription("a file that holds the payload"),
+      Options.withDescription("read the payload from this file; default: none"),
       Options.optional
     ),
     lines: Options.boolean("lines").pipe(
@@ -92,9 +123,16 @@ export const pub = Command.make(
       Options.withAlias("s"),
       Options.withDescription("publish all of standard input as one message")
     ),
-    qos: Options.integer("qos").pipe(Options.withAlias("q"), Options.withDescription("0, 1 or 2"), Options.withDefault(0)),
+    qos: Options.integer("qos").pipe(
+      Options.withAlias("q"),
+      Options.withDescription("0, 1 or 2; the broker reports a refused message only at QoS 1 and 2"),
+      Options.withDefault(0)
+    ),
     retain: Options.boolean("retain").pipe(Options.withAlias("r"), Options.withDescription("retain the message")),
-    property: Options.text("property").pipe(Options.withDescription(propertyHelp), Options.repeated),
+    property: Options.text("property").pipe(
+      Options.withDescription(`MQTT 5 property as name=value: ${propertyNames}`),
+      Options.repeated
+    ),
     ...mqttOptions
   },
   (options) =>
@@ -102,12 +140,13 @@ export const pub = Command.make(
       const { qos } = options
       if (qos !== 0 && qos !== 1 && qos !== 2) return yield* Effect.fail(usage(`--qos ${qos}: expected 0, 1 or 2`))
       if (/[+#]/.test(options.topic) || options.topic === "") {
-        return yield* Effect.fail(usage(`--topic ${options.topic}: expected a topic without wildcards, + and #`))
+        return yield* Effect.fail(usage(`--topic ${options.topic}: expected a topic without wildcards (+ and #)`))
       }
       const sources = [Option.isSome(options.message), Option.isSome(options.file), options.lines, options.stdin].filter(
         (given) => given
       )
-      if (sources.length !== 1) return yield* Effect.fail(usage("give one of --message, --file, --lines and --stdin"))
+      if (sources.length !== 1)
+        return yield* Effect.fail(usage("exactly one of --message, --file, --lines and --stdin is required"))
       const properties = yield* propertiesOf(options.property)
       if (properties !== undefined && options.protocol !== "5") {
         return yield* Effect.fail(usage("--property needs --protocol 5"))
@@ -124,11 +163,12 @@ export const pub = Command.make(
           bytesMax = properties?.maximumPacketSize ?? bytesMax
         })
       )
-      // At QoS 0 nobody would wait for the broker's refusal.
+      // The broker would close the connection, perhaps before its reason can be read.
       const send = (message: string | Buffer) =>
         Buffer.byteLength(message) + Buffer.byteLength(options.topic) >= bytesMax
           ? Effect.fail(failed(`message too large: the broker's maximum packet size is ${bytesMax} bytes`))
           : publish(client, options.topic, message, how)
-      yield* Effect.raceFirst(connectionLost(client), options.lines ? Stream.runForEach(lines, send) : send(payload))
+      const sendAll = options.lines ? Stream.runForEach(lines, send) : send(payload)
+      yield* Effect.raceFirst(refusal(client), qos === 0 ? Effect.zipRight(sendAll, roundTrip(client)) : sendAll)
     }).pipe(Effect.scoped)
 ).pipe(Command.withDescription("publish a message over MQTT"))

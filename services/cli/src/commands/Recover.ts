@@ -20,13 +20,12 @@ const options = {
     Options.optional
   ),
   save: Options.text("save").pipe(
-    Options.withDescription("only write this node's state to a file, for a recovery with several surviving voters"),
+    Options.withDescription(
+      "only write this node's state to a file, for a recovery with several surviving voters; default: recover now"
+    ),
     Options.optional
   ),
-  from: Options.text("from").pipe(
-    Options.withDescription("a file of --save, or of cluster export (repeatable)"),
-    Options.repeated
-  ),
+  from: Options.text("from").pipe(Options.withDescription("a file written by --save or by cluster export"), Options.repeated),
   dryRun: Options.boolean("dry-run").pipe(Options.withDescription("only report what may be lost")),
   yes: Options.boolean("yes").pipe(Options.withDescription("do not ask for confirmation")),
   json: jsonOption,
@@ -79,7 +78,7 @@ export const recover = Command.make("recover", options, ({ dryRun, from, json, s
   Effect.gen(function* () {
     const survivors = Option.isNone(listed) ? undefined : yield* idsOf(listed.value)
     if (Option.isSome(save) && (survivors !== undefined || from.length > 0 || dryRun || yes))
-      return yield* usage("--save only writes a file: give --survivors, --from, --dry-run and --yes in a second run")
+      return yield* usage("--save only writes a file: use --survivors, --from, --dry-run and --yes in a second run")
     const resolved = yield* loadSettings(choice)
     // The metadata hold password hashes.
     process.umask(0o077)
@@ -114,4 +113,4 @@ export const recover = Command.make("recover", options, ({ dryRun, from, json, s
         : "Start the survivors, and add new nodes with effectmq cluster add."
     yield* done(json, `This node now belongs to the cluster ${report.clusterId}. ${next}`, { ...report, isChanged: true })
   }).pipe(Effect.scoped)
-).pipe(Command.withDescription("make a working cluster of the survivors, after a majority is lost for good; on a stopped node"))
+).pipe(Command.withDescription("rebuild a cluster from its surviving nodes after a majority is lost; run it on a stopped node"))

@@ -10,7 +10,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { date, done, json, line, list, record, table } from "../Output.js"
-import { targetOf } from "./Group.js"
+import { targetOf, toOption } from "./Group.js"
 
 const groups = "rocketmq-groups"
 const keys = "access-keys"
@@ -46,11 +46,11 @@ const setGroup = Command.make(
   {
     name,
     ordered: Options.choice("ordered", ["true", "false"]).pipe(
-      Options.withDescription("whether gRPC consumers get the messages of a queue in order"),
+      Options.withDescription("whether gRPC consumers get the messages of a queue in order; default: unchanged"),
       Options.optional
     ),
     retries: Options.integer("retries").pipe(
-      Options.withDescription("deliveries after the first, before a message goes to the dead-letter topic"),
+      Options.withDescription("deliveries after the first, before a message goes to the dead-letter topic; default: unchanged"),
       Options.optional
     ),
     ...adminOptions
@@ -69,7 +69,7 @@ const resetGroup = Command.make(
   "reset",
   {
     name,
-    to: Options.text("to").pipe(Options.withDescription("earliest, latest, an offset, or a time like 2026-01-31T12:00:00Z")),
+    to: toOption,
     topic: Options.text("topic").pipe(
       Options.withDescription("only in this topic; default: all that it has read"),
       Options.optional
@@ -123,12 +123,15 @@ const deleteKey = Command.make("delete", { id, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("delete an access key, and disconnect its clients"))
 
 export const rocketmq = Command.make("rocketmq").pipe(
-  Command.withDescription("consumer groups and access keys of RocketMQ clients; needs rocketmq.enabled"),
+  Command.withDescription("manage RocketMQ consumer groups and access keys; needs rocketmq.enabled"),
   Command.withSubcommands([
     Command.make("group").pipe(
-      Command.withDescription("consumer groups"),
+      Command.withDescription("manage RocketMQ consumer groups"),
       Command.withSubcommands([listGroups, showGroup, setGroup, resetGroup, deleteGroup])
     ),
-    Command.make("key").pipe(Command.withDescription("access keys"), Command.withSubcommands([addKey, listKeys, deleteKey]))
+    Command.make("key").pipe(
+      Command.withDescription("manage RocketMQ access keys"),
+      Command.withSubcommands([addKey, listKeys, deleteKey])
+    )
   ])
 )

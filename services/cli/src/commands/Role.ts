@@ -20,13 +20,16 @@ import { validityOf, validityOptions } from "../ValidityOptions.js"
 const name = Args.text({ name: "role" }).pipe(Args.withDescription("name of the role"))
 
 const granteeOptions = {
-  user: Options.text("user").pipe(Options.withDescription("a user of the broker, of a token or of LDAP"), Options.optional),
-  group: Options.text("group").pipe(Options.withDescription("a group, as tokens or LDAP name it"), Options.optional)
+  user: Options.text("user").pipe(
+    Options.withDescription("a user of the broker, of a token or of LDAP; --user or --group is required; default: none"),
+    Options.optional
+  ),
+  group: Options.text("group").pipe(Options.withDescription("a group from tokens or LDAP; default: none"), Options.optional)
 }
 
 const granteeOf = ({ group, user }: Readonly<Record<"user" | "group", Option.Option<string>>>) =>
   Option.isSome(user) === Option.isSome(group)
-    ? Effect.fail(usage("give --user or --group"))
+    ? Effect.fail(usage("exactly one of --user and --group is required"))
     : Effect.succeed(Option.isSome(user) ? ["user", user.value] : ["group", Option.getOrThrow(group)])
 
 const set = Command.make(
@@ -34,7 +37,7 @@ const set = Command.make(
   {
     name,
     adminRole: Options.choice("admin-role", AdminRole.literals).pipe(
-      Options.withDescription("what its holders may do in the dashboard and the admin API"),
+      Options.withDescription("what its holders may do in the dashboard and the admin API; default: no access"),
       Options.optional
     ),
     ...validityOptions,
@@ -115,6 +118,6 @@ const deleteRole = Command.make("delete", { name, ...adminOptions }, (options) =
 ).pipe(Command.withDescription("delete a role that has no rules, with its grants"))
 
 export const role = Command.make("role").pipe(
-  Command.withDescription("named sets of rules for users and groups"),
+  Command.withDescription("manage roles, which are named sets of access rules"),
   Command.withSubcommands([set, listRoles, show, grant, revoke, deleteRole])
 )

@@ -50,15 +50,17 @@ export const route = Command.make(
       ],
       { name: "mqtt|kafka|amqp|rocketmq" }
     ).pipe(Args.withDescription("the publisher's protocol")),
-    destination: Args.text({ name: "topic|exchange" }).pipe(Args.withDescription("amq.default is the default exchange")),
-    key: optional("key", "the record's key, the routing key, or RocketMQ's keys"),
-    payload: optional("payload", "needed to check schemas and run rules"),
-    header: Options.text("header").pipe(Options.withDescription("NAME=VALUE"), Options.repeated),
+    destination: Args.text({ name: "topic|exchange" }).pipe(
+      Args.withDescription("where the message is published; amq.default is the default exchange")
+    ),
+    key: optional("key", "the record's key, the routing key, or RocketMQ's keys; default: none"),
+    payload: optional("payload", "the payload, which is needed to check schemas and run rules; default: none"),
+    header: Options.text("header").pipe(Options.withDescription("a header as NAME=VALUE"), Options.repeated),
     retain: Options.boolean("retain").pipe(Options.withDescription("with MQTT's retain flag")),
-    user: optional("user", "publish as this user; else anonymously"),
+    user: optional("user", "publish as this user; default: an anonymous client"),
     group: Options.text("group").pipe(Options.withDescription("a group that the user's token or LDAP names"), Options.repeated),
-    clientId: optional("client-id", "the publisher's client id; else the user's name"),
-    address: optional("address", "the publisher's address"),
+    clientId: optional("client-id", "the publisher's client id; default: the user name"),
+    address: optional("address", "the publisher's address; default: 127.0.0.1"),
     ...adminOptions
   },
   (options) =>

@@ -21,12 +21,15 @@ const add = Command.make(
     topics: texts("topic", "append to this stored topic, which is created if missing"),
     queues: texts("queue", "publish to this AMQP queue"),
     exchanges: texts("exchange", "publish to this AMQP exchange"),
-    connectors: texts("connector", "send by this connector"),
+    connectors: texts("connector", "send through this connector"),
     more: texts("action", "one more action, as JSON, with options of its own"),
-    payload: text("payload", "a template; default: the output as JSON"),
-    schema: text("schema", "encode the payload by this subject of the registry"),
-    key: text("key", "a template for the record's key, or the routing key"),
-    headers: texts("header", "NAME=TEMPLATE"),
+    payload: text("payload", "template for the payload; default: the output as JSON"),
+    schema: text("schema", "encode the payload by this subject of the registry; default: none"),
+    key: text(
+      "key",
+      "a template for the record's key, or the routing key; default: for --topic, the message's key or MQTT topic"
+    ),
+    headers: texts("header", "header of the output, as NAME=TEMPLATE"),
     qos: integer("qos", "for --mqtt: 0 or 1; default: that of the message"),
     retain: Options.boolean("retain").pipe(Options.withDescription("for --mqtt: retain the output")),
     ...jobOptions
@@ -61,13 +64,13 @@ const add = Command.make(
 const tryRule = Command.make(
   "try",
   {
-    rule: Args.text({ name: "name|sql" }),
-    payload: Args.text({ name: "payload" }).pipe(Args.withDescription("of the sample; for an event, its fields as JSON")),
+    rule: Args.text({ name: "name|sql" }).pipe(Args.withDescription("name of a rule, or an SQL statement")),
+    payload: Args.text({ name: "payload" }).pipe(Args.withDescription("payload of the sample; for an event, its fields as JSON")),
     isBase64: Options.boolean("base64").pipe(Options.withDescription("the payload is given in Base64")),
-    topic: text("topic", "of the sample; default: one that FROM matches"),
-    clientId: text("client-id", "of the sample"),
-    username: text("username", "of the sample"),
-    headers: texts("header", "NAME=VALUE"),
+    topic: text("topic", "topic of the sample; default: one that FROM matches"),
+    clientId: text("client-id", "client id of the sample; default: none"),
+    username: text("username", "user name of the sample; default: none"),
+    headers: texts("header", "header of the sample, as NAME=VALUE"),
     ...adminOptions
   },
   (options) =>
@@ -128,6 +131,6 @@ const show = Command.make("show", { name, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("show a rule with its last errors"))
 
 export const rule = Command.make("rule").pipe(
-  Command.withDescription("SQL that filters, changes and forwards messages"),
+  Command.withDescription("manage SQL rules that filter, change and forward messages"),
   Command.withSubcommands([add, tryRule, listRules, show, ...controls("rule")])
 )

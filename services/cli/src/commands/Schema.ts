@@ -29,19 +29,17 @@ import { textOf } from "../TextFile.js"
 
 const { getOrUndefined: given } = Option
 
-const subject = Args.text({ name: "subject" }).pipe(Args.withDescription("its name; Kafka's serializers use TOPIC-value"))
+const subject = Args.text({ name: "subject" }).pipe(
+  Args.withDescription("name of the subject; Kafka's serializers use TOPIC-value")
+)
 
 const text = (name: string, description: string) =>
   Options.text(name).pipe(Options.withDescription(description), Options.optional)
 const integer = (name: string, description: string) =>
   Options.integer(name).pipe(Options.withDescription(description), Options.optional)
 const flag = (name: string, description: string) => Options.boolean(name).pipe(Options.withDescription(description))
-const oneOf = <A extends string>(name: string, schema: Schema.Schema<A>, description: string) =>
-  Options.text(name).pipe(
-    Options.withSchema(schema as unknown as Schema.Schema<A, string>),
-    Options.withDescription(description),
-    Options.optional
-  )
+const oneOf = <A extends string>(name: string, { literals }: { readonly literals: ReadonlyArray<A> }, description: string) =>
+  Options.choice(name, literals).pipe(Options.withDescription(description), Options.optional)
 
 /** `--version` is the command line's own. */
 const version = (description: string) => integer("schema-version", description)
@@ -51,9 +49,9 @@ const typeByExtension: Readonly<Record<string, SchemaType>> = { ".avsc": "AVRO",
 const schemaOptions = {
   subject,
   file: Args.text({ name: "file" }).pipe(Args.withDescription("Avro (.avsc), Protobuf (.proto) or JSON Schema (.json)")),
-  type: oneOf("type", SchemaType, "AVRO, PROTOBUF or JSON, where the file's extension does not say"),
+  type: oneOf("type", SchemaType, "schema format; default: from the file's extension"),
   references: Options.text("reference").pipe(
-    Options.withDescription("NAME=SUBJECT or NAME=SUBJECT@VERSION: a schema that it imports; may be repeated"),
+    Options.withDescription("NAME=SUBJECT or NAME=SUBJECT@VERSION: a schema that it imports"),
     Options.repeated
   )
 }
@@ -62,7 +60,7 @@ const bodyOf = (options: { file: string; type: Option.Option<SchemaType>; refere
   Effect.gen(function* () {
     const { file } = options
     const type = given(options.type) ?? typeByExtension[extname(file)]
-    if (type === undefined) return yield* usage(`${file} is not a .avsc, .proto or .json file: give --type`)
+    if (type === undefined) return yield* usage(`${file} is not a .avsc, .proto or .json file: use --type`)
     const references = yield* Effect.forEach(options.references, (reference) => {
       const [, name, subject, version = "-1"] = /^(.+?)=(.+?)(?:@(\d+))?$/.exec(reference) ?? []
       return name === undefined
@@ -79,8 +77,8 @@ const register = Command.make(
   {
     ...schemaOptions,
     normalize: flag("normalize", "normalize the schema"),
-    id: integer("id", "in IMPORT mode: its original id"),
-    version: version("in IMPORT mode: its original version"),
+    id: integer("id", "in IMPORT mode: the schema's original id; default: the next id"),
+    version: version("in IMPORT mode: the schema's original version; default: the next version"),
     ...adminOptions
   },
   (options) =>
@@ -120,19 +118,22 @@ const listSubjects = Command.make("list", { ...nameOptions, ...adminOptions }, (
   })
 ).pipe(Command.withDescription("list subjects"))
 
-const show = Command.make("show", { subject, version: version("default: the latest"), ...adminOptions }, (options) =>
-  Effect.gen(function* () {
-    const path = ["schemas", options.subject, "versions", String(given(options.version) ?? "latest")]
-    const found = yield* call(options, { path }, Registry.SchemaVersion)
-    yield* options.json ? json(found) : line(found.schema)
-  })
+const show = Command.make(
+  "show",
+  { subject, version: version("version to print; default: the latest"), ...adminOptions },
+  (options) =>
+    Effect.gen(function* () {
+      const path = ["schemas", options.subject, "versions", String(given(options.version) ?? "latest")]
+      const found = yield* call(options, { path }, Registry.SchemaVersion)
+      yield* options.json ? json(found) : line(found.schema)
+    })
 ).pipe(Command.withDescription("print a schema"))
 
 const remove = Command.make(
   "delete",
   {
     subject,
-    version: version("only this one"),
+    version: version("only this version"),
     permanent: flag("permanent", "permanently delete what was soft-deleted"),
     ...adminOptions
   },
@@ -150,9 +151,9 @@ const config = Command.make(
   "config",
   {
     subject: Args.optional(subject),
-    compatibility: oneOf("compatibility", Compatibility, "NONE, BACKWARD, FORWARD or FULL, the last three also with _TRANSITIVE"),
-    policy: oneOf("policy", CompatibilityPolicy, "STRICT or LENIENT: whether an open JSON object may gain a property"),
-    mode: oneOf("mode", RegistryMode, "READWRITE, READONLY or IMPORT"),
+    compatibility: oneOf("compatibility", Compatibility, "which new versions are accepted; default: unchanged"),
+    policy: oneOf("policy", CompatibilityPolicy, "whether an open JSON object may gain a property; default: unchanged"),
+    mode: oneOf("mode", RegistryMode, "whether schemas can be registered or imported; default: unchanged"),
     ...adminOptions
   },
   (options) =>
@@ -169,14 +170,16 @@ const config = Command.make(
 ).pipe(Command.withDescription("show or set a subject's settings, or the defaults"))
 
 const targetOptions = {
-  topic: text("topic", "a stored topic"),
-  filter: text("filter", "an MQTT topic filter"),
-  exchange: text("exchange", "an AMQP exchange")
+  topic: text("topic", "a stored topic; one of --topic, --filter and --exchange is required; default: none"),
+  filter: text("filter", "an MQTT topic filter; default: none"),
+  exchange: text("exchange", "an AMQP exchange; default: none")
 }
 
 const targetOf = (options: Readonly<Record<BindingTarget, Option.Option<string>>>) => {
   const named = BindingTarget.literals.flatMap((target) => Option.toArray(options[target]).map((name) => [target, name] as const))
-  return named.length === 1 ? Effect.succeed(named[0]) : Effect.fail(usage("give one of --topic, --filter and --exchange"))
+  return named.length === 1
+    ? Effect.succeed(named[0])
+    : Effect.fail(usage("exactly one of --topic, --filter and --exchange is required"))
 }
 
 const ensureTopic = (target: AdminTarget, name: string) =>
@@ -196,16 +199,20 @@ const bind = Command.make(
     ...targetOptions,
     deadLetter: text("dead-letter", "store invalid messages in this topic, which is created; default: refuse them"),
     count: flag("count", "let invalid messages pass, and count them"),
-    framing: oneOf("framing", Framing, "id: payloads must name their schema; bare: they do not"),
+    framing: oneOf(
+      "framing",
+      Framing,
+      "id: payloads must name their schema; bare: they do not; default: id for Avro, either for the other formats"
+    ),
     message: text("message", "the Protobuf message that payloads must be; default: the first, or the one that they name"),
-    version: version("for payloads that name no schema; default: the latest"),
+    version: version("version for payloads that name no schema; default: the latest"),
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
       const [target, name] = yield* targetOf(options)
       const deadLetterTopic = given(options.deadLetter)
-      if (options.count && deadLetterTopic !== undefined) return yield* usage("give --dead-letter or --count, not both")
+      if (options.count && deadLetterTopic !== undefined) return yield* usage("use either --dead-letter or --count, not both")
       yield* call(options, { path: ["schemas", options.subject] }, Registry.SubjectSummary)
       if (deadLetterTopic !== undefined) yield* ensureTopic(options, deadLetterTopic)
       const onInvalid = options.count ? "count" : deadLetterTopic === undefined ? "refuse" : "dead-letter"
@@ -232,7 +239,7 @@ const unbind = Command.make("unbind", { ...targetOptions, ...adminOptions }, (op
     yield* call(options, { method: "DELETE", path: ["schema-bindings", target, name] }, Schema.Undefined)
     yield* done(options.json, `Messages for the ${target} ${name} are no longer checked.`)
   })
-).pipe(Command.withDescription("stop checking"))
+).pipe(Command.withDescription("stop checking the messages of a topic, filter or exchange"))
 
 const bindings = Command.make("bindings", adminOptions, (options) =>
   Effect.gen(function* () {
@@ -251,6 +258,6 @@ const bindings = Command.make("bindings", adminOptions, (options) =>
 ).pipe(Command.withDescription("list bindings, with their counts and last errors"))
 
 export const schema = Command.make("schema").pipe(
-  Command.withDescription("the schema registry, and where its schemas are enforced"),
+  Command.withDescription("manage schemas, and bind them to topics"),
   Command.withSubcommands([register, check, listSubjects, show, remove, config, bind, unbind, bindings])
 )

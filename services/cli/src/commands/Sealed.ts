@@ -38,6 +38,6 @@ const listAll = Command.make("list", adminOptions, (options) =>
 ).pipe(Command.withDescription("list destinations that require sealed payloads"))
 
 export const sealed = Command.make("sealed").pipe(
-  Command.withDescription("destinations for payloads that are encrypted end to end"),
+  Command.withDescription("require end-to-end encrypted payloads on topics, filters and exchanges"),
   Command.withSubcommands([add, listAll, remove])
 )

@@ -20,7 +20,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, record, table } from "../Output.js"
 
-const clientId = Args.text({ name: "client-id" })
+const clientId = Args.text({ name: "client-id" }).pipe(Args.withDescription("MQTT client id"))
 
 const neverExpires = 0xffffffff
 
@@ -186,6 +186,6 @@ const listSlow = Command.make("slow", adminOptions, (options) =>
 ).pipe(Command.withDescription("list recent slow subscribers"))
 
 export const session = Command.make("session").pipe(
-  Command.withDescription("MQTT sessions"),
+  Command.withDescription("manage MQTT sessions"),
   Command.withSubcommands([listSessions, showSession, kick, clear, deleteSession, listErrors, listSubscriptions, listSlow])
 )

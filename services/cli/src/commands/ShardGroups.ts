@@ -77,7 +77,7 @@ const follow = (target: AdminTarget & { readonly json: boolean }, isPending: (gr
       }
       if (pending.length === 0) return groups
       if (pending.every(({ state }) => state === "offline")) {
-        return yield* Effect.fail(failed(`groups ${idsOf(pending)} are offline: they move when their nodes are back`))
+        return yield* Effect.fail(failed(`groups ${idsOf(pending)} are offline: they will move when their nodes are back`))
       }
       const parts = pending.map(({ followers, groupId, problem, sizeBytes, state }) => {
         const copied = Math.max(0, ...followers.map(({ copiedBytes }) => copiedBytes))
@@ -155,7 +155,7 @@ export const replicate = Command.make(
       yield* follow(target, (group) => group.replicas.length !== group.copies)
       yield* done(
         target.json,
-        `Data that did not choose otherwise have ${replicas === 1 ? "one replica" : `${replicas} replicas`}.`,
+        `All data now has ${replicas === 1 ? "one replica" : `${replicas} replicas`}, except topics with their own number of replicas.`,
         moves
       )
     })

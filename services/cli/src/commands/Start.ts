@@ -20,7 +20,9 @@ const processes = Options.text("processes").pipe(
 )
 
 const roles = Options.text("roles").pipe(
-  Options.withDescription("comma-separated list of meta, journal and broker; short for --set node.roles=ROLES"),
+  Options.withDescription(
+    "comma-separated list of meta, journal and broker; short for --set node.roles=ROLES; default: all three"
+  ),
   Options.optional
 )
 

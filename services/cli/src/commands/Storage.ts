@@ -19,6 +19,6 @@ const open = Command.make("open", nodeOptions, (options) =>
 ).pipe(Command.withDescription("recover the topics that another cluster left in this broker's S3 bucket or HDFS folder"))
 
 export const storage = Command.make("storage").pipe(
-  Command.withDescription("topics in stores that outlive a cluster"),
+  Command.withDescription("recover topics from S3 or HDFS"),
   Command.withSubcommands([open])
 )

@@ -10,9 +10,10 @@ import * as Option from "effect/Option"
 import type { IPublishPacket } from "mqtt"
 import type { CliFailure } from "../CliFailure.js"
 import { failed, usage } from "../CliFailure.js"
-import { disconnectReason } from "../DisconnectReason.js"
 import { connect, mqttOptions, rejected } from "../MqttClient.js"
 import { receive } from "../Receive.js"
+import { mqttReason } from "../MqttReasons.js"
+import { fractionalSeconds, quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
 
 const printed = (
   topic: string,
@@ -51,23 +52,26 @@ export const sub = Command.make(
   {
     topic: Options.text("topic").pipe(
       Options.withAlias("t"),
-      Options.withDescription("filter to subscribe to (repeatable)"),
+      Options.withDescription("filter to subscribe to"),
       Options.atLeast(1)
     ),
     qos: Options.integer("qos").pipe(Options.withAlias("q"), Options.withDescription("0, 1 or 2"), Options.withDefault(0)),
     count: Options.integer("count").pipe(
       Options.withAlias("C"),
-      Options.withDescription("exit after this many messages"),
+      Options.withDescription("exit after this many messages; default: no limit"),
       Options.optional
     ),
-    timeout: Options.float("timeout").pipe(
-      Options.withAlias("W"),
-      Options.withDescription("exit after this many seconds; fails if --count was not reached"),
-      Options.optional
-    ),
-    sessionExpiry: Options.integer("session-expiry").pipe(
-      Options.withDescription("resume the session of --id, with this session expiry in seconds"),
-      Options.optional
+    timeout: quantityOption(
+      "timeout",
+      fractionalSeconds,
+      "exit after this time (a number is seconds), with code 1 if --count was not reached; default: no limit"
+    ).pipe(Options.withAlias("W"), Options.optional),
+    sessionExpiry: Options.optional(
+      quantityOption(
+        "session-expiry",
+        wholeSeconds,
+        "resume the session of --id, and keep it this long afterwards (a number is seconds); default: a clean session"
+      )
     ),
     verbose: Options.boolean("verbose").pipe(
       Options.withAlias("v"),
@@ -82,7 +86,9 @@ export const sub = Command.make(
       if (qos !== 0 && qos !== 1 && qos !== 2) return yield* Effect.fail(usage(`--qos ${qos}: expected 0, 1 or 2`))
       const wrong = options.topic.find((filter) => !isFilter(filter))
       if (wrong !== undefined) {
-        return yield* Effect.fail(usage(`--topic ${wrong}: expected a filter, with + and # as whole levels and # the last`))
+        return yield* Effect.fail(
+          usage(`--topic ${wrong}: expected a filter in which + and # are whole levels, and # is the last level`)
+        )
       }
       if (Option.isSome(options.sessionExpiry) && Option.isNone(options.id)) {
         return yield* Effect.fail(usage("--session-expiry needs --id"))
@@ -108,16 +114,16 @@ export const sub = Command.make(
         })
       })
       yield* Effect.addFinalizer(() => Effect.sync(stopReceiving))
-      let reason = disconnectReason(0)
+      let reason = mqttReason(0)
       let lost = false
-      client.on("disconnect", ({ reasonCode }) => {
-        reason = disconnectReason(reasonCode ?? 0)
+      client.on("disconnect", ({ properties, reasonCode }) => {
+        reason = mqttReason(reasonCode ?? 0, properties?.reasonString)
       })
       const closed = () => {
-        if (!reason.passes) return end(Effect.fail(failed(`disconnected: ${reason.words}`)))
+        if (!reason.isTemporary) return end(Effect.fail(failed(`disconnected: ${reason.words}`)))
         if (!lost) process.stderr.write(`effectmq: connection lost: ${reason.words}; reconnecting\n`)
         lost = true
-        reason = disconnectReason(0)
+        reason = mqttReason(0)
       }
       client.on("close", closed)
       // The end of this command is no loss.
@@ -128,12 +134,15 @@ export const sub = Command.make(
       })
       // A number is the broker's own refusal; anything else is a network that may come back.
       client.on("error", (error: Error & { readonly code?: unknown }) => {
-        if (typeof error.code === "number" && !disconnectReason(error.code).passes) end(Effect.fail(failed(error.message)))
+        if (typeof error.code === "number" && !mqttReason(error.code).isTemporary)
+          end(Effect.fail(failed(`the broker refused to reconnect: ${mqttReason(error.code).words}`)))
       })
       const grants = yield* Effect.tryPromise({ try: () => client.subscribeAsync([...options.topic], { qos }), catch: rejected })
       const refused = grants.filter((grant) => grant.qos > 2)
       if (refused.length > 0) {
-        return yield* Effect.fail(failed(`the broker refused ${refused.map((grant) => grant.topic).join(", ")}`))
+        return yield* Effect.fail(
+          failed(`the broker refused the subscription to ${refused.map((grant) => grant.topic).join(", ")}`)
+        )
       }
       // After a reconnection the library subscribes again, and ignores a refusal.
       client.on("packetreceive", (packet) => {

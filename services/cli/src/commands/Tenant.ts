@@ -10,45 +10,47 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { call, nodeOptions } from "../AdminClient.js"
-import { failed, usage } from "../CliFailure.js"
+import { failed } from "../CliFailure.js"
 import { date, done, list, record } from "../Output.js"
+import { bytes, count, limit, type Quantity, quantityOption } from "../UnitOptions.js"
 
 const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the tenant"))
 
-const limit = (option: string, description: string) =>
-  Options.text(option).pipe(Options.withDescription(`${description}; none is no limit`), Options.optional)
-
-const limits = {
-  connectionsMax: limit("connections-max", "maximum connected clients"),
-  subscriptionsMax: limit("subscriptions-max", "maximum subscriptions of all clients"),
-  publishMessagesPerSecondMax: limit("messages-per-second-max", "maximum publishes per second of all clients"),
-  publishBytesPerSecondMax: limit("bytes-per-second-max", "maximum bytes per second received from all clients")
+/** The options of `create` and `alter`. Only their defaults differ. */
+const tenantOptions = (isNew: boolean) => {
+  const about = (text: string, whenNew: string) => `${text}; default: ${isNew ? whenNew : "unchanged"}`
+  const limitOption = (option: string, quantity: Quantity<number>, text: string, whenNew = "no limit") =>
+    Options.optional(quantityOption(option, limit(quantity), about(`${text}, or none to remove the limit`, whenNew)))
+  return {
+    connectionsMax: limitOption("connections-max", count, "maximum number of connected clients"),
+    subscriptionsMax: limitOption("subscriptions-max", count, "maximum number of subscriptions of all clients"),
+    publishMessagesPerSecondMax: limitOption(
+      "messages-per-second-max",
+      count,
+      "maximum publishes per second of all clients",
+      "limits.tenant.messagesPerSecond"
+    ),
+    publishBytesPerSecondMax: limitOption(
+      "bytes-per-second-max",
+      bytes,
+      "maximum bytes per second from all clients",
+      "limits.tenant.bytesPerSecond"
+    ),
+    defaultQueueType: Options.choice("default-queue-type", QueueType.literals).pipe(
+      Options.withDescription(about("type of durable AMQP queues that are declared without one", "classic")),
+      Options.optional
+    )
+  }
 }
 
-const queueType = Options.choice("default-queue-type", QueueType.literals).pipe(
-  Options.withDescription("for durable AMQP queues declared without a type"),
-  Options.optional
-)
-
-const limitOf = (option: string, given: Option.Option<string>) => {
-  if (Option.isNone(given)) return Effect.succeed(undefined)
-  if (given.value === "none") return Effect.succeed(null)
-  return /^\d{1,15}$/.test(given.value)
-    ? Effect.succeed(Number(given.value))
-    : Effect.fail(usage(`--${option}: expected a whole number or none, got ${given.value}`))
-}
-
-/** undefined leaves a limit as it is, null takes it away. */
-const bodyOf = (
-  given: Readonly<Record<keyof typeof limits, Option.Option<string>>> & { readonly queueType: Option.Option<QueueType> }
-) =>
-  Effect.all({
-    connectionsMax: limitOf("connections-max", given.connectionsMax),
-    subscriptionsMax: limitOf("subscriptions-max", given.subscriptionsMax),
-    publishMessagesPerSecondMax: limitOf("messages-per-second-max", given.publishMessagesPerSecondMax),
-    publishBytesPerSecondMax: limitOf("bytes-per-second-max", given.publishBytesPerSecondMax),
-    defaultQueueType: Effect.succeed(Option.getOrUndefined(given.queueType))
-  })
+/** undefined leaves a limit as it is, and null removes it. */
+const bodyOf = (given: Command.Command.ParseConfig<ReturnType<typeof tenantOptions>>) => ({
+  connectionsMax: Option.getOrUndefined(given.connectionsMax),
+  subscriptionsMax: Option.getOrUndefined(given.subscriptionsMax),
+  publishMessagesPerSecondMax: Option.getOrUndefined(given.publishMessagesPerSecondMax),
+  publishBytesPerSecondMax: Option.getOrUndefined(given.publishBytesPerSecondMax),
+  defaultQueueType: Option.getOrUndefined(given.defaultQueueType)
+})
 
 const show = (asJson: boolean, tenant: TenantSummary) =>
   record(asJson, tenant, [
@@ -61,12 +63,12 @@ const show = (asJson: boolean, tenant: TenantSummary) =>
     ["created", date(tenant.createdAtMs)]
   ])
 
-const create = Command.make("create", { name, ...limits, queueType, ...nodeOptions }, (options) =>
+const create = Command.make("create", { name, ...tenantOptions(true), ...nodeOptions }, (options) =>
   Effect.gen(function* () {
-    const body = yield* bodyOf(options)
+    const body = bodyOf(options)
     const known = yield* call(options, { path: ["tenants"] }, TenantList)
     if (known.some((tenant) => tenant.name === options.name)) {
-      return yield* Effect.fail(failed(`tenant ${options.name} already exists: see effectmq tenant alter`))
+      return yield* Effect.fail(failed(`tenant ${options.name} already exists. To change it, use effectmq tenant alter`))
     }
     const tenant = yield* call(options, { method: "PUT", path: ["tenants", options.name], body }, TenantSummary)
     yield* done(
@@ -75,11 +77,11 @@ const create = Command.make("create", { name, ...limits, queueType, ...nodeOptio
       tenant
     )
   })
-).pipe(Command.withDescription("make a tenant"))
+).pipe(Command.withDescription("create a tenant"))
 
-const alter = Command.make("alter", { name, ...limits, queueType, ...nodeOptions }, (options) =>
+const alter = Command.make("alter", { name, ...tenantOptions(false), ...nodeOptions }, (options) =>
   Effect.gen(function* () {
-    const body = yield* bodyOf(options)
+    const body = bodyOf(options)
     yield* call(options, { path: ["tenants", options.name] }, TenantSummary)
     yield* show(options.json, yield* call(options, { method: "PUT", path: ["tenants", options.name], body }, TenantSummary))
   })

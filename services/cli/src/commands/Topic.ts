@@ -2,8 +2,9 @@
  * `effectmq topic`: stored topics.
  */
 import { TopicList, TopicPartitionList, type TopicRecord, TopicRecords } from "@effectmq/schemas/admin/Topics"
-import { engineNames, EngineName } from "@effectmq/schemas/Ids"
+import { engineNames } from "@effectmq/schemas/Ids"
 import { Topic, TopicCleanup, TopicDurability, topicSettingName } from "@effectmq/schemas/metadata/Topic"
+import { formatDuration, formatSize } from "@effectmq/schemas/Units"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -15,113 +16,110 @@ import { usage } from "../CliFailure.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, payloadOf, record, table } from "../Output.js"
 import { exportTopic } from "./TopicExport.js"
+import { bytes, limit, milliseconds, type Quantity, quantityOption } from "../UnitOptions.js"
 
 const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the topic"))
 
-/** A whole number, or `none` where a limit can be taken away. */
-const limit = (option: string, description: string) =>
-  Options.text(option).pipe(Options.withDescription(description), Options.optional)
-
-const changeable = {
-  partitions: Options.integer("partitions").pipe(
-    Options.withDescription("number of partitions; can only grow"),
-    Options.optional
-  ),
-  replicas: Options.integer("replicas").pipe(
-    Options.withDescription("replicas of each partition; default: the cluster's"),
-    Options.optional
-  ),
-  retentionMs: limit("retention-ms", "retention time in ms; none keeps all"),
-  retentionBytes: limit("retention-bytes", "bytes kept per partition; none keeps all"),
-  cleanup: Options.choice("cleanup", TopicCleanup.literals).pipe(
-    Options.withDescription("delete by age and size, or keep the newest of every key"),
-    Options.optional
-  ),
-  durability: Options.choice("durability", TopicDurability.literals).pipe(
-    Options.withDescription("when a write counts as durable"),
-    Options.optional
-  ),
-  mqttFilter: Options.text("mqtt-filter").pipe(
-    Options.withDescription("store MQTT messages that match this filter; none removes the binding"),
-    Options.optional
-  ),
-  timestampType: Options.choice("timestamp-type", ["CreateTime", "LogAppendTime"]).pipe(
-    Options.withDescription("whether Kafka records carry the producer's timestamp or the append time"),
-    Options.optional
-  ),
-  maxMessageBytes: limit("max-message-bytes", "largest batch accepted from Kafka producers; none uses kafka.maxBatchBytes"),
-  tier: Options.choice("tier", ["on", "off", "default"]).pipe(
-    Options.withDescription("whether closed segments move to the storage tier; default: the broker's setting"),
-    Options.optional
-  ),
-  localRetentionMs: limit("local-retention-ms", "how long tiered data also stays on disk; none uses the broker's setting"),
-  localRetentionBytes: limit(
-    "local-retention-bytes",
-    "bytes per partition of tiered data that also stay on disk; none uses the broker's setting"
-  )
+/** The options of `create` and `alter`. Only their defaults differ. */
+const topicOptions = (isNew: boolean) => {
+  const about = (text: string, whenNew: string) => `${text}; default: ${isNew ? whenNew : "unchanged"}`
+  const optional = <A>(option: Options.Options<A>, text: string, whenNew: string) =>
+    option.pipe(Options.withDescription(about(text, whenNew)), Options.optional)
+  const limitOption = (option: string, quantity: Quantity<number>, text: string, whenNew: string) =>
+    Options.optional(quantityOption(option, limit(quantity), about(text, whenNew)))
+  return {
+    engine: optional(
+      Options.text("engine"),
+      `storage engine: ${engineNames.join(", ")}, or your own`,
+      "the setting storage.engine"
+    ),
+    partitions: optional(Options.integer("partitions"), "number of partitions, which can only grow", "1"),
+    replicas: optional(Options.integer("replicas"), "replicas of each partition", "as many as the cluster keeps"),
+    retentionMs: limitOption(
+      "retention-ms",
+      milliseconds,
+      "how long records are kept (a number is ms), or none for no limit",
+      "none"
+    ),
+    retentionBytes: limitOption("retention-bytes", bytes, "how much is kept per partition, or none for no limit", "none"),
+    cleanup: optional(
+      Options.choice("cleanup", TopicCleanup.literals),
+      "delete records by age and size, or keep the newest record of each key",
+      "delete"
+    ),
+    durability: optional(Options.choice("durability", TopicDurability.literals), "when a write counts as durable", "fsync"),
+    mqttFilter: optional(Options.text("mqtt-filter"), "store the MQTT messages that match this filter, or none", "none"),
+    timestampType: optional(
+      Options.choice("timestamp-type", ["CreateTime", "LogAppendTime"]),
+      "whether Kafka records carry the producer's timestamp or the append time",
+      "CreateTime"
+    ),
+    maxMessageBytes: limitOption(
+      "max-message-bytes",
+      bytes,
+      "largest batch accepted from Kafka producers, or none to use kafka.maxBatchBytes",
+      "none"
+    ),
+    tier: optional(
+      Options.choice("tier", ["on", "off", "default"]),
+      "whether closed segments move to the storage tier",
+      "the setting storage.tier.allTopics"
+    ),
+    localRetentionMs: limitOption(
+      "local-retention-ms",
+      milliseconds,
+      "how long tiered data also stays on disk (a number is ms), or none to use storage.tier.localSeconds",
+      "none"
+    ),
+    localRetentionBytes: limitOption(
+      "local-retention-bytes",
+      bytes,
+      "how much tiered data per partition also stays on disk, or none to use storage.tier.localBytes",
+      "none"
+    )
+  }
 }
 
-interface Changes {
-  readonly partitions: Option.Option<number>
-  readonly replicas: Option.Option<number>
-  readonly retentionMs: Option.Option<string>
-  readonly retentionBytes: Option.Option<string>
-  readonly cleanup: Option.Option<string>
-  readonly durability: Option.Option<string>
-  readonly mqttFilter: Option.Option<string>
-  readonly timestampType: Option.Option<string>
-  readonly maxMessageBytes: Option.Option<string>
-  readonly tier: Option.Option<"on" | "off" | "default">
-  readonly localRetentionMs: Option.Option<string>
-  readonly localRetentionBytes: Option.Option<string>
-}
-
-const limitOf = (option: string, given: Option.Option<string>) =>
-  Effect.gen(function* () {
-    if (Option.isNone(given)) return undefined
-    if (given.value === "none") return null
-    if (!/^\d{1,15}$/.test(given.value))
-      return yield* Effect.fail(usage(`--${option}: expected a whole number or none, got ${given.value}`))
-    return Number(given.value)
-  })
+type Changes = Command.Command.ParseConfig<ReturnType<typeof topicOptions>>
 
 /** The settings that the options leave of those before; undefined where no option is about them. */
-const settingsOf = (changes: Changes, before: Topic["settings"] = []) =>
-  Effect.gen(function* () {
-    const tier = Option.getOrUndefined(changes.tier)
-    const said: ReadonlyArray<readonly [name: string, value: string | number | null | undefined]> = [
-      [topicSettingName.batchBytesMax, yield* limitOf("max-message-bytes", changes.maxMessageBytes)],
-      [topicSettingName.timestampType, Option.getOrUndefined(changes.timestampType)],
-      [topicSettingName.tier, tier && (tier === "default" ? null : String(tier === "on"))],
-      [topicSettingName.localRetentionMs, yield* limitOf("local-retention-ms", changes.localRetentionMs)],
-      [topicSettingName.localRetentionBytes, yield* limitOf("local-retention-bytes", changes.localRetentionBytes)]
-    ]
-    if (said.every(([, value]) => value === undefined)) return undefined
-    const byKey = new Map(before.map(({ key, value }) => [key, value]))
-    for (const [name, value] of said) {
-      if (value === null) byKey.delete(name)
-      else if (value !== undefined) byKey.set(name, String(value))
-    }
-    return [...byKey].map(([key, value]) => ({ key, value }))
-  })
+const settingsOf = (changes: Changes, before: Topic["settings"] = []) => {
+  const tier = Option.getOrUndefined(changes.tier)
+  const said: ReadonlyArray<readonly [name: string, value: string | number | null | undefined]> = [
+    [topicSettingName.batchBytesMax, Option.getOrUndefined(changes.maxMessageBytes)],
+    [topicSettingName.timestampType, Option.getOrUndefined(changes.timestampType)],
+    [topicSettingName.tier, tier && (tier === "default" ? null : String(tier === "on"))],
+    [topicSettingName.localRetentionMs, Option.getOrUndefined(changes.localRetentionMs)],
+    [topicSettingName.localRetentionBytes, Option.getOrUndefined(changes.localRetentionBytes)]
+  ]
+  if (said.every(([, value]) => value === undefined)) return undefined
+  const byKey = new Map(before.map(({ key, value }) => [key, value]))
+  for (const [name, value] of said) {
+    if (value === null) byKey.delete(name)
+    else if (value !== undefined) byKey.set(name, String(value))
+  }
+  return [...byKey].map(([key, value]) => ({ key, value }))
+}
 
 /** undefined leaves a field as it is, null takes it away. */
-const bodyOf = (changes: Changes) =>
-  Effect.gen(function* () {
-    const filter = Option.getOrUndefined(changes.mqttFilter)
-    return {
-      partitions: Option.getOrUndefined(changes.partitions),
-      replicas: Option.getOrUndefined(changes.replicas),
-      retentionMs: yield* limitOf("retention-ms", changes.retentionMs),
-      retentionBytes: yield* limitOf("retention-bytes", changes.retentionBytes),
-      cleanup: Option.getOrUndefined(changes.cleanup),
-      durability: Option.getOrUndefined(changes.durability),
-      mqttFilter: filter === "none" ? null : filter
-    }
-  })
+const bodyOf = (changes: Changes) => {
+  const filter = Option.getOrUndefined(changes.mqttFilter)
+  return {
+    partitions: Option.getOrUndefined(changes.partitions),
+    replicas: Option.getOrUndefined(changes.replicas),
+    retentionMs: Option.getOrUndefined(changes.retentionMs),
+    retentionBytes: Option.getOrUndefined(changes.retentionBytes),
+    cleanup: Option.getOrUndefined(changes.cleanup),
+    durability: Option.getOrUndefined(changes.durability),
+    mqttFilter: filter === "none" ? null : filter
+  }
+}
 
 const withoutNulls = (body: Readonly<Record<string, unknown>>) =>
   Object.fromEntries(Object.entries(body).filter(([, value]) => value !== null))
+
+const withUnit = (value: number | undefined, format: (value: number) => string): string =>
+  value === undefined ? "all" : `${value} (${format(value)})`
 
 const show = (asJson: boolean, topic: Topic) =>
   record(asJson, topic, [
@@ -130,8 +128,8 @@ const show = (asJson: boolean, topic: Topic) =>
     ["engine", topic.engine],
     ["partitions", topic.partitions],
     ...(topic.replicas === undefined ? [] : [["replicas", topic.replicas] as const]),
-    ["retention, ms", topic.retentionMs ?? "all"],
-    ["retention, bytes", topic.retentionBytes ?? "all"],
+    ["retention, ms", withUnit(topic.retentionMs, formatDuration)],
+    ["retention, bytes", withUnit(topic.retentionBytes, formatSize)],
     ["cleanup", topic.cleanup],
     ["durability", topic.durability],
     ["MQTT filter", topic.mqttFilter],
@@ -139,41 +137,29 @@ const show = (asJson: boolean, topic: Topic) =>
     ["created", date(topic.createdAtMs)]
   ])
 
-const engine = Options.text("engine").pipe(
-  Options.withSchema(EngineName),
-  Options.withDescription(`storage engine: ${engineNames.join(", ")}, or your own; it must be configured`),
-  Options.optional
-)
+const create = Command.make("create", { name, ...topicOptions(true), ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const settings = settingsOf(options)
+    const body = { engine: Option.getOrUndefined(options.engine), settings, ...withoutNulls(bodyOf(options)) }
+    const topic = yield* call(options, { method: "PUT", path: ["topics", options.name], body }, Topic)
+    yield* done(
+      options.json,
+      `Created topic ${topic.name}: ${topic.partitions} ${topic.partitions === 1 ? "partition" : "partitions"}, engine ${topic.engine}${topic.replicas === undefined ? "" : `, replicas: ${topic.replicas}`}.`,
+      topic
+    )
+  })
+).pipe(Command.withDescription("create a topic"))
 
-const create = Command.make(
-  "create",
-  {
-    name,
-    engine,
-    ...changeable,
-    ...adminOptions
-  },
-  (options) =>
-    Effect.gen(function* () {
-      const settings = yield* settingsOf(options)
-      const body = { engine: Option.getOrUndefined(options.engine), settings, ...withoutNulls(yield* bodyOf(options)) }
-      const topic = yield* call(options, { method: "PUT", path: ["topics", options.name], body }, Topic)
-      yield* done(
-        options.json,
-        `Created topic ${topic.name}: ${topic.partitions} ${topic.partitions === 1 ? "partition" : "partitions"}, engine ${topic.engine}${topic.replicas === undefined ? "" : `, replicas: ${topic.replicas}`}.`,
-        topic
-      )
-    })
-).pipe(Command.withDescription("make a topic"))
-
-const alter = Command.make("alter", { name, engine, ...changeable, ...adminOptions }, (options) =>
+const alter = Command.make("alter", { name, ...topicOptions(false), ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const path = ["topics", options.name]
     const { localRetentionBytes, localRetentionMs, maxMessageBytes, tier, timestampType } = options
-    const isAboutSettings = [localRetentionBytes, localRetentionMs, maxMessageBytes, tier, timestampType].some(Option.isSome)
+    const isAboutSettings = [localRetentionBytes, localRetentionMs, maxMessageBytes, tier, timestampType].some(
+      Option.isSome<unknown>
+    )
     const before = isAboutSettings ? (yield* call(options, { path }, Topic)).settings : undefined
     const engine = Option.getOrUndefined(options.engine)
-    const body = { engine, settings: yield* settingsOf(options, before), ...(yield* bodyOf(options)) }
+    const body = { engine, settings: settingsOf(options, before), ...bodyOf(options) }
     yield* show(options.json, yield* call(options, { method: "PATCH", path, body }, Topic))
   })
 ).pipe(Command.withDescription("change a topic"))
@@ -219,7 +205,7 @@ const readTopic = Command.make(
   {
     name,
     partition: Options.integer("partition").pipe(
-      Options.withDescription("only this partition; default: all in turn"),
+      Options.withDescription("only this partition; default: all partitions"),
       Options.optional
     ),
     from: Options.integer("from").pipe(Options.withDescription("offset to begin at, in each partition"), Options.withDefault(0)),
@@ -272,6 +258,6 @@ const deleteTopic = Command.make("delete", { name, ...adminOptions }, (options) 
 ).pipe(Command.withDescription("delete a topic and its data"))
 
 export const topic = Command.make("topic").pipe(
-  Command.withDescription("stored topics"),
+  Command.withDescription("manage stored topics"),
   Command.withSubcommands([create, listTopics, showTopic, readTopic, exportTopic, alter, deleteTopic])
 )

@@ -13,6 +13,7 @@ import * as Stream from "effect/Stream"
 import { adminOptions, call, receive } from "../AdminClient.js"
 import { CliFailure, failed, usage } from "../CliFailure.js"
 import { done } from "../Output.js"
+import { quantityOption, time } from "../UnitOptions.js"
 
 const { getOrUndefined: given } = Option
 
@@ -27,14 +28,6 @@ const formatByExtension: Readonly<Record<string, ExportFormat>> = {
   ".arrows": "arrow",
   ".jsonl": "jsonl",
   ".ndjson": "jsonl"
-}
-
-const timeOf = (option: string, time: string | undefined) => {
-  if (time === undefined) return Effect.succeed(undefined)
-  const timeMs = /^\d{4}-\d\d-\d\d/.test(time) ? Date.parse(time) : Number.NaN
-  return timeMs >= 0
-    ? Effect.succeed(timeMs)
-    : Effect.fail(usage(`--${option} ${time}: expected a time such as 2026-01-31T09:00:00Z`))
 }
 
 /** The file appears only once it is whole. Answers its size. */
@@ -57,30 +50,30 @@ export const exportTopic = Command.make(
     name: Args.text({ name: "name" }).pipe(Args.withDescription("name of the topic")),
     file: Args.text({ name: "file" }).pipe(Args.withDescription("output file: .parquet, .arrow or .jsonl")),
     format: Options.choice("format", ExportFormat.literals).pipe(
-      Options.withDescription("needed if the file extension does not give it"),
+      Options.withDescription("file format; default: from the file's extension"),
       Options.optional
     ),
-    partition: integer("partition", "only this one"),
-    from: integer("from", "first offset, in each partition"),
-    to: integer("to", "end offset, exclusive"),
-    since: text("since", "from this time on, such as 2026-01-31T09:00:00Z"),
-    until: text("until", "up to this time"),
-    range: text("range", "exactly these offsets, as an earlier export printed them"),
-    subject: text("subject", "the subject that defines the columns; default: the bound one, else NAME-value"),
-    version: integer("schema-version", "version of that subject; default: the latest; 0: no schema columns"),
+    partition: integer("partition", "only this partition"),
+    from: integer("from", "first offset, in each partition; default: the start"),
+    to: integer("to", "end offset, exclusive; default: the current end"),
+    since: Options.optional(quantityOption("since", time, "only records from this time on")),
+    until: Options.optional(quantityOption("until", time, "only records up to this time")),
+    range: text("range", "only these offsets, as an earlier export printed them"),
+    subject: text("subject", "the subject that defines the columns; default: the bound subject, or NAME-value"),
+    version: integer("schema-version", "version of that subject, or 0 for no schema columns; default: the latest"),
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
       const { file, name } = options
       const format = given(options.format) ?? formatByExtension[extname(file)]
-      if (format === undefined) return yield* usage(`${file} is not a .parquet, .arrow or .jsonl file: give --format`)
+      if (format === undefined) return yield* usage(`${file} is not a .parquet, .arrow or .jsonl file: use --format`)
       const query = {
         partition: given(options.partition),
         from: given(options.from),
         to: given(options.to),
-        sinceMs: yield* timeOf("since", given(options.since)),
-        untilMs: yield* timeOf("until", given(options.until)),
+        sinceMs: given(options.since),
+        untilMs: given(options.until),
         range: given(options.range),
         subject: given(options.subject),
         version: given(options.version)

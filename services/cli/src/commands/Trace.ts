@@ -3,6 +3,7 @@
  */
 import process from "node:process"
 import { type TracedPacket, TraceLine, traceSecondsMax } from "@effectmq/schemas/admin/Trace"
+import { formatDuration } from "@effectmq/schemas/Units"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
@@ -11,6 +12,7 @@ import * as Stream from "effect/Stream"
 import { nodeOptions, receive } from "../AdminClient.js"
 import { failed, unreachable } from "../CliFailure.js"
 import { line } from "../Output.js"
+import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
 
 const note = (text: string) => Effect.sync(() => void process.stderr.write(`effectmq: ${text}\n`))
 
@@ -35,16 +37,17 @@ const show = (told: TraceLine, seconds: number): Effect.Effect<void> => {
 }
 
 const decodeLine = Schema.decode(Schema.parseJson(TraceLine))
-const cutOff = () => unreachable("the broker has ended the trace early")
+const cutOff = () => unreachable("the broker ended the trace early")
 
 export const trace = Command.make(
   "trace",
   {
-    client: Options.text("client").pipe(Options.withDescription("the client id of MQTT or Kafka, or AMQP's connection name")),
-    seconds: Options.integer("seconds").pipe(
-      Options.withDescription(`for how long, at most ${traceSecondsMax}`),
-      Options.withDefault(60)
-    ),
+    client: Options.text("client").pipe(Options.withDescription("MQTT or Kafka client id, or AMQP connection name")),
+    seconds: quantityOption(
+      "seconds",
+      wholeSeconds,
+      `how long to trace (a number is seconds), at most ${formatDuration(traceSecondsMax * 1000)}; default: 1m`
+    ).pipe(Options.withDefault(60)),
     ...nodeOptions
   },
   (options) =>

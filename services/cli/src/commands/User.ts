@@ -26,7 +26,7 @@ const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the 
 const roles = AdminRole.literals
 
 const role = Options.choice("role", roles).pipe(
-  Options.withDescription("what the user may do in the dashboard and the admin API; none if not given"),
+  Options.withDescription("what the user may do in the dashboard and the admin API; default: no access"),
   Options.optional
 )
 
@@ -73,7 +73,7 @@ const add = Command.make(
       const before = yield* statusOf(options)
       const known = yield* call(options, { path: ["users"] }, UserList)
       if (known.some((user) => user.name === options.name)) {
-        return yield* Effect.fail(failed(`user ${options.name} already exists: see effectmq user passwd`))
+        return yield* Effect.fail(failed(`user ${options.name} already exists. To change the password, use effectmq user passwd`))
       }
       const password = yield* passwordOf(options)
       const body = {
