@@ -38,7 +38,7 @@ it("gives each queue the newest of its samples, and stays within its limits", ()
         }
       }
     }),
-    { numRuns: 50 }
+    { numRuns: 50, seed: 1 }
   ))
 
 it("stores nothing for idle queues, and still has their history", () => {
