@@ -4,13 +4,12 @@
 import { randomBytes } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { cases as mqttCases } from "./cases.mjs"
 import { cases as kafkaCases } from "./kafka-limit/cases.mjs"
 import { measureBroker } from "./kafka-limit/main.mjs"
 import { measure } from "./measure.mjs"
 import { remove, temporaryFolder } from "./peers.mjs"
-import { median, number, table, writePage } from "./report.mjs"
+import { median, number, table } from "./report.mjs"
 
 const goal = 0.75
 
@@ -36,7 +35,7 @@ const cases = {
 
 const percent = (ratio) => `${Math.round(ratio * 100)}%`
 
-export const benchEncryption = async ({ chosen = Object.keys(cases), runs, seconds, write, say, machine }) => {
+export const benchEncryption = async ({ chosen = Object.keys(cases), runs, seconds, say }) => {
   const unknown = chosen.filter((name) => !(name in cases))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${Object.keys(cases).join(", ")}`)
@@ -72,14 +71,5 @@ export const benchEncryption = async ({ chosen = Object.keys(cases), runs, secon
     })
   }
   say(`\n${table(rows)}`)
-  if (write) {
-    const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${machine}`
-    writePage(
-      fileURLToPath(new URL("../../docs/contributing/benchmarks-features.md", import.meta.url)),
-      rows,
-      about,
-      "encryption"
-    )
-  }
   return 0
 }

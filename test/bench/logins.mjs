@@ -1,10 +1,9 @@
 /**
- * `npm run bench -- logins [--cases a,b] [--runs n] [--write]`: 10,000 MQTT clients log in to a broker that has just started, each with a secret
+ * `npm run bench -- logins [--cases a,b] [--runs n]`: 10,000 MQTT clients log in to a broker that has just started, each with a secret
  * of its own, beside as many anonymous ones.
  */
-import { writeFileSync, readFileSync } from "node:fs"
+import { writeFileSync } from "node:fs"
 import { createConnection } from "node:net"
-import { loadavg } from "node:os"
 import { join } from "node:path"
 import { exportJWK, generateKeyPair, SignJWT } from "jose"
 import { generate } from "mqtt-packet"
@@ -79,7 +78,7 @@ const measure = async (folder, { secrets, settings }) => {
   }
 }
 
-export const benchLogins = async ({ chosen = Object.keys(cases), runs, write, say, machine }) => {
+export const benchLogins = async ({ chosen = Object.keys(cases), runs, say }) => {
   if (chosen.some((name) => !Object.hasOwn(cases, name))) {
     say(`the cases are ${Object.keys(cases).join(", ")}`)
     return 2
@@ -104,14 +103,5 @@ export const benchLogins = async ({ chosen = Object.keys(cases), runs, write, sa
     ...rows
   ]
   say(lines.join("\n"))
-  if (write) {
-    const page = new URL("../../docs/contributing/benchmarks-features.md", import.meta.url)
-    const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}, ${runCount === 1 ? "one run" : `medians of ${runCount} runs`}, load ${loadavg()[0].toFixed(1)}; ${machine}.\n\n`
-    const between = /(?<=<!-- logins: begin -->)[\s\S]*(?=<!-- logins: end -->)/
-    writeFileSync(
-      page,
-      readFileSync(page, "utf8").replace(between, () => results)
-    )
-  }
   return 0
 }

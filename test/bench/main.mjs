@@ -1,36 +1,5 @@
 /**
- * `npm run bench -- protocols`: MQTT, Kafka, AMQP and three replicas, each beside its strongest peer. With `--write` that is docs/benchmarks.md, see protocols.mjs.
- * `npm run bench -- mqtt [options]`: measures EffectMQ beside Mosquitto, aedes and FlashMQ on this machine, in one run.
- *
- *   --cases a,b      only these cases; --list names them
- *   --peers a,b      of effectmq, effectmq-2 (in two processes), mosquitto, mosquitto-nodelay, aedes, flashmq
- *   --runs 5         runs per case and peer; the median counts
- *   --seconds 5      measured seconds of a run, after a warm-up of one (latency: six)
- *   --before DIR     measure the build in another clone too, and say what has changed
- *   --write          put the rows into docs/contributing/benchmarks-features.md
- *   --profiles DIR   write a profile of each run of EffectMQ there, which Chromium's developer tools open; the figures are lower then
- *
- * `npm run bench -- amqp` with the same options, the peers being effectmq, rabbitmq and bare: queues, see amqp/main.mjs.
- * `npm run bench -- amqp-http`: listing queues by RabbitMQ's HTTP API, see amqp/management.mjs.
- * `npm run bench -- cluster` with the same options: from one node to another, beside two Mosquittos with a bridge, see cluster/main.mjs.
- * `npm run bench -- replication`: the part of `cluster` with three replicas beside Kafka, RabbitMQ or one node, and the pauses of moves and failovers, see cluster/replication.mjs.
- * `npm run bench -- scale`: how the cost of an operation grows with the number of nodes; it has options of its own, see scale/main.mjs.
- * `npm run bench -- metadata` with the same options: the metadata of one node and of a cluster, see metadata/main.mjs.
- * `npm run bench -- kafka` with the same options, the peers being effectmq and kafka: Kafka's perf tools, see kafka/main.mjs.
- * `npm run bench -- kafka-limit` with the same options: Kafka beside a bare server that takes the same requests, see kafka-limit/main.mjs.
- * `npm run bench -- rocketmq`: sending and consuming beside Apache RocketMQ, see rocketmq/main.mjs.
- * `npm run bench -- rules`: a filter rule beside a bare loop, and rules on other topics, see rules/main.mjs.
- * `npm run bench -- encryption`: a broker that encrypts at rest beside one that does not, see encryption.mjs.
- * `npm run bench -- guards`: an ordinary client beside hostile ones, see guards/main.mjs.
- * `npm run bench -- logins`: a fleet with device secrets or tokens beside an anonymous one, see logins.mjs.
- * `npm run bench -- schemas`: validation beside a bare loop, and the memory of an export, see schemas.mjs.
- * `npm run bench -- client`: the typed client beside plain KafkaJS and amqplib, see client.mjs.
- * `npm run bench -- quic`: MQTT over QUIC beside TLS, see quic/main.mjs.
- * `npm run bench -- simulation`: simulated seconds of a cluster per processor second, see simulation.mjs.
- * `npm run bench -- sizing`: what idle connections cost, see sizing/main.mjs.
- * `npm run bench -- storage` with the same options: storage engines beside each other, see storage/main.mjs.
- *
- * Peers take turns within each run, so that a noisy moment hits all of them.
+ * `npm run bench -- NAME [options]` runs one benchmark. docs/contributing/benchmarks.md describes the benchmarks, their options and their goals.
  */
 import { cpus } from "node:os"
 import { resolve } from "node:path"
@@ -43,10 +12,10 @@ const { values: options, positionals } = parseArgs({
     peers: { type: "string" },
     runs: { type: "string", default: "5" },
     seconds: { type: "string", default: "5" },
-    write: { type: "boolean", default: false },
+    write: { type: "boolean" },
     before: { type: "string" },
     profiles: { type: "string" },
-    list: { type: "boolean", default: false },
+    list: { type: "boolean" },
     sizes: { type: "string" },
     scale: { type: "string" },
     slow: { type: "string" },
@@ -80,15 +49,28 @@ const others = {
   schemas: async () => (await import("./schemas.mjs")).benchSchemas,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
 }
+/** Options that only some benchmarks implement. The other benchmarks refuse them. */
+const benchmarksByOption = {
+  write: ["protocols", "scale", "simulation", "sizing"],
+  peers: ["amqp", "amqp-http", "cluster", "kafka", "mqtt", "protocols", "replication", "rocketmq"],
+  before: ["amqp", "mqtt"],
+  list: ["mqtt", "rocketmq", "scale", "simulation"],
+  sizes: ["scale"],
+  scale: ["scale"],
+  slow: ["scale"],
+  processes: ["scale"],
+  set: ["scale"]
+}
 const [runs, seconds] = [Number(options.runs), Number(options.seconds)]
 if (!Object.hasOwn(others, positionals.join()) || !(runs >= 1) || !(seconds > 0)) {
   const flags = "[--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--before DIR] [--profiles DIR] [--list]"
   say(`usage: npm run bench -- ${Object.keys(others).sort().join("|")} ${flags}`)
   process.exit(2)
 }
-const scaleFlag = ["sizes", "scale", "slow", "processes", "set"].find((name) => options[name] !== undefined)
-if (scaleFlag !== undefined && positionals.join() !== "scale") {
-  say(`--${scaleFlag} is an option of the benchmark "scale" only`)
+for (const [option, names] of Object.entries(benchmarksByOption)) {
+  if (options[option] === undefined || names.includes(positionals.join())) continue
+  const reason = option === "write" ? "has no page to write to and only prints its table" : `does not take --${option}`
+  say(`The benchmark "${positionals.join()}" ${reason}. --${option} is an option of: ${names.join(", ")}.`)
   process.exit(2)
 }
 const machine = `${cpus().length} cores (${cpus()[0]?.model.trim() ?? "unknown"}), Node ${process.versions.node}`

@@ -1,12 +1,12 @@
 /**
- * `npm run bench -- mqtt`: EffectMQ beside Mosquitto, aedes and FlashMQ. main.mjs has the options.
+ * `npm run bench -- mqtt`: EffectMQ beside Mosquitto, aedes and FlashMQ. docs/contributing/benchmarks.md has the options.
  */
 import { cpus, loadavg } from "node:os"
 import { cases } from "./cases.mjs"
 import { measure } from "./measure.mjs"
 import { peers } from "./peers.mjs"
 import { pinning } from "./processes.mjs"
-import { featuresPage, number, rowOf, table, today, writePage } from "./report.mjs"
+import { number, rowOf, table } from "./report.mjs"
 
 const defaultPeers = ["effectmq", "mosquitto", "mosquitto-nodelay", "aedes", "flashmq"]
 
@@ -19,8 +19,7 @@ export const benchMqtt = async ({
   onCase,
   runs,
   say,
-  seconds,
-  write
+  seconds
 }) => {
   if (list) {
     for (const [name, one] of Object.entries(cases)) say(`${name}: ${one.title}`)
@@ -75,7 +74,5 @@ export const benchMqtt = async ({
   }
 
   if (rows.length > 0) say(`\n${table(rows)}`)
-  if (write && rows.length > 0)
-    writePage(featuresPage, rows, `${today()}, ${runs} runs of ${seconds} s; ${versionText}; ${machine}`)
   return failures === 0 ? 0 : 1
 }

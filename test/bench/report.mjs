@@ -1,10 +1,8 @@
 /**
- * Figures as text: the table on the terminal, and the rows of docs/contributing/benchmarks-features.md, where a row is replaced by a newer one of the
- * same case.
+ * Formats figures as Markdown tables, for the terminal and for the marked sections of a page that `--write` replaces.
  */
 import { readFileSync, writeFileSync } from "node:fs"
 
-export const featuresPage = new URL("../../docs/contributing/benchmarks-features.md", import.meta.url)
 export const today = () => new Date().toISOString().slice(0, 10)
 
 const beginOf = (section) => `<!-- ${section}: begin -->`
@@ -113,44 +111,6 @@ export const replaceListItem = (path, section, prefix, text) => {
   replaceSection(path, section, items.join("\n"))
 }
 
-const cellsOf = (text) =>
-  text
-    .slice(1, -1)
-    .split(/(?<!\\)\|/)
-    .map((cell) => cell.trim())
-
-/** The rows that `writePage` wrote, each with its `measured`. */
-const rowsIn = (body) => {
-  const [columns, , ...rows] = body
-    .split("\n")
-    .filter((text) => text.startsWith("| "))
-    .map(cellsOf)
-  const notes = new Map([...body.matchAll(/^(?:(\d+)\.|Measured) (.*)\.$/gm)].map(([, mark, about]) => [mark, about]))
-  return rows.map((cells) => {
-    const { run, ...row } = Object.fromEntries(columns.map((column, index) => [column, cells[index]]))
-    return { measured: notes.get(run), ...row }
-  })
-}
-
-/**
- * Puts the rows into a section, in place of older ones of the same case. `about` is their date, runs and versions: it stands once below the
- * table, numbered where the rows are from several runs. Empty columns are left out.
- */
-export const writePage = (path, rows, about, section = "results") => {
-  const old = rowsIn(sectionOf(path, section).body)
-  const all = [...new Map([...old, ...rows.map((row) => ({ measured: about, ...row }))].map((row) => [row.case, row])).values()]
-  const notes = [...new Set(all.map(({ measured }) => measured))]
-  const columns = [...new Set([...rows, ...old].flatMap(Object.keys))].filter(
-    (column) => column !== "measured" && all.some((row) => (row[column] ?? "") !== "")
-  )
-  const shown = all.map((row) => ({
-    ...Object.fromEntries(columns.map((column) => [column, row[column] ?? ""])),
-    ...(notes.length > 1 ? { run: notes.indexOf(row.measured) + 1 } : {})
-  }))
-  const below = notes.length > 1 ? notes.map((note, index) => `${index + 1}. ${note}.`).join("\n") : `Measured ${notes[0]}.`
-  replaceSection(path, section, `${table(shown)}\n\n${below}`)
-}
-
-/** Replaces a whole section of a page. */
-export const writeSection = (section, lines, machine, page = featuresPage) =>
+/** Replaces a section of `page` with `lines`, followed by the date and the machine. */
+export const writeSection = (section, lines, machine, page) =>
   replaceSection(page, section, `${lines.join("\n")}\n\nMeasured ${today()}; ${machine}.`)

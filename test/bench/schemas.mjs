@@ -1,22 +1,20 @@
 /**
- * `npm run bench -- schemas [--cases validate,export] [--runs N] [--write]`, with JSON of 200 bytes.
+ * `npm run bench -- schemas [--cases validate,export] [--runs N]`, with JSON of 200 bytes.
  *
  * validate: the broker's processor time for MQTT publishes to a bound filter, beside a bare loop that parses and checks the same payloads.
  * export: the peak memory of a broker that exports a topic as Parquet, beside its peak after a tenth. BENCH_EXPORT_MB sets the size.
  */
 import { once } from "node:events"
 import { createRequire } from "node:module"
-import { fileURLToPath } from "node:url"
 import { connect } from "node:net"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { produceErrorAt, produceOf } from "./kafka/frames.mjs"
 import * as packets from "./packets.mjs"
-import { peers, remove, startEffectmq, temporaryFolder } from "./peers.mjs"
+import { remove, startEffectmq, temporaryFolder } from "./peers.mjs"
 import { cpuSeconds, freePort, peakResidentBytes } from "./processes.mjs"
 import { RawClient } from "./RawClient.mjs"
-import { median, number, table, writePage } from "./report.mjs"
+import { median, number, table } from "./report.mjs"
 
-const page = fileURLToPath(new URL("../../docs/contributing/benchmarks-features.md", import.meta.url))
 const { Ajv } = createRequire(new URL("../../packages/registry/package.json", import.meta.url))("ajv")
 
 const [text, real] = [{ type: "string" }, { type: "number" }]
@@ -193,14 +191,12 @@ const exportTopic = async (_runs, say) => {
 
 const cases = { validate, export: exportTopic }
 
-export const benchSchemas = async ({ chosen = Object.keys(cases), runs, write, say, machine }) => {
+export const benchSchemas = async ({ chosen = Object.keys(cases), runs, say }) => {
   const rows = []
   for (const name of chosen) {
     if (!Object.hasOwn(cases, name)) throw new Error(`there is no case ${name}`)
     rows.push(...(await cases[name](runs, say)))
   }
   say(table(rows))
-  if (write)
-    writePage(page, rows, `${new Date().toISOString().slice(0, 10)}; EffectMQ ${peers.effectmq.version()}; ${machine}`, "schemas")
   return 0
 }

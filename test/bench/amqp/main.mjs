@@ -1,15 +1,13 @@
 /**
  * `npm run bench -- amqp [options]`: EffectMQ beside RabbitMQ on this machine, in one run; options as for `mqtt`.
  */
-import { fileURLToPath } from "node:url"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { cases } from "./cases.mjs"
 import { measure, stopShared } from "./measure.mjs"
 import { peers } from "./peers.mjs"
 import { benchVersion10 } from "./version10.mjs"
 
 const allCases = [...Object.keys(cases), "amqp-1.0"]
-const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 
 /** The part of its rate that a publisher keeps while its queue is drained; NaN in other cases. */
 const keptOf = (runs) => median(runs.map(({ fillRate, publishRate }) => publishRate / fillRate))
@@ -59,9 +57,7 @@ export const benchAmqp = async ({
   onCase,
   runs,
   seconds,
-  write,
-  say,
-  machine
+  say
 }) => {
   const unknown = chosen.filter((name) => !allCases.includes(name))
   if (unknown.length > 0) {
@@ -75,8 +71,7 @@ export const benchAmqp = async ({
     const one = cases[name]
     const among = present.filter((peer) => one.among.includes(peer))
     const results = Object.fromEntries(among.map((peer) => [peer, []]))
-    const count = Math.min(runs, one.runsMax ?? runs)
-    for (let run = 0; run < count; run++) {
+    for (let run = 0; run < Math.min(runs, one.runsMax ?? runs); run++) {
       for (const peer of among) {
         try {
           const { value, ...more } = await measure(peer, {
@@ -97,12 +92,9 @@ export const benchAmqp = async ({
     }
     onCase?.(name, results)
     rows.push(rowOf(name, one, results))
-    const about = `${new Date().toISOString().slice(0, 10)}, ${count} ${count === 1 ? "run" : "runs"}${one.count === undefined ? ` of ${seconds} s` : ""}`
-    const versions = among.map((peer) => `${peers[peer].name} ${peers[peer].version()}`).join(", ")
-    if (write) writePage(page, rows.slice(-1), `${about}; ${versions}; ${machine}`, "amqp results")
   }
   await stopShared()
   if (rows.length > 0) say(`\n${table(rows)}`)
-  if (chosen.includes("amqp-1.0")) await benchVersion10({ asked, runs, seconds, write, say, machine })
+  if (chosen.includes("amqp-1.0")) await benchVersion10({ asked, runs, seconds, say })
   return failures === 0 ? 0 : 1
 }

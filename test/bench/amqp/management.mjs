@@ -1,15 +1,13 @@
 /**
- * `npm run bench -- amqp-http [--runs N] [--write]`: lists 10,000 queues by the management HTTP API, beside the RabbitMQ of `test:peers`.
+ * `npm run bench -- amqp-http [--runs N]`: lists 10,000 queues by the management HTTP API, beside the RabbitMQ of `test:peers`.
  * Meanwhile an AMQP client asks for one queue again and again.
  */
-import { fileURLToPath } from "node:url"
 import { connect } from "amqplib"
-import { peers, startEffectmq } from "../peers.mjs"
+import { startEffectmq } from "../peers.mjs"
 import { cpuSeconds, freePort, sleep } from "../processes.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { startRabbit } from "./peers.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const queueCount = 10_000
 const channelCount = 16
 
@@ -64,7 +62,7 @@ const measure = async (peer, runs) => {
   }
 }
 
-export const benchManagement = async ({ asked = Object.keys(starts), runs, write, say, machine }) => {
+export const benchManagement = async ({ asked = Object.keys(starts), runs, say }) => {
   const results = {}
   for (const peer of asked) {
     results[peer] = await measure(peer, runs)
@@ -88,7 +86,5 @@ export const benchManagement = async ({ asked = Object.keys(starts), runs, write
     row("list-wait", "the longest wait of an AMQP client meanwhile", "waitMs", "under 100 ms", ours.waitMs < 100)
   ]
   say(`\n${table(rows)}`)
-  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs; EffectMQ ${peers.effectmq.version()}, RabbitMQ 4.2.5; ${machine}`
-  if (write) writePage(page, rows, about, "amqp-http results")
   return 0
 }

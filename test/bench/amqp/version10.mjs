@@ -3,12 +3,11 @@
  * EffectMQ's own 0.9.1.
  */
 import { fileURLToPath } from "node:url"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { cases } from "./cases.mjs"
 import { generate } from "./measure.mjs"
 import { peers } from "./peers.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const load10 = fileURLToPath(new URL("load10.mjs", import.meta.url))
 
 const contenders = [
@@ -17,7 +16,7 @@ const contenders = [
   { name: "RabbitMQ 4.2, 1.0", start: peers.rabbitmq.start, load: load10, factor: 10, peer: "rabbitmq" }
 ]
 
-export const benchVersion10 = async ({ asked, machine, runs, say, seconds, write }) => {
+export const benchVersion10 = async ({ asked, runs, say, seconds }) => {
   const options = { warmUpMs: 2000, durationMs: seconds * 1000, ...cases.persistent }
   const present = contenders.filter(({ peer = "effectmq" }) => asked.includes(peer)).map((one) => ({ ...one, results: [] }))
   for (let run = 1; run <= runs; run++) {
@@ -42,7 +41,5 @@ export const benchVersion10 = async ({ asked, machine, runs, say, seconds, write
       met: isCompared ? (ratio("arrived") >= one.factor ? "yes" : "no") : ""
     }
   })
-  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} of ${seconds} s; EffectMQ ${peers.effectmq.version()}; ${machine}`
-  if (write) writePage(page, rows, about, "amqp-1.0 results")
   say(`\n${table(rows)}`)
 }

@@ -7,7 +7,7 @@
 import { fileURLToPath } from "node:url"
 import { cases as mqttCases } from "../cases.mjs"
 import { cpuSeconds, start, stop } from "../processes.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { brokers } from "./brokers.mjs"
 import { benchReplication, replicationCases } from "./replication.mjs"
 
@@ -81,7 +81,7 @@ const rowOf = (name, one, results) => {
   }
 }
 
-const benchForwarding = async ({ chosen, asked, runs, seconds, write, say, machine }) => {
+const benchForwarding = async ({ chosen, asked, runs, seconds, say }) => {
   const among = (asked ?? Object.keys(brokers)).filter((name) => brokers[name]?.version() !== undefined)
   let failures = 0
   const rows = []
@@ -105,11 +105,6 @@ const benchForwarding = async ({ chosen, asked, runs, seconds, write, say, machi
     rows.push(rowOf(name, one, results))
   }
   say(`\n${table(rows)}`)
-  const versions = sidesOf({})
-    .map((broker) => `${brokers[broker].name} ${brokers[broker].version()}`)
-    .join(", ")
-  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${versions}; ${machine}`
-  if (write) writePage(here("../../../docs/contributing/benchmarks-features.md"), rows, about, "cluster results")
   return failures === 0 ? 0 : 1
 }
 

@@ -14,7 +14,7 @@ import { folderUntilExit } from "../kafka/brokers.mjs"
 import { largeBatches, produce } from "../kafka/cases.mjs"
 import { startDriver } from "../kafka/driver.mjs"
 import { cpuSeconds, peakResidentBytes, start, writtenBytes } from "../processes.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { withKafka, withNodes, withRabbit } from "./nodes.mjs"
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
@@ -301,7 +301,7 @@ const pauseRow = async ({ beside, msMax, ours, runsMax }, hasBeside, runs) => {
   }
 }
 
-export const benchReplication = async ({ chosen = replicationCases, asked, onCase, runs, seconds, write, say, machine }) => {
+export const benchReplication = async ({ chosen = replicationCases, asked, onCase, runs, seconds, say }) => {
   const unknown = chosen.filter((name) => !replicationCases.includes(name))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${replicationCases.join(", ")}`)
@@ -329,7 +329,5 @@ export const benchReplication = async ({ chosen = replicationCases, asked, onCas
   await driver?.stop()
   if (rows.length === 0) return 1
   say(`\n${table(rows)}`)
-  const about = `${new Date().toISOString().slice(0, 10)}; ${machine}`
-  if (write) writePage(here("../../../docs/contributing/benchmarks-features.md"), rows, about, "replication results")
   return rows.length === chosen.length ? 0 : 1
 }

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- guards [--cases a,b] [--write]`: beside each hostile case, the longest stretch of work on the broker's main thread, in
+ * `npm run bench -- guards [--cases a,b]`: beside each hostile case, the longest stretch of work on the broker's main thread, in
  * processor time, the longest round trip of an ordinary client, and the broker's peak memory. Each case has a broker of its own, and runs once.
  */
 import { once } from "node:events"
-import { readFileSync, writeFileSync } from "node:fs"
+import { readFileSync } from "node:fs"
 import { Worker } from "node:worker_threads"
 import { Stretches } from "../../support/Stretches.mjs"
 import { startEffectmq } from "../peers.mjs"
@@ -37,32 +37,19 @@ const measure = async ({ prepare }) => {
   }
 }
 
-export const benchGuards = async ({ chosen = Object.keys(cases), write, say, machine }) => {
+export const benchGuards = async ({ chosen = Object.keys(cases), say }) => {
   const unknown = chosen.filter((name) => !Object.hasOwn(cases, name))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${Object.keys(cases).join(", ")}`)
     return 2
   }
-  const lines = [
-    "| case | what | longest stretch, ms of processor time | longest round trip, ms | peak memory, MiB | met |",
-    "| --- ".repeat(6).concat("|")
-  ]
-  say(lines.join("\n"))
+  say("| case | what | longest stretch, ms of processor time | longest round trip, ms | peak memory, MiB | met |")
+  say("| --- ".repeat(6).concat("|"))
   for (const name of chosen) {
     const { clockMs, peakMiB, remark, stretchMs } = await measure(cases[name])
     const what = typeof remark !== "string" ? cases[name].title : `${cases[name].title}; ${remark}`
     const met = stretchMs <= stretchMsMax && peakMiB < peakMiBMax ? "yes" : "no"
-    lines.push(`| ${[name, what, ...[stretchMs, clockMs, peakMiB].map(Math.round), met].join(" | ")} |`)
-    say(lines.at(-1))
-  }
-  if (write) {
-    const page = new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)
-    const results = `\n\n${lines.join("\n")}\n\n${new Date().toISOString().slice(0, 10)}; ${machine}.\n\n`
-    const between = /(?<=<!-- guards results: begin -->)[\s\S]*(?=<!-- guards results: end -->)/
-    writeFileSync(
-      page,
-      readFileSync(page, "utf8").replace(between, () => results)
-    )
+    say(`| ${[name, what, ...[stretchMs, clockMs, peakMiB].map(Math.round), met].join(" | ")} |`)
   }
   return 0
 }

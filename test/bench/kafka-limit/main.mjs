@@ -6,7 +6,7 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { remove, startEffectmq, temporaryFolder } from "../peers.mjs"
 import { cpuSeconds, freePort, residentBytes, start, stop, untilAccepts } from "../processes.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { cases } from "./cases.mjs"
 
 const topic = "bench"
@@ -87,7 +87,7 @@ const goalOf = ({ mebibytesMax, must, mustReach, mustStayBelow, unit }, ours, ra
   return mustStayBelow === undefined ? { goal: "" } : { goal: `below ${mustStayBelow} ${unit}`, met: ours < mustStayBelow }
 }
 
-export const benchKafkaLimit = async ({ chosen = Object.keys(cases), runs, seconds, write, say, machine }) => {
+export const benchKafkaLimit = async ({ chosen = Object.keys(cases), runs, seconds, say }) => {
   const unknown = chosen.filter((name) => !(name in cases))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${Object.keys(cases).join(", ")}`)
@@ -133,14 +133,5 @@ export const benchKafkaLimit = async ({ chosen = Object.keys(cases), runs, secon
     })
   }
   say(`\n${table(rows)}`)
-  if (write) {
-    const about = `${new Date().toISOString().slice(0, 10)}, medians of ${runs} runs of ${seconds} s; ${machine}`
-    writePage(
-      fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)),
-      rows,
-      about,
-      "kafka-limit"
-    )
-  }
   return 0
 }

@@ -1,17 +1,15 @@
 /**
  * `npm run bench -- kafka`: EffectMQ beside Apache Kafka, driven by Kafka's own perf tools. Both stay up for all cases and take turns.
- * A run is a fixed amount of work, in proportion to `--seconds`. `--write` replaces each row as its case ends, and keeps the others.
+ * A run is a fixed amount of work, in proportion to `--seconds`.
  */
 import { spawnSync } from "node:child_process"
-import { fileURLToPath } from "node:url"
 import { install } from "../../peers/installs.mjs"
 import { cpuSeconds, peakResidentBytes } from "../processes.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { brokers, folderUntilExit } from "./brokers.mjs"
 import { cases } from "./cases.mjs"
 import { startDriver } from "./driver.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const warmUpRuns = 1
 const memory = { title: "peak resident memory over all cases", unit: "MiB", must: 0.5, isLower: true }
 
@@ -64,16 +62,7 @@ const rowOf = (name, { isLower, must, orWork, title, unit }, running, results) =
   }
 }
 
-export const benchKafka = async ({
-  chosen = Object.keys(cases),
-  asked = Object.keys(brokers),
-  onCase,
-  runs,
-  seconds,
-  write,
-  say,
-  machine
-}) => {
+export const benchKafka = async ({ chosen = Object.keys(cases), asked = Object.keys(brokers), onCase, runs, seconds, say }) => {
   const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in brokers))]
   if (unknown.length > 0 || !(runs >= 1)) {
     say(`--cases are ${Object.keys(cases).join(", ")}; --peers are ${Object.keys(brokers).join(", ")}; --runs is 1 or more`)
@@ -81,23 +70,18 @@ export const benchKafka = async ({
   }
   install("kafka")
   const [folder, driver, running, rows] = [folderUntilExit(), startDriver(), [], []]
-  const about = `${new Date().toISOString().slice(0, 10)}, medians of ${runs} runs; Kafka ${brokers.kafka.version()}; ${machine}`
-  const report = (row) => {
-    rows.push(row)
-    if (write) writePage(page, [row], about, "kafka")
-  }
   const byBroker = (results) => Object.fromEntries(asked.map((name, index) => [name, results[index]]))
   try {
     for (const name of asked) running.push({ ...brokers[name], ...(await brokers[name].start()) })
     for (const name of chosen) {
       const results = await measureCase(name, running, { folder, run: driver.run, runs, say, scale: seconds })
       onCase?.(name, byBroker(results))
-      report(rowOf(name, cases[name], running, results))
+      rows.push(rowOf(name, cases[name], running, results))
     }
     const peaks = running.map(({ pid }) => [{ value: peakResidentBytes(pid) / 1024 / 1024 }])
     onCase?.("memory", byBroker(peaks))
     const peak = rowOf("memory", memory, running, peaks)
-    if (Object.keys(cases).every((name) => chosen.includes(name))) report(peak)
+    if (Object.keys(cases).every((name) => chosen.includes(name))) rows.push(peak)
     else rows.push({ ...peak, what: "peak resident memory over these cases" })
   } finally {
     await Promise.all([driver, ...running].map((one) => one.stop()))

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- metadata [--cases a,b] [--runs n] [--seconds n] [--write]`: the metadata of one node and of three processes on this
+ * `npm run bench -- metadata [--cases a,b] [--runs n] [--seconds n]`: the metadata of one node and of three processes on this
  * machine, beside etcd where it is installed.
  */
 import { readFileSync } from "node:fs"
@@ -8,7 +8,7 @@ import { performance } from "node:perf_hooks"
 import { fileURLToPath } from "node:url"
 import { remove, temporaryFolder } from "../peers.mjs"
 import { sleep, start } from "../processes.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { etcdVersion, measureEtcd } from "./etcd.mjs"
 import { Nodes } from "./nodes.mjs"
 
@@ -265,7 +265,7 @@ const cases = {
   }
 }
 
-export const benchMetadata = async ({ chosen, runs, seconds, write, say, machine }) => {
+export const benchMetadata = async ({ chosen, runs, seconds, say }) => {
   const unknown = (chosen ?? []).filter((name) => !(name in cases))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${Object.keys(cases).join(", ")}`)
@@ -322,14 +322,5 @@ export const benchMetadata = async ({ chosen, runs, seconds, write, say, machine
     })
   }
   say(`\n${table(rows)}`)
-  if (write) {
-    const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; etcd ${etcd ?? "not there"}; ${machine}`
-    writePage(
-      fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)),
-      rows,
-      about,
-      "metadata"
-    )
-  }
   return failures === 0 ? 0 : 1
 }

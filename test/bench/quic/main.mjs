@@ -1,10 +1,10 @@
 /**
- * `npm run bench -- quic [--cases a,b] [--runs n] [--seconds n] [--write]`: MQTT over QUIC beside MQTT over TLS, turn about on one broker.
+ * `npm run bench -- quic [--cases a,b] [--runs n] [--seconds n]`: MQTT over QUIC beside MQTT over TLS, turn about on one broker.
  */
 import { fileURLToPath } from "node:url"
 import { startEffectmq } from "../peers.mjs"
 import { cpuSeconds, freePort, start } from "../processes.mjs"
-import { median, number, writeSection } from "../report.mjs"
+import { median, number } from "../report.mjs"
 
 const goal = 0.5
 const usual = {
@@ -38,7 +38,7 @@ const measure = async ({ pid }, options) => {
   return { rate: value, perCpu: (value * options.durationMs) / 1000 / (used[1] - used[0]) }
 }
 
-export const benchQuic = async ({ chosen = Object.keys(cases), runs, seconds, write, say, machine }) => {
+export const benchQuic = async ({ chosen = Object.keys(cases), runs, seconds, say }) => {
   const unknown = chosen.filter((name) => !Object.hasOwn(cases, name))
   if (unknown.length > 0) {
     say(`unknown: ${unknown.join(", ")}; there are ${Object.keys(cases).join(", ")}`)
@@ -46,8 +46,8 @@ export const benchQuic = async ({ chosen = Object.keys(cases), runs, seconds, wr
   }
   const quicPort = await freePort()
   const broker = await startEffectmq({ isTls: true, settings: { "mqtt.quic.enabled": true, "mqtt.quic.port": quicPort } })
-  const lines = ["| case | what | QUIC, msg/s | TLS, msg/s | ratio | by processor time | goal | met |", `${"| --- ".repeat(8)}|`]
-  say(lines.join("\n"))
+  say("| case | what | QUIC, msg/s | TLS, msg/s | ratio | by processor time | goal | met |")
+  say(`${"| --- ".repeat(8)}|`)
   try {
     for (const name of chosen) {
       const [quic, tls] = [[], []]
@@ -59,12 +59,10 @@ export const benchQuic = async ({ chosen = Object.keys(cases), runs, seconds, wr
       const of = (results, field) => median(results.map((result) => result[field]))
       const ratios = ["rate", "perCpu"].map((field) => of(quic, field) / of(tls, field))
       const cells = [number(of(quic, "rate")), number(of(tls, "rate")), ...ratios.map((ratio) => `${ratio.toFixed(2)}x`)]
-      lines.push(`| ${[name, cases[name].title, ...cells, `${goal}x`, Math.min(...ratios) >= goal ? "yes" : "no"].join(" | ")} |`)
-      say(lines.at(-1))
+      say(`| ${[name, cases[name].title, ...cells, `${goal}x`, Math.min(...ratios) >= goal ? "yes" : "no"].join(" | ")} |`)
     }
   } finally {
     await broker.stop()
   }
-  if (write) writeSection("quic", lines, machine)
   return 0
 }

@@ -10,8 +10,8 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { configureApache, javaArguments } from "../../peers/rocketmq/apache.mjs"
-import { cpuMicroseconds, freePort, pinning, start, stop, untilAccepts, untilReady } from "../processes.mjs"
-import { median, number, table, writeSection } from "../report.mjs"
+import { cpuMicroseconds, freePort, start, stop, untilAccepts, untilReady } from "../processes.mjs"
+import { median, number, table } from "../report.mjs"
 import { askRoute, consume, queues, send } from "./load.mjs"
 
 const bin = fileURLToPath(new URL("../../../services/cli/bin/effectmq.js", import.meta.url))
@@ -96,17 +96,11 @@ const rateRow = (name, own, other) => ({
 
 const cases = { async: false, sync: true }
 
-export const benchRocketMq = async ({
-  asked = Object.keys(peers),
-  chosen = Object.keys(cases),
-  list,
-  machine,
-  runs,
-  say,
-  seconds,
-  write
-}) => {
-  if (list) return say(Object.keys(cases).join("\n")) ?? 0
+export const benchRocketMq = async ({ asked = Object.keys(peers), chosen = Object.keys(cases), list, runs, say, seconds }) => {
+  if (list) {
+    say(Object.keys(cases).join("\n"))
+    return 0
+  }
   spawnSync("taskset", ["-a", "-c", "-p", "1", String(process.pid)])
   const rows = []
   for (const name of chosen) {
@@ -124,6 +118,5 @@ export const benchRocketMq = async ({
     }
   }
   say(table(rows))
-  if (write) writeSection("rocketmq", [table(rows)], `Apache RocketMQ 5.3.3; ${pinning}; ${machine}`)
   return 0
 }

@@ -1,15 +1,13 @@
 /**
- * `npm run bench -- rules [--cases other-topics,filter,postgres] [--runs N] [--write]`: a filter rule beside a bare loop that parses and checks the same 200-byte JSON, and what
+ * `npm run bench -- rules [--cases other-topics,filter,postgres] [--runs N]`: a filter rule beside a bare loop that parses and checks the same 200-byte JSON, and what
  * rules on other topics cost. Ratios are by processor time; those by the clock stand beside them.
  */
-import { fileURLToPath } from "node:url"
 import * as packets from "../packets.mjs"
-import { peers, startEffectmq } from "../peers.mjs"
+import { startEffectmq } from "../peers.mjs"
 import { cpuMicroseconds } from "../processes.mjs"
 import { RawClient } from "../RawClient.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 
-const page = fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url))
 const chunkMessages = 1000
 const filter = "payload.celsius > 80 AND payload.humidity < 20 AND payload.status = 'ok'"
 
@@ -92,7 +90,7 @@ const compare = async (runs, ours, reference) => {
   }
 }
 
-export const benchRules = async ({ chosen = ["other-topics", "filter"], runs, write, say, machine }) => {
+export const benchRules = async ({ chosen = ["other-topics", "filter"], runs, say }) => {
   const [ruled, plain] = [await startBroker(), await startBroker()]
   const rows = []
   const add = (name, what, least, { clock, cpu, ours, reference }) =>
@@ -138,7 +136,5 @@ export const benchRules = async ({ chosen = ["other-topics", "filter"], runs, wr
     await Promise.all([ruled.stop(), plain.stop()])
   }
   say(table(rows))
-  const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs; EffectMQ ${peers.effectmq.version()}; ${machine}`
-  if (write) writePage(page, rows, about, "rules results")
   return 0
 }

@@ -1,10 +1,9 @@
 /**
- * `npm run bench -- storage [--cases a,b] [--runs n] [--seconds n] [--write]`: storage engines in this process, on the disk of this machine.
+ * `npm run bench -- storage [--cases a,b] [--runs n] [--seconds n]`: storage engines in this process, on the disk of this machine.
  * Both sides of a case take turns in one run.
  */
 import { join } from "node:path"
 import { performance } from "node:perf_hooks"
-import { fileURLToPath } from "node:url"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
@@ -15,7 +14,7 @@ import { tuneV8 } from "@effectmq/server/V8Tuning"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { remove, temporaryFolder } from "../peers.mjs"
-import { median, number, table, writePage } from "../report.mjs"
+import { median, number, table } from "../report.mjs"
 import { s3Cases } from "./s3.mjs"
 
 const batchOf = (sizeBytes) => {
@@ -115,10 +114,10 @@ const cases = {
 const pair = async ({ beside, both, ours }, timing) =>
   both === undefined ? { here: await ours(timing), there: await beside(timing) } : both(timing)
 
-export const benchStorage = async ({ asked, chosen = Object.keys(cases), machine, runs, say, seconds, write }) => {
+export const benchStorage = async ({ chosen = Object.keys(cases), runs, say, seconds }) => {
   const unknown = chosen.filter((name) => !(name in cases))
-  if (unknown.length > 0 || asked !== undefined) {
-    say(`usage: npm run bench -- storage [--cases ${Object.keys(cases).join(",")}] [--runs n] [--seconds n] [--write]`)
+  if (unknown.length > 0) {
+    say(`usage: npm run bench -- storage [--cases ${Object.keys(cases).join(",")}] [--runs n] [--seconds n]`)
     return 2
   }
   const rows = []
@@ -146,14 +145,5 @@ export const benchStorage = async ({ asked, chosen = Object.keys(cases), machine
     say(`${name}: ${ratio.toFixed(2)}x`)
   }
   say(`\n${table(rows)}`)
-  if (write) {
-    const about = `${new Date().toISOString().slice(0, 10)}, ${runs} runs of ${seconds} s; ${machine}`
-    writePage(
-      fileURLToPath(new URL("../../../docs/contributing/benchmarks-features.md", import.meta.url)),
-      rows,
-      about,
-      "storage"
-    )
-  }
   return 0
 }
