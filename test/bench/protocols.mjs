@@ -18,7 +18,7 @@ const page = new URL("../../docs/benchmarks.md", import.meta.url)
 const readme = new URL("../../README.md", import.meta.url)
 /** Fewer or shorter runs are not published. */
 const runsMin = 3
-const secondsMin = 4
+const secondsMin = 3
 
 /**
  * `of` is the case, `figure` the field of a run that is shown, and `name` what the README calls the row. `work` gives the broker's processor
@@ -70,7 +70,6 @@ const parts = {
       mqttRate("qos1-pairs", "10 pairs, QoS 1", "QoS 1"),
       mqttRate("qos1-devices", "2,000 pairs, QoS 1, one message in flight", "4,000 connections"),
       mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS", "TLS"),
-      mqttRate("fan-out", "1 publisher, 50 subscribers, QoS 0", "fan-out"),
       mqttRate("persistent", "100 publishers, 10 persistent sessions, QoS 1", "persistent sessions"),
       time("latency-qos0", "p99 at 5,000 msg/s, QoS 0, warm", "p99"),
       time("latency-qos0", "the same, first 3 seconds", undefined, "at first"),

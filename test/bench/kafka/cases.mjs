@@ -50,6 +50,9 @@ const loop =
   async ({ run, scale, server, topic }) =>
     Number((await run(command, server, topic, Math.ceil(count * scale))).at(-1))
 
+/** Every member of a share group must get records before the clock starts, so a short run would never begin. */
+const withFullSize = (step) => (context) => step({ ...context, scale: Math.max(context.scale, 4) })
+
 export const cases = {
   "produce-large": {
     title: "produce 1 KiB records, batches of 1 MB",
@@ -95,7 +98,7 @@ export const cases = {
     title: "a share group of 10 accepts 100-byte records",
     unit: "records/s",
     must: 1.2,
-    fill: produce(40_000, 100),
-    measure: loop("shares", 40_000)
+    fill: withFullSize(produce(40_000, 100)),
+    measure: withFullSize(loop("shares", 40_000))
   }
 }
