@@ -50,7 +50,7 @@ it("a node that is cut off delivers only just after a write that was committed, 
   pass(500)
   publish(1)
   node.writes.shift()?.(new StorageError({ reason: "io", message: "no majority" }))
-  pass(5000)
+  pass(800)
   expect([consumer.ids, node.writes.length]).toEqual([[], 1])
   node.writes.shift()?.(undefined)
   pass(500)
@@ -59,6 +59,22 @@ it("a node that is cut off delivers only just after a write that was committed, 
   node.writes.shift()?.(new StorageError({ reason: "full", message: "the disk is full" }))
   pass(0)
   expect(consumer.ids).toEqual([1, 2])
+})
+
+it("a late answer to a write allows no delivery, but a group that is only slow still delivers", () => {
+  const { consumer, node, pass, publish, queue } = make()
+  queue.consume(consumer, plainConsume)
+  node.isCutOff = true
+  pass(500)
+  publish(1)
+  pass(5000)
+  expect([consumer.ids, node.writes.length]).toEqual([[], 1])
+  node.writes.shift()?.(undefined)
+  pass(5000)
+  expect([consumer.ids, node.writes.length]).toEqual([[], 1])
+  node.writes.shift()?.(undefined)
+  pass(0)
+  expect(consumer.ids).toEqual([1])
 })
 
 it("after a pause, a get waits until the news of a failover has had time to arrive", () => {

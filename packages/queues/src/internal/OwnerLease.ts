@@ -51,11 +51,14 @@ export class OwnerLease {
     return false
   }
 
-  private write(): void {
+  private write(isRepeat = false): void {
+    const beganAtMs = this.uptimeMs()
     this.isWriting = true
     this.parts.write((error) => {
       this.isWriting = false
       if (error !== undefined && !isOwnDiskFault(error)) return
+      // A pause or a partition may have held the answer back during a failover. One repetition is enough, so that a slow group still delivers.
+      if (error === undefined && !isRepeat && this.uptimeMs() - beganAtMs > doubtMs) return this.write(true)
       this.sureUntilMs = this.uptimeMs() + leaseMs
       this.wakeAll()
     })
