@@ -4,6 +4,7 @@
 import { signal } from "@preact/signals"
 import type { ComponentChildren } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { call } from "./api.js"
 import { useMayChange } from "./rights.js"
 import { Problem } from "./ui.js"
 
@@ -75,3 +76,8 @@ export const Act = (question: Question) =>
       {question.label}
     </button>
   ) : null
+
+/** A button that deletes a resource of the admin API after a question. */
+export const Delete = ({ path, ...rest }: Omit<Question, "label" | "act"> & { readonly path: ReadonlyArray<string> }) => (
+  <Act {...rest} label="Delete" act={() => call(path, { method: "DELETE" })} />
+)

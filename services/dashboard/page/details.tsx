@@ -5,7 +5,7 @@ import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { ComponentChildren } from "preact"
 import { useState } from "preact/hooks"
 import { tableOf } from "./amqp/table.js"
-import { Field, Name, Problem } from "./ui.js"
+import { Name, Problem, TextField } from "./ui.js"
 
 export const Figures = ({ of }: { readonly of: ReadonlyArray<readonly [label: string, value: ComponentChildren]> }) => (
   <dl class="figures card">
@@ -56,12 +56,8 @@ export const RepeatForm = ({
 
 export const ContentFields = ({ placeholder = "" }: { readonly placeholder?: string }) => (
   <div class="content-fields">
-    <Field label="Payload">
-      <textarea name="payload" rows={2} placeholder={placeholder} spellcheck={false} />
-    </Field>
-    <Field label="Headers (JSON)">
-      <textarea name="headers" rows={2} placeholder='{"name": "value"}' spellcheck={false} />
-    </Field>
+    <TextField label="Payload" name="payload" rows={2} placeholder={placeholder} spellcheck={false} />
+    <TextField label="Headers (JSON)" name="headers" rows={2} placeholder='{"name": "value"}' spellcheck={false} />
   </div>
 )
 

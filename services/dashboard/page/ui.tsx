@@ -194,6 +194,12 @@ export const InputField = ({ label, ...input }: { readonly label: string } & Com
   </Field>
 )
 
+export const TextField = ({ label, ...area }: { readonly label: string } & ComponentProps<"textarea">) => (
+  <Field label={label}>
+    <textarea {...area} />
+  </Field>
+)
+
 export const ChoiceField = (field: {
   readonly label: string
   readonly name: string

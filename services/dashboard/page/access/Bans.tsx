@@ -4,7 +4,7 @@
 import type { Ban } from "@effectmq/schemas/metadata/Ban"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { date, short } from "../text.js"
 import { actionsColumn, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 
@@ -27,10 +27,9 @@ export const Bans = () => {
           { head: "Reason", cell: (each) => <Name text={each.reason} /> },
           { head: "Until", cell: (each) => (each.untilMs === undefined ? "forever" : date(each.untilMs)) },
           actionsColumn((each) => (
-            <Act
-              label="Delete"
+            <Delete
+              path={["bans", each.kind, each.value]}
               question={`Remove the ban of ${short(each.value)}?`}
-              act={() => call(["bans", each.kind, each.value], { method: "DELETE" })}
               done={bans.reload}
             />
           ))

@@ -4,7 +4,7 @@
 import type { GrantSummary, RoleSummary } from "@effectmq/schemas/admin/Roles"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { call } from "../api.js"
-import { Act } from "../ask.js"
+import { Act, Delete } from "../ask.js"
 import { useLive } from "../live.js"
 import { short } from "../text.js"
 import { actionsColumn, ChoiceField, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
@@ -35,10 +35,9 @@ export const Roles = () => {
           { head: "Admin role", cell: (each) => each.adminRole ?? "none" },
           { head: "When", cell: whenOf },
           actionsColumn((each) => (
-            <Act
-              label="Delete"
+            <Delete
+              path={["roles", each.name]}
               question={`Delete the role ${short(each.name)} and its grants?`}
-              act={() => call(["roles", each.name], { method: "DELETE" })}
               done={roles.reload}
             />
           ))

@@ -8,7 +8,7 @@ import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act, ask } from "../ask.js"
+import { ask, Delete } from "../ask.js"
 import { short } from "../text.js"
 import { actionsColumn, ChoiceField, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 import { ValidityFields, validityOf } from "./ValidityFields.js"
@@ -114,12 +114,7 @@ export const Rules = () => {
           { head: "Who", cell: (each) => <Name text={whomOf(each) || "everyone"} /> },
           { head: "When", cell: (each) => validityText(each.validity) },
           actionsColumn((each) => (
-            <Act
-              label="Delete"
-              question={`Delete the rule that ${whatOf(each)}?`}
-              act={() => call(["acl", "rules", each.id], { method: "DELETE" })}
-              done={acl.reload}
-            />
+            <Delete path={["acl", "rules", each.id]} question={`Delete the rule that ${whatOf(each)}?`} done={acl.reload} />
           ))
         ]}
       />

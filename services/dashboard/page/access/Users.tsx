@@ -5,7 +5,7 @@ import type { UserSummary } from "@effectmq/schemas/admin/Users"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { useMayChange } from "../rights.js"
 import { date, short } from "../text.js"
 import { actionsColumn, Field, Form, InputField, More, Name, SearchTable, useSearch } from "../ui.js"
@@ -86,10 +86,9 @@ export const Users = () => {
                 <button type="button" class="small" onClick={() => setChanged(each.name)}>
                   Change
                 </button>
-                <Act
-                  label="Delete"
+                <Delete
+                  path={["users", each.name]}
                   question={`Delete the user ${short(each.name)}? ${isLast ? "It is the last user: after a restart only local clients can connect." : "Its clients are disconnected, and their sessions end."}`}
-                  act={() => call(["users", each.name], { method: "DELETE" })}
                   done={users.reload}
                 />
               </div>

@@ -4,7 +4,7 @@
 import type { AmqpExchangeSummary } from "@effectmq/schemas/admin/Amqp"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { RouteLink } from "../details.js"
 import { short } from "../text.js"
 import { actionsColumn, ChoiceField, Form, InputField, ItemHead, More, NameLink, SearchTable, useSearch } from "../ui.js"
@@ -42,10 +42,9 @@ const List = () => {
           { head: "Durable", cell: (each) => (each.durable ? "yes" : "no") },
           actionsColumn((each) =>
             each.name === "" || each.name.startsWith("amq.") ? null : (
-              <Act
-                label="Delete"
+              <Delete
+                path={["amqp", "exchanges", each.name]}
                 question={`Delete the exchange ${short(each.name)}? Its bindings are deleted too, and publishing to it will fail.`}
-                act={() => call(["amqp", "exchanges", each.name], { method: "DELETE" })}
                 done={exchanges.reload}
               />
             )

@@ -5,7 +5,7 @@ import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { AmqpPolicySummary } from "@effectmq/schemas/admin/Amqp"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { Needs } from "../rights.js"
 import { short } from "../text.js"
 import { actionsColumn, ChoiceField, Form, InputField, More, Name, Problem, Table } from "../ui.js"
@@ -30,10 +30,9 @@ const List = ({ kind, none }: { readonly kind: "policies" | "operator-policies";
           { head: "Priority", cell: (each) => each.priority, right: true },
           { head: "Definition", cell: (each) => <Name text={stringifyWithBigInts(each.definition)} /> },
           actionsColumn((each) => (
-            <Act
-              label="Delete"
+            <Delete
+              path={["amqp", kind, each.name]}
               question={`Delete the policy ${short(each.name)}? The next matching policy applies instead, if there is one.`}
-              act={() => call(["amqp", kind, each.name], { method: "DELETE" })}
               done={policies.reload}
             />
           ))

@@ -3,9 +3,8 @@
  */
 import type { DelayedSummary, DelayedView, RetainedSummary, RetainedView } from "@effectmq/schemas/admin/Messages"
 import { useState } from "preact/hooks"
-import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { bytes, date, short } from "../text.js"
 import { actionsColumn, InputField, Name, Payload, Problem, Table, useSettled } from "../ui.js"
 
@@ -73,10 +72,9 @@ export const Messages = () => {
           { head: "Published", cell: (each) => date(each.publishedAtMs) },
           { head: "Expires", cell: (each) => date(each.expiresAtMs) },
           actionsColumn((each) => (
-            <Act
-              label="Delete"
+            <Delete
+              path={["retained", each.topic]}
               question={`Delete the retained message of ${short(each.topic)}? New subscribers will not get it.`}
-              act={() => call(["retained", each.topic], { method: "DELETE" })}
               done={retained.reload}
             />
           ))
@@ -95,10 +93,9 @@ export const Messages = () => {
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
           { head: "Message", cell: (each) => <Content path={["delayed", each.id]} size={each.payloadBytes} /> },
           actionsColumn((each) => (
-            <Act
-              label="Delete"
+            <Delete
+              path={["delayed", each.id]}
               question={`Cancel this delayed message to ${short(each.topic)}? It will not be published.`}
-              act={() => call(["delayed", each.id], { method: "DELETE" })}
               done={delayed.reload}
             />
           ))

@@ -5,7 +5,7 @@ import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { date, number, short } from "../text.js"
 import { actionsColumn, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 
@@ -37,10 +37,9 @@ export const Tenants = () => {
           { head: "Created", cell: (each) => date(each.createdAtMs) },
           actionsColumn((each) =>
             each.name === "default" ? null : (
-              <Act
-                label="Delete"
+              <Delete
+                path={["tenants", each.name]}
                 question={`Delete the tenant ${short(each.name)}? Its rules, bans, sessions, retained and delayed messages are deleted too. It must have no users or topics.`}
-                act={() => call(["tenants", each.name], { method: "DELETE" })}
                 done={tenants.reload}
               />
             )

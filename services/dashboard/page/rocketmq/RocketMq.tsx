@@ -4,7 +4,7 @@
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import type { ComponentChildren } from "preact"
 import { call } from "../api.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { ConnectedClients } from "../ConnectedClients.js"
 import { useLive } from "../live.js"
 import { number, short } from "../text.js"
@@ -77,10 +77,9 @@ const List = () => {
         { head: "Members", cell: (each) => each.members.length, right: true },
         { head: "Lag", cell: (each) => number(each.lag), right: true },
         actionsColumn((each) => (
-          <Act
-            label="Delete"
+          <Delete
+            path={[place, each.group]}
             question={`Delete the group ${short(each.group)}? Its offsets are deleted.`}
-            act={() => call([place, each.group], { method: "DELETE" })}
             done={groups.reload}
           />
         ))

@@ -8,7 +8,7 @@ import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Needs } from "../rights.js"
 import { visibleLines } from "../text.js"
-import { Field, Form, InputField, ItemHead, More, Name, NameLink, PayloadLine, Problem, Table } from "../ui.js"
+import { Field, Form, InputField, ItemHead, More, Name, NameLink, PayloadLine, Problem, Table, TextField } from "../ui.js"
 import { Errors, figure, jobColumns } from "./status.js"
 
 const example = 'SELECT payload.temp AS temp FROM "sensors/#" WHERE temp > 30'
@@ -36,14 +36,8 @@ const Trial = ({ rule }: { readonly rule?: string }) => {
     <Needs by="operator">
       <More label="Try a sample">
         <Form label="Try" send={send}>
-          {rule === undefined ? (
-            <Field label="SQL to try">
-              <textarea rows={3} cols={50} {...bound("sql")} />
-            </Field>
-          ) : null}
-          <Field label="Payload">
-            <textarea rows={3} cols={30} {...bound("payload")} />
-          </Field>
+          {rule === undefined ? <TextField label="SQL to try" rows={3} cols={50} {...bound("sql")} /> : null}
+          <TextField label="Payload" rows={3} cols={30} {...bound("payload")} />
           <InputField label="Topic" placeholder="any matching topic" autocomplete="off" {...bound("topic")} />
         </Form>
         <div role="status">
@@ -81,9 +75,7 @@ const Add = ({ done }: { readonly done: () => void }) => (
       }}
     >
       <InputField label="Name" name="name" required autocomplete="off" />
-      <Field label="SQL">
-        <textarea name="sql" required rows={3} cols={50} placeholder={example} spellcheck={false} />
-      </Field>
+      <TextField label="SQL" name="sql" required rows={3} cols={50} placeholder={example} spellcheck={false} />
       <Field label="Send to">
         <select name="to">
           <option value="mqtt">MQTT topic</option>

@@ -3,7 +3,7 @@
  */
 import type { JobStatus } from "@effectmq/schemas/admin/Rules"
 import { call } from "../api.js"
-import { Act } from "../ask.js"
+import { Act, Delete } from "../ask.js"
 import { Needs } from "../rights.js"
 import { number } from "../text.js"
 import { Ago, type Column, Problem, Table, TextLine } from "../ui.js"
@@ -40,10 +40,9 @@ export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: 
               done={reload}
             />
           </Needs>{" "}
-          <Act
-            label="Delete"
+          <Delete
+            path={[`${noun}s`, job.name]}
             question={`Delete the ${noun} ${job.name}${noun === "rule" ? "" : " and its unsent messages"}?`}
-            act={() => call([`${noun}s`, job.name], { method: "DELETE" })}
             done={reload}
           />
         </>

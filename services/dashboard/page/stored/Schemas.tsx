@@ -23,6 +23,7 @@ import {
   Problem,
   SearchTable,
   Table,
+  TextField,
   TextLine,
   useSearch
 } from "../ui.js"
@@ -130,9 +131,7 @@ const Register = ({ of, done }: { readonly of?: SubjectSummary; readonly done: (
           </Field>
         </>
       ) : null}
-      <Field label="Schema">
-        <textarea name="schema" required rows={6} cols={50} spellcheck={false} />
-      </Field>
+      <TextField label="Schema" name="schema" required rows={6} cols={50} spellcheck={false} />
     </Form>
   </More>
 )

@@ -4,7 +4,7 @@
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { short } from "../text.js"
 import { actionsColumn, Form, InputField, More, Name, NameLink, SearchTable, useSearch } from "../ui.js"
 import { OneTopic } from "./OneTopic.js"
@@ -27,10 +27,9 @@ const List = () => {
           { head: "Cleanup", cell: (each) => each.cleanup },
           { head: "MQTT filter", cell: (each) => <Name text={each.mqttFilter} /> },
           actionsColumn((each) => (
-            <Act
-              label="Delete"
+            <Delete
+              path={["topics", each.name]}
               question={`Delete the topic ${short(each.name)} and all its records?`}
-              act={() => call(["topics", each.name], { method: "DELETE" })}
               done={topics.reload}
             />
           ))
