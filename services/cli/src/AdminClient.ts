@@ -10,20 +10,18 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import { CliFailure, failed, unreachable, usage } from "./CliFailure.js"
+import * as Flags from "./internal/Flags.js"
 
 const answerMsMaxDefault = 30_000
 
-export const json = Options.boolean("json").pipe(Options.withDescription("print JSON, for scripts"))
+export const json = Flags.flag("json", "print JSON, for scripts")
 
 /** Options of every command that talks to the admin API. */
 export const adminOptions = {
   json,
-  admin: Options.text("admin").pipe(
-    Options.withDescription("admin API URL; default: EFFECTMQ_ADMIN_URL, or http://127.0.0.1:9644"),
-    Options.optional
-  ),
+  admin: Flags.optionalText("admin", "admin API URL; default: EFFECTMQ_ADMIN_URL, or http://127.0.0.1:9644"),
   token: Options.redacted("token").pipe(Options.withDescription("admin token; default: EFFECTMQ_ADMIN_TOKEN"), Options.optional),
-  tenant: Options.text("tenant").pipe(Options.withDescription("the tenant to act on"), Options.withDefault("default"))
+  tenant: Flags.text("tenant", "the tenant to act on").pipe(Options.withDefault("default"))
 }
 
 const { tenant: _, ...withoutTenant } = adminOptions

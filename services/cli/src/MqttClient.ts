@@ -12,34 +12,28 @@ import type { Scope } from "effect/Scope"
 import type { IClientOptions, MqttClient } from "mqtt"
 import type { CliFailure } from "./CliFailure.js"
 import { failed, unreachable, usage } from "./CliFailure.js"
+import * as Flags from "./internal/Flags.js"
 import { mqttReason } from "./MqttReasons.js"
 
 const connectTimeoutMs = 10_000
 
-const text = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
-
 export const mqttOptions = {
-  broker: text(
+  broker: Flags.optionalText(
     "broker",
     "broker URL: mqtt://, mqtts://, ws:// or wss://; default: EFFECTMQ_MQTT_URL, or mqtt://127.0.0.1:1883"
   ).pipe(Options.withAlias("b")),
-  host: text("host", "broker host, instead of --broker; also -h HOST; default: 127.0.0.1"),
-  port: Options.integer("port").pipe(
-    Options.withAlias("p"),
-    Options.withDescription("broker port; default: 1883, or 8883 with TLS"),
-    Options.optional
-  ),
-  user: text("user", "user name; default: none").pipe(Options.withAlias("u")),
+  host: Flags.optionalText("host", "broker host, instead of --broker; also -h HOST; default: 127.0.0.1"),
+  port: Flags.optionalInteger("port", "broker port; default: 1883, or 8883 with TLS", "p"),
+  user: Flags.optionalText("user", "user name; default: none").pipe(Options.withAlias("u")),
   password: Options.redacted("password").pipe(
     Options.withAlias("P"),
     Options.withDescription("password; default: none"),
     Options.optional
   ),
-  id: text("id", "client id; default: assigned by the broker").pipe(Options.withAlias("i")),
-  caFile: text("ca-file", "PEM file of the CAs to verify the broker's certificate with; default: Node's CAs"),
-  certFile: text("cert-file", "PEM file of a client certificate; default: none"),
-  keyFile: text("key-file", "PEM file of the client certificate's key; default: none"),
+  id: Flags.optionalText("id", "client id; default: assigned by the broker").pipe(Options.withAlias("i")),
+  caFile: Flags.optionalText("ca-file", "PEM file of the CAs to verify the broker's certificate with; default: Node's CAs"),
+  certFile: Flags.optionalText("cert-file", "PEM file of a client certificate; default: none"),
+  keyFile: Flags.optionalText("key-file", "PEM file of the client certificate's key; default: none"),
   protocol: Options.choice("protocol", ["3.1.1", "5"]).pipe(
     Options.withDescription("MQTT version"),
     Options.withDefault("5" as const)

@@ -1,11 +1,11 @@
 /**
  * Options of commands that list names, of which there may be many.
  */
-import * as Options from "@effect/cli/Options"
 import * as Option from "effect/Option"
+import * as Flags from "./internal/Flags.js"
 
 export const nameOptions = {
-  contains: Options.text("contains").pipe(Options.withDescription("only names that contain this text"), Options.optional)
+  contains: Flags.optionalText("contains", "only names that contain this text")
 }
 
 interface NamesChosen {

@@ -2,18 +2,20 @@
  * A password from an option, from standard input, or asked for.
  */
 import process from "node:process"
+import { buffer } from "node:stream/consumers"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import { failed, usage } from "./CliFailure.js"
+import * as Flags from "./internal/Flags.js"
 
 export const passwordOptions = {
   password: Options.redacted("password").pipe(
     Options.withDescription("the password, which other users of this machine can then see; default: ask for it"),
     Options.optional
   ),
-  passwordStdin: Options.boolean("password-stdin").pipe(Options.withDescription("read the password from standard input"))
+  passwordStdin: Flags.flag("password-stdin", "read the password from standard input")
 }
 
 interface PasswordChoice {
@@ -22,13 +24,7 @@ interface PasswordChoice {
 }
 
 const readStdin = Effect.tryPromise({
-  try: async () => {
-    const chunks: Array<Buffer> = []
-    for await (const chunk of process.stdin) chunks.push(chunk as Buffer)
-    return Buffer.concat(chunks)
-      .toString("utf8")
-      .replace(/\r?\n$/, "")
-  },
+  try: async () => (await buffer(process.stdin)).toString("utf8").replace(/\r?\n$/, ""),
   catch: (error) => failed(`standard input cannot be read: ${String(error)}`)
 })
 

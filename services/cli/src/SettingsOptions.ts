@@ -3,32 +3,18 @@
  */
 import process from "node:process"
 import { defaults, type Resolved } from "@effectmq/schemas/config/Settings"
-import * as Options from "@effect/cli/Options"
 import type * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { CliFailure } from "./CliFailure.js"
 import { usage } from "./CliFailure.js"
+import * as Flags from "./internal/Flags.js"
 
 export const settingsOptions = {
-  config: Options.text("config").pipe(
-    Options.withAlias("c"),
-    Options.withDescription("configuration file, YAML or JSON; default: EFFECTMQ_CONFIG, or no file"),
-    Options.optional
-  ),
-  dataDir: Options.text("data-dir").pipe(
-    Options.withDescription(`data directory, short for --set data.dir=DIR; default: ${defaults["data.dir"]}`),
-    Options.optional
-  ),
-  port: Options.integer("port").pipe(
-    Options.withAlias("p"),
-    Options.withDescription(`MQTT port, short for --set mqtt.tcp.port=N; default: ${defaults["mqtt.tcp.port"]}`),
-    Options.optional
-  ),
-  set: Options.text("set").pipe(
-    Options.withDescription("a setting as key=value; effectmq config show lists the keys"),
-    Options.repeated
-  )
+  config: Flags.optionalText("config", "configuration file, YAML or JSON; default: EFFECTMQ_CONFIG, or no file", "c"),
+  dataDir: Flags.optionalText("data-dir", `data directory, short for --set data.dir=DIR; default: ${defaults["data.dir"]}`),
+  port: Flags.optionalInteger("port", `MQTT port, short for --set mqtt.tcp.port=N; default: ${defaults["mqtt.tcp.port"]}`, "p"),
+  set: Flags.repeatedText("set", "a setting as key=value; effectmq config show lists the keys")
 }
 
 export interface SettingsChoice {

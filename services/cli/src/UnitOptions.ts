@@ -8,6 +8,7 @@ import * as Options from "@effect/cli/Options"
 import * as ValidationError from "@effect/cli/ValidationError"
 import { parseDuration, parseSize } from "@effectmq/schemas/Units"
 import * as Effect from "effect/Effect"
+import * as Flags from "./internal/Flags.js"
 
 /** One kind of value. */
 export interface Quantity<A> {
@@ -97,9 +98,8 @@ export const quantityOption = <A>(
   { expected, parse, word }: Quantity<A>,
   description: string
 ): Options.Options<A> =>
-  Options.text(name).pipe(
+  Flags.text(name, description).pipe(
     Options.withPseudoName(word),
-    Options.withDescription(description),
     Options.mapEffect((text) => {
       const value = parse(text)
       return value === undefined

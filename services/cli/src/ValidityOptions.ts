@@ -8,17 +8,15 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type CliFailure, usage } from "./CliFailure.js"
+import * as Flags from "./internal/Flags.js"
 import { period, quantityOption } from "./UnitOptions.js"
 
-const optional = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
-
 export const validityOptions = {
-  from: optional("from", "valid from this time, such as 2027-01-31T08:00Z; default: now"),
-  until: optional("until", "valid until this time; default: no end"),
+  from: Flags.optionalText("from", "valid from this time, such as 2027-01-31T08:00Z; default: now"),
+  until: Flags.optionalText("until", "valid until this time; default: no end"),
   duration: Options.optional(quantityOption("for", period, "valid for this long; default: no end")),
-  hours: optional("hours", "valid during these hours of each week, such as 'Mon-Fri 08:00-18:00'; default: all hours"),
-  timeZone: optional("time-zone", "time zone of --hours, such as Europe/Berlin; default: UTC")
+  hours: Flags.optionalText("hours", "valid during these hours of each week, such as 'Mon-Fri 08:00-18:00'; default: all hours"),
+  timeZone: Flags.optionalText("time-zone", "time zone of --hours, such as Europe/Berlin; default: UTC")
 }
 
 /** Without an offset it would depend on where the command runs. */

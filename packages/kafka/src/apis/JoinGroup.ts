@@ -2,7 +2,7 @@
  * JoinGroup: a member comes, or comes again, and is answered when the group has found together.
  */
 import { randomUUID } from "node:crypto"
-import { type Handler, plainApi } from "../Api.js"
+import { plainApi } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, bytes, int16, int32, nullable, nullableSince, optional, since, string } from "../codec/Field.js"
@@ -61,7 +61,7 @@ const answerOf = (result: JoinResult, version: number): Response => ({
   }))
 })
 
-const handler: Handler<typeof table> = (request, call) => {
+export const joinGroup = plainApi(table, (request, call) => {
   const { client, clientId, session, version } = call
   const { groupId, memberId, protocolType, sessionTimeoutMs } = request
   const errorCode =
@@ -96,6 +96,4 @@ const handler: Handler<typeof table> = (request, call) => {
   // The connection pays for an assignment that its member has caused in a consumer group.
   session.budget.charge(0)
   return answer
-}
-
-export const joinGroup = plainApi(table, handler)
+})

@@ -2,7 +2,7 @@
  * OffsetForLeaderEpoch: where the records of an epoch end. A consumer asks when it doubts that what it read is still there.
  */
 import * as Effect from "effect/Effect"
-import { type Call, type Handler, plainApi } from "../Api.js"
+import { type Call, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, since, string } from "../codec/Field.js"
@@ -67,7 +67,7 @@ const endOf = (name: string, wanted: Wanted, { client }: Call): Effect.Effect<Pa
   )
 }
 
-const handler: Handler<typeof table> = ({ topics }, call) =>
+export const offsetForLeaderEpoch = plainApi(table, ({ topics }, call) =>
   Effect.map(
     forEachInTurns(call, topics, ({ partitions, topic }) =>
       Effect.map(
@@ -77,5 +77,4 @@ const handler: Handler<typeof table> = ({ topics }, call) =>
     ),
     (answers) => ({ topics: answers })
   )
-
-export const offsetForLeaderEpoch = plainApi(table, handler)
+)

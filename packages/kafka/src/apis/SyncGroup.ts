@@ -1,7 +1,7 @@
 /**
  * SyncGroup: the leader says who gets what, and every member is answered with its part.
  */
-import { type Handler, plainApi } from "../Api.js"
+import { plainApi } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bytes, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
@@ -32,7 +32,7 @@ const table = new ApiTable({
   }
 })
 
-const handler: Handler<typeof table> = (request, { client }) => {
+export const syncGroup = plainApi(table, (request, { client }) => {
   const { assignments, generationId, groupId, groupInstanceId, memberId, protocolName, protocolType } = request
   const problem = groupProblem(client, groupId)
   if (problem !== undefined) return { errorCode: problem, assignment: noBytes }
@@ -57,6 +57,4 @@ const handler: Handler<typeof table> = (request, { client }) => {
     }
   )
   return answer
-}
-
-export const syncGroup = plainApi(table, handler)
+})

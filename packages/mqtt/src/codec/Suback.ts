@@ -9,35 +9,29 @@ import { subackReturnCode } from "./ReasonCode.js"
 
 const none: Diagnostics = {}
 
+/** `oldCodes` gives the codes for 3.1 and 3.1.1. */
+const encoderOf =
+  (first: number, oldCodes: (reasonCodes: ReadonlyArray<number>) => ReadonlyArray<number>) =>
+  (
+    out: Output,
+    version: ProtocolVersion,
+    packetId: number,
+    reasonCodes: ReadonlyArray<number>,
+    diagnostics: Diagnostics = none,
+    packetSizeMax = packetSizeLimit
+  ): boolean => {
+    const head = [packetId >> 8, packetId & 0xff]
+    if (version === 5)
+      return writePropertiesPacket(out, first, head, new PropertyWriter(), reasonCodes, diagnostics, packetSizeMax)
+    writeOld(out, first, head, oldCodes(reasonCodes))
+    return true
+  }
+
 /** False, with nothing written, where it is larger than `packetSizeMax`. Codes are those of MQTT 5, whatever the version. */
-export const encodeSuback = (
-  out: Output,
-  version: ProtocolVersion,
-  packetId: number,
-  reasonCodes: ReadonlyArray<number>,
-  diagnostics: Diagnostics = none,
-  packetSizeMax = packetSizeLimit
-): boolean => {
-  const head = [packetId >> 8, packetId & 0xff]
-  if (version === 5) return writePropertiesPacket(out, 0x90, head, new PropertyWriter(), reasonCodes, diagnostics, packetSizeMax)
-  writeOld(out, 0x90, head, reasonCodes.map(subackReturnCode))
-  return true
-}
+export const encodeSuback = encoderOf(0x90, (reasonCodes) => reasonCodes.map(subackReturnCode))
 
 /** False, with nothing written, where it is larger than `packetSizeMax`. */
-export const encodeUnsuback = (
-  out: Output,
-  version: ProtocolVersion,
-  packetId: number,
-  reasonCodes: ReadonlyArray<number>,
-  diagnostics: Diagnostics = none,
-  packetSizeMax = packetSizeLimit
-): boolean => {
-  const head = [packetId >> 8, packetId & 0xff]
-  if (version === 5) return writePropertiesPacket(out, 0xb0, head, new PropertyWriter(), reasonCodes, diagnostics, packetSizeMax)
-  writeOld(out, 0xb0, head, [])
-  return true
-}
+export const encodeUnsuback = encoderOf(0xb0, () => [])
 
 const writeOld = (out: Output, first: number, head: ReadonlyArray<number>, codes: ReadonlyArray<number>): void => {
   const body = head.length + codes.length

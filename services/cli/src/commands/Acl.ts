@@ -10,14 +10,12 @@ import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { done, json, line, table } from "../Output.js"
 import { validityOf, validityOptions } from "../ValidityOptions.js"
 import { tryAcl } from "./AclTry.js"
-
-const optional = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
 
 const whoToString = (rule: AclRule): string => {
   const parts = Object.entries(rule.who).filter(([, value]) => value !== undefined)
@@ -34,36 +32,27 @@ const add = Command.make(
       AclAction.literals.map((action) => [action, action] as const) as [["publish", "publish"], ...Array<["all", "all"]>],
       { name: "publish|subscribe|configure|all" }
     ).pipe(Args.withDescription("action that the rule applies to")),
-    names: optional(
+    names: Flags.optionalText(
       "names",
       "apply to AMQP exchanges and queues whose names match this regular expression, not to topics; the filter must be #; default: topics"
     ),
-    keys: optional(
+    keys: Flags.optionalText(
       "keys",
       "with --names: apply to the routing and binding keys that match this regular expression; default: none"
     ),
-    filter: Args.text({ name: "filter" }).pipe(
-      Args.withDescription("topic filter with + and #; %c is the client id, %u the user")
-    ),
-    prefix: Options.boolean("prefix").pipe(Options.withDescription("treat the filter as a literal topic prefix")),
-    operation: Options.text("operation").pipe(
-      Options.withSchema(AclOperation),
-      Options.withDescription("the rule also decides this Kafka operation, such as describe or alter-configs; default: none"),
-      Options.optional
-    ),
-    user: optional("user", "only for this user"),
-    role: optional("role", "only for holders of this role"),
-    clientId: optional("client-id", "only for this client id"),
-    address: optional("address", "only for this address or CIDR block"),
-    retain: Options.choice("retain", ["true", "false"]).pipe(
-      Options.withDescription("only for publishes with or without the retain flag"),
-      Options.optional
-    ),
-    position: Options.integer("position").pipe(
-      Options.withDescription("position in the rule order; default: last"),
-      Options.optional
-    ),
-    id: optional("id", "name of the rule; a rule of that name is replaced; default: a generated id"),
+    filter: Flags.argument("filter", "topic filter with + and #; %c is the client id, %u the user"),
+    prefix: Flags.flag("prefix", "treat the filter as a literal topic prefix"),
+    operation: Flags.text(
+      "operation",
+      "the rule also decides this Kafka operation, such as describe or alter-configs; default: none"
+    ).pipe(Options.withSchema(AclOperation), Options.optional),
+    user: Flags.optionalText("user", "only for this user"),
+    role: Flags.optionalText("role", "only for holders of this role"),
+    clientId: Flags.optionalText("client-id", "only for this client id"),
+    address: Flags.optionalText("address", "only for this address or CIDR block"),
+    retain: Flags.optionalChoice("retain", ["true", "false"], "only for publishes with or without the retain flag"),
+    position: Flags.optionalInteger("position", "position in the rule order; default: last"),
+    id: Flags.optionalText("id", "name of the rule; a rule of that name is replaced; default: a generated id"),
     ...validityOptions,
     ...adminOptions
   },
@@ -117,12 +106,8 @@ const listRules = Command.make("list", adminOptions, (options) =>
 
 const deleteRule = Command.make(
   "delete",
-  { id: Args.text({ name: "id" }).pipe(Args.withDescription("id of the rule, from effectmq acl list")), ...adminOptions },
-  (options) =>
-    Effect.zipRight(
-      call(options, { method: "DELETE", path: ["acl", "rules", options.id] }, Schema.Undefined),
-      done(options.json, `Deleted rule ${options.id}.`)
-    )
+  { id: Flags.argument("id", "id of the rule, from effectmq acl list"), ...adminOptions },
+  (options) => perform(options, { method: "DELETE", path: ["acl", "rules", options.id] }, `Deleted rule ${options.id}.`)
 ).pipe(Command.withDescription("delete a rule"))
 
 const setDefault = Command.make(

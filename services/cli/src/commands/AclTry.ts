@@ -6,11 +6,11 @@ import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AclAction } from "@effectmq/schemas/metadata/AclRule"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { done, line, list } from "../Output.js"
 
 const questions = ["publish", "subscribe", "configure"] as const
@@ -19,9 +19,6 @@ const first = Args.choice(
   [...questions, "allow", "deny"].map((word) => [word, word] as const) as [["publish", "publish"], ...Array<["deny", "deny"]>],
   { name: "publish|subscribe|configure|allow|deny" }
 ).pipe(Args.withDescription("the action to check; or allow or deny, to try a rule as in acl add"))
-
-const optional = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
 
 const deeds = { publish: "publish to", subscribe: "subscribe to", configure: "create and delete" } as const
 
@@ -49,26 +46,24 @@ export const tryAcl = Command.make(
   "try",
   {
     first,
-    second: Args.text({ name: "topic|action" }).pipe(
-      Args.withDescription("a topic, a filter, or with --name an exchange or queue; for a rule: its action")
+    second: Flags.argument("topic|action", "a topic, a filter, or with --name an exchange or queue; for a rule: its action"),
+    filter: Flags.argument("filter", "for a rule: its topic filter").pipe(Args.optional),
+    user: Flags.optionalText("user", "the user to check; default: an anonymous client"),
+    group: Flags.repeatedText("group", "a group from the user's token or from LDAP"),
+    role: Flags.optionalText("role", "a role from the user's token; for a rule: the role it applies to; default: none"),
+    clientId: Flags.optionalText("client-id", "for this client id; default: the user name"),
+    address: Flags.optionalText("address", "the client's address; default: 127.0.0.1"),
+    retain: Flags.flag("retain", "for a publish with the retain flag"),
+    name: Flags.flag("name", "ask about an AMQP exchange or queue of that name"),
+    key: Flags.optionalText("key", "ask about this routing or binding key of the topic exchange of that name; default: none"),
+    prefix: Flags.flag("prefix", "for a rule: treat its filter as a literal topic prefix"),
+    names: Flags.optionalText(
+      "names",
+      "for a rule: exchanges and queues whose names match this regular expression; default: topics"
     ),
-    filter: Args.text({ name: "filter" }).pipe(Args.withDescription("for a rule: its topic filter"), Args.optional),
-    user: optional("user", "the user to check; default: an anonymous client"),
-    group: Options.text("group").pipe(Options.withDescription("a group from the user's token or from LDAP"), Options.repeated),
-    role: optional("role", "a role from the user's token; for a rule: the role it applies to; default: none"),
-    clientId: optional("client-id", "for this client id; default: the user name"),
-    address: optional("address", "the client's address; default: 127.0.0.1"),
-    retain: Options.boolean("retain").pipe(Options.withDescription("for a publish with the retain flag")),
-    name: Options.boolean("name").pipe(Options.withDescription("ask about an AMQP exchange or queue of that name")),
-    key: optional("key", "ask about this routing or binding key of the topic exchange of that name; default: none"),
-    prefix: Options.boolean("prefix").pipe(Options.withDescription("for a rule: treat its filter as a literal topic prefix")),
-    names: optional("names", "for a rule: exchanges and queues whose names match this regular expression; default: topics"),
-    keys: optional("keys", "for a rule with --names: keys that match this regular expression; default: none"),
-    position: Options.integer("position").pipe(
-      Options.withDescription("for a rule: its position; default: last"),
-      Options.optional
-    ),
-    id: optional("id", "for a rule: the rule it would replace; default: none"),
+    keys: Flags.optionalText("keys", "for a rule with --names: keys that match this regular expression; default: none"),
+    position: Flags.optionalInteger("position", "for a rule: its position; default: last"),
+    id: Flags.optionalText("id", "for a rule: the rule it would replace; default: none"),
     ...adminOptions
   },
   (options) =>

@@ -3,15 +3,15 @@
  */
 import { AlarmList } from "@effectmq/schemas/admin/Alarms"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import { call, nodeOptions } from "../AdminClient.js"
+import * as Flags from "../internal/Flags.js"
 import { date, json, line, table } from "../Output.js"
 
 const listAlarms = Command.make(
   "list",
   {
-    history: Options.boolean("history").pipe(Options.withDescription("include resolved alarms")),
+    history: Flags.flag("history", "include resolved alarms"),
     ...nodeOptions
   },
   (options) =>

@@ -21,15 +21,16 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { done, json, line, list } from "../Output.js"
 import { textOf } from "../TextFile.js"
 import { showQueue } from "./QueueShow.js"
 
-const name = (what: string) => Args.text({ name: "name" }).pipe(Args.withDescription(`name of the ${what}`))
+const name = (what: string) => Flags.argument("name", `name of the ${what}`)
 
-const tableOption = (option: string, description: string) =>
-  Options.text(option).pipe(Options.withDescription(description), Options.withDefault("{}"))
+const tableOption = (option: string, description: string) => Flags.text(option, description).pipe(Options.withDefault("{}"))
 
 const argumentsOption = tableOption("arguments", `arguments as JSON, such as '{"x-max-length":1000}'`)
 
@@ -42,8 +43,8 @@ const tableOf = (text: string) =>
 const show = (table: Readonly<Record<string, unknown>>): string =>
   Object.keys(table).length === 0 ? "" : stringifyWithBigInts(table)
 
-const transient = Options.boolean("transient").pipe(Options.withDescription("deleted when the broker stops"))
-const autoDelete = Options.boolean("auto-delete").pipe(Options.withDescription("deleted when it is no longer used"))
+const transient = Flags.flag("transient", "deleted when the broker stops")
+const autoDelete = Flags.flag("auto-delete", "deleted when it is no longer used")
 
 const listQueues = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.flatMap(call(options, { path: ["amqp", "queues"], query: namesQuery(options) }, AmqpQueueList), (queues) =>
@@ -105,10 +106,7 @@ const declareExchange = Command.make(
   "declare",
   {
     name: name("exchange"),
-    type: Options.text("type").pipe(
-      Options.withDescription("exchange type, such as direct, fanout, topic or headers"),
-      Options.withDefault("direct")
-    ),
+    type: Flags.text("type", "exchange type, such as direct, fanout, topic or headers").pipe(Options.withDefault("direct")),
     arguments: argumentsOption,
     transient,
     autoDelete,
@@ -126,10 +124,7 @@ const declareExchange = Command.make(
 ).pipe(Command.withDescription("declare an exchange"))
 
 const deleteExchange = Command.make("delete", { name: name("exchange"), ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["amqp", "exchanges", options.name] }, Schema.Undefined),
-    done(options.json, `Deleted exchange ${options.name}.`)
-  )
+  perform(options, { method: "DELETE", path: ["amqp", "exchanges", options.name] }, `Deleted exchange ${options.name}.`)
 ).pipe(Command.withDescription("delete an exchange with its bindings"))
 
 export const exchange = Command.make("exchange").pipe(
@@ -138,13 +133,10 @@ export const exchange = Command.make("exchange").pipe(
 )
 
 const bindingOptions = {
-  source: Args.text({ name: "exchange" }).pipe(Args.withDescription("the source exchange")),
-  destination: Args.text({ name: "destination" }).pipe(Args.withDescription("a queue, or with --to-exchange an exchange")),
-  routingKey: Options.text("key").pipe(
-    Options.withDescription("the binding's routing key; default: empty"),
-    Options.withDefault("")
-  ),
-  toExchange: Options.boolean("to-exchange").pipe(Options.withDescription("the destination is an exchange")),
+  source: Flags.argument("exchange", "the source exchange"),
+  destination: Flags.argument("destination", "a queue, or with --to-exchange an exchange"),
+  routingKey: Flags.text("key", "the binding's routing key; default: empty").pipe(Options.withDefault("")),
+  toExchange: Flags.flag("to-exchange", "the destination is an exchange"),
   arguments: argumentsOption,
   ...adminOptions
 }
@@ -187,8 +179,7 @@ const addBinding = Command.make("add", bindingOptions, (options) =>
 const deleteBinding = Command.make("delete", bindingOptions, (options) =>
   Effect.gen(function* () {
     const body = yield* bindingOf(options)
-    yield* call(options, { method: "POST", path: ["amqp", "bindings", "delete"], body }, Schema.Undefined)
-    yield* done(options.json, "Deleted the binding.")
+    yield* perform(options, { method: "POST", path: ["amqp", "bindings", "delete"], body }, "Deleted the binding.")
   })
 ).pipe(Command.withDescription("delete a binding"))
 
@@ -197,9 +188,7 @@ export const binding = Command.make("binding").pipe(
   Command.withSubcommands([listBindings, addBinding, deleteBinding])
 )
 
-const ofOperator = Options.boolean("operator").pipe(
-  Options.withDescription("an operator policy: it caps arguments and other policies")
-)
+const ofOperator = Flags.flag("operator", "an operator policy: it caps arguments and other policies")
 const policiesPath = ({ operator }: { readonly operator: boolean }) => ["amqp", operator ? "operator-policies" : "policies"]
 
 const listPolicies = Command.make("list", { operator: ofOperator, ...adminOptions }, (options) =>
@@ -218,13 +207,13 @@ const setPolicy = Command.make(
   "set",
   {
     name: name("policy"),
-    pattern: Args.text({ name: "pattern" }).pipe(Args.withDescription("a regular expression for names")),
-    definition: Args.text({ name: "definition" }).pipe(Args.withDescription(`as JSON, for instance '{"message-ttl":60000}'`)),
+    pattern: Flags.argument("pattern", "a regular expression for names"),
+    definition: Flags.argument("definition", `as JSON, for instance '{"message-ttl":60000}'`),
     appliesTo: Options.choice("apply-to", ["all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"]).pipe(
       Options.withDescription("what the policy applies to"),
       Options.withDefault("all" as const)
     ),
-    priority: Options.integer("priority").pipe(Options.withDescription("the highest priority wins"), Options.withDefault(0)),
+    priority: Flags.integer("priority", "the highest priority wins").pipe(Options.withDefault(0)),
     operator: ofOperator,
     ...adminOptions
   },
@@ -239,10 +228,7 @@ const setPolicy = Command.make(
 ).pipe(Command.withDescription("set arguments for all matching queues or exchanges"))
 
 const deletePolicy = Command.make("delete", { name: name("policy"), operator: ofOperator, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: [...policiesPath(options), options.name] }, Schema.Undefined),
-    done(options.json, `Deleted policy ${options.name}.`)
-  )
+  perform(options, { method: "DELETE", path: [...policiesPath(options), options.name] }, `Deleted policy ${options.name}.`)
 ).pipe(Command.withDescription("delete a policy"))
 
 export const policy = Command.make("policy").pipe(

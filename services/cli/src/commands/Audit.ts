@@ -10,21 +10,23 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { date, json, line, list } from "../Output.js"
 import { quantityOption, time } from "../UnitOptions.js"
-
-const optional = (name: string, about: string) => Options.text(name).pipe(Options.withDescription(about), Options.optional)
 
 const search = Command.make(
   "search",
   {
     since: Options.optional(quantityOption("since", time, "only records from this time on")),
     until: Options.optional(quantityOption("until", time, "only records up to this time")),
-    chain: Options.choice("chain", auditChains).pipe(Options.withDescription("only this chain"), Options.optional),
-    kind: optional("kind", "only this kind, such as login-failed"),
-    ofTenant: optional("tenant", "only this tenant"),
-    contains: optional("contains", "only records with this text in the user, client, address, action, target or detail"),
-    limit: Options.integer("limit").pipe(Options.withDescription("number of most recent records"), Options.withDefault(100)),
+    chain: Flags.optionalChoice("chain", auditChains, "only this chain"),
+    kind: Flags.optionalText("kind", "only this kind, such as login-failed"),
+    ofTenant: Flags.optionalText("tenant", "only this tenant"),
+    contains: Flags.optionalText(
+      "contains",
+      "only records with this text in the user, client, address, action, target or detail"
+    ),
+    limit: Flags.integer("limit", "number of most recent records").pipe(Options.withDefault(100)),
     ...nodeOptions
   },
   (options) =>
@@ -90,10 +92,7 @@ const verifyChain = (target: AdminTarget, chain: AuditChainName, heads: Set<stri
 const verify = Command.make(
   "verify",
   {
-    expect: Options.text("expect").pipe(
-      Options.withDescription("a head that an earlier run printed, which must still be in its chain"),
-      Options.repeated
-    ),
+    expect: Flags.repeatedText("expect", "a head that an earlier run printed, which must still be in its chain"),
     ...nodeOptions
   },
   (options) =>

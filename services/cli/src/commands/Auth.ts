@@ -4,28 +4,22 @@
 import { LoginTrial } from "@effectmq/schemas/admin/Logins"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { date, json, line, record, table } from "../Output.js"
 import { oneAtMost, passwordOf, passwordOptions } from "../PasswordOptions.js"
-
-const optional = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
 
 const tryLogin = Command.make(
   "try",
   {
-    user: Args.text({ name: "user" }).pipe(
-      Args.withDescription("user name; without it, the password is checked as a token"),
-      Args.optional
-    ),
+    user: Flags.argument("user", "user name; without it, the password is checked as a token").pipe(Args.optional),
     ...passwordOptions,
-    listener: optional("listener", "listener whose login chain is used, such as kafka.tls or admin; default: mqtt.tcp"),
-    clientId: optional("client-id", "the client's id, for bans; default: none"),
-    address: optional("address", "the client's address, for bans; default: none"),
+    listener: Flags.optionalText("listener", "listener whose login chain is used, such as kafka.tls or admin; default: mqtt.tcp"),
+    clientId: Flags.optionalText("client-id", "the client's id, for bans; default: none"),
+    address: Flags.optionalText("address", "the client's address, for bans; default: none"),
     ...adminOptions
   },
   (options) =>

@@ -15,6 +15,7 @@ import * as Stream from "effect/Stream"
 import { type AdminTarget, nodeOptions, receive } from "../AdminClient.js"
 import { incompleteBackup, listProblems, problemsIn } from "../backupProblems.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { date, done } from "../Output.js"
 import { backUpToS3, isS3Url, listBackups, restoreFromS3 } from "../S3Backup.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
@@ -29,22 +30,13 @@ const speed = quantityOption(
   "how much is copied per second (a number is MB), to protect client traffic; default: 50MB"
 ).pipe(Options.withDefault(50_000_000))
 
-const optionalText = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
-
 const s3Options = {
-  nodes: Options.text("node").pipe(
-    Options.withDescription("S3: admin API URL of a node to back up; name a voter last; default: the node of --admin"),
-    Options.repeated
-  ),
-  keep: Options.integer("keep").pipe(
-    Options.withDescription("S3: keep this many backups and delete older ones; default: keep all"),
-    Options.optional
-  ),
+  nodes: Flags.repeatedText("node", "S3: admin API URL of a node to back up; name a voter last; default: the node of --admin"),
+  keep: Flags.optionalInteger("keep", "S3: keep this many backups and delete older ones; default: keep all"),
   every: Options.optional(
     quantityOption("every", period, "S3: keep running and back up at this interval; default: back up once")
   ),
-  list: Options.boolean("list").pipe(Options.withDescription("S3: only list the backups of the folder")),
+  list: Flags.flag("list", "S3: only list the backups of the folder"),
   config: settingsOptions.config,
   set: settingsOptions.set
 }
@@ -111,7 +103,7 @@ export const restore = Command.make(
   "restore",
   {
     directory: directory.pipe(Args.withDescription("a backup: a directory, or s3://BUCKET/FOLDER/NAME")),
-    nodeIds: optionalText(
+    nodeIds: Flags.optionalText(
       "node-ids",
       "S3: refuse a backup that does not have exactly these nodes, such as 1,2,3; default: any nodes"
     ),

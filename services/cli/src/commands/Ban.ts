@@ -9,9 +9,10 @@ import * as Options from "@effect/cli/Options"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { date, done, list } from "../Output.js"
 import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
 
@@ -19,19 +20,14 @@ const kind = Args.choice(
   BanKind.literals.map((each) => [each, each] as const) as unknown as [[BanKind, BanKind], ...Array<[BanKind, BanKind]>],
   { name: "user|clientId|address|pattern" }
 ).pipe(Args.withDescription("what the ban applies to"))
-const value = Args.text({ name: "value" }).pipe(
-  Args.withDescription("a name, an address or block, or a pattern of client ids with * and ?")
-)
+const value = Flags.argument("value", "a name, an address or block, or a pattern of client ids with * and ?")
 
 const add = Command.make(
   "add",
   {
     kind,
     value,
-    reason: Options.text("reason").pipe(
-      Options.withDescription("the reason, shown in the list; default: none"),
-      Options.withDefault("")
-    ),
+    reason: Flags.text("reason", "the reason, shown in the list; default: none").pipe(Options.withDefault("")),
     seconds: Options.optional(
       quantityOption("for", wholeSeconds, "how long the ban lasts (a number is seconds); default: permanent")
     ),
@@ -67,9 +63,10 @@ const listBans = Command.make("list", adminOptions, (options) =>
 ).pipe(Command.withDescription("list active bans"))
 
 const deleteBan = Command.make("delete", { kind, value, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["bans", options.kind, options.value] }, Schema.Undefined),
-    done(options.json, `The ${options.kind} ${options.value} is no longer banned.`)
+  perform(
+    options,
+    { method: "DELETE", path: ["bans", options.kind, options.value] },
+    `The ${options.kind} ${options.value} is no longer banned.`
   )
 ).pipe(Command.withDescription("lift a ban"))
 

@@ -2,6 +2,8 @@
  * `effectmq cluster`: the nodes of a cluster, who takes part, who leads, and snapshots of its metadata.
  */
 import { RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { balance, drain, dryRun, groupsOf, groupsText, lossText, replicate } from "./ShardGroups.js"
 import { recover } from "./Recover.js"
 import process from "node:process"
@@ -26,8 +28,8 @@ import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 const localNodesMax = 9
 
 const nodeId = Args.integer({ name: "node" }).pipe(Args.withDescription("node id"))
-const address = Args.text({ name: "host:port" }).pipe(Args.withDescription("address of the node's RPC listener"))
-const file = Options.text("file").pipe(Options.withDescription("path of the metadata file"))
+const address = Flags.argument("host:port", "address of the node's RPC listener")
+const file = Flags.text("file", "path of the metadata file")
 
 const checkAddress = (text: string) =>
   isNodeAddress(text) ? Effect.void : Effect.fail(usage(`expected host:port of the node's RPC listener, got ${text}`))
@@ -96,7 +98,7 @@ const add = Command.make(
   {
     nodeId,
     address,
-    learner: Options.boolean("learner").pipe(Options.withDescription("add the node as a learner, without a vote")),
+    learner: Flags.flag("learner", "add the node as a learner, without a vote"),
     ...nodeOptions
   },
   (options) =>
@@ -181,9 +183,10 @@ const replace = Command.make(
 ).pipe(Command.withDescription("replace a dead node with a new one"))
 
 const transfer = Command.make("transfer", { nodeId, ...nodeOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "POST", path: ["cluster", "leader"], body: { nodeId: options.nodeId } }, Schema.Undefined),
-    done(options.json, `Node ${options.nodeId} leads.`)
+  perform(
+    options,
+    { method: "POST", path: ["cluster", "leader"], body: { nodeId: options.nodeId } },
+    `Node ${options.nodeId} leads.`
   )
 ).pipe(Command.withDescription("transfer leadership to another node"))
 
@@ -232,16 +235,13 @@ const restore = Command.make("restore", { file, ...settingsOptions }, (options) 
 ).pipe(Command.withDescription("restore exported metadata into an empty data directory"))
 
 const firstPort = (name: string, what: string, port: number) =>
-  Options.integer(name).pipe(Options.withDescription(`the first node's port for ${what}`), Options.withDefault(port))
+  Flags.integer(name, `the first node's port for ${what}`).pipe(Options.withDefault(port))
 
 const local = Command.make(
   "local",
   {
-    nodes: Options.integer("nodes").pipe(Options.withDescription("number of nodes"), Options.withDefault(3)),
-    dataDir: Options.text("data-dir").pipe(
-      Options.withDescription("directory with the nodes' data directories"),
-      Options.withDefault("./data-local")
-    ),
+    nodes: Flags.integer("nodes", "number of nodes").pipe(Options.withDefault(3)),
+    dataDir: Flags.text("data-dir", "directory with the nodes' data directories").pipe(Options.withDefault("./data-local")),
     mqtt: firstPort("port", `MQTT; all ports of each further node are ${portStep} higher`, firstPorts.mqtt),
     webSocket: firstPort("ws-port", "MQTT over WebSocket", firstPorts.webSocket),
     kafka: firstPort("kafka-port", "Kafka", firstPorts.kafka),

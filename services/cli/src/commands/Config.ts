@@ -7,12 +7,12 @@ import { valueOfText } from "@effectmq/schemas/config/Key"
 import { environmentNameOf, keyNamed } from "@effectmq/schemas/config/Settings"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { adminOptions, call, json, nodeOptions } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { done, json as printJson, line, record, table } from "../Output.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
@@ -48,14 +48,14 @@ const printOne = (asJson: boolean, entry: ConfigEntry) =>
     ["what it is", entry.doc]
   ])
 
-const key = Args.text({ name: "key" }).pipe(Args.withDescription("name of a setting, such as log.level"))
+const key = Flags.argument("key", "name of a setting, such as log.level")
 
 const show = Command.make(
   "show",
   {
     key: Args.optional(key),
     ...settingsOptions,
-    running: Options.boolean("running").pipe(Options.withDescription("ask the running broker instead")),
+    running: Flags.flag("running", "ask the running broker instead"),
     ...adminOptions
   },
   (options) =>
@@ -74,9 +74,7 @@ const show = Command.make(
     })
 ).pipe(Command.withDescription("print every key, or one, with its value and where it came from"))
 
-const value = Args.text({ name: "value" }).pipe(
-  Args.withDescription("the new value; sizes and durations may have a unit, and lists and objects are JSON")
-)
+const value = Flags.argument("value", "the new value; sizes and durations may have a unit, and lists and objects are JSON")
 
 const set = Command.make("set", { key, value, ...nodeOptions }, (options) =>
   Effect.gen(function* () {

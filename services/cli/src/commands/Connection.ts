@@ -2,20 +2,16 @@
  * `effectmq connection`: the clients of Kafka and AMQP that are connected.
  */
 import process from "node:process"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import { ConnectionList } from "@effectmq/schemas/admin/Connections"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
-import { date, done, list } from "../Output.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
+import { date, list } from "../Output.js"
 
-const contains = Options.text("contains").pipe(
-  Options.withDescription("only connections that contain this text"),
-  Options.optional
-)
+const contains = Flags.optionalText("contains", "only connections that contain this text")
 
 const listConnections = Command.make("list", { contains, ...adminOptions }, (options) =>
   Effect.gen(function* () {
@@ -33,13 +29,10 @@ const listConnections = Command.make("list", { contains, ...adminOptions }, (opt
   })
 ).pipe(Command.withDescription("list connected clients"))
 
-const id = Args.text({ name: "id" }).pipe(Args.withDescription("the id from the list"))
+const id = Flags.argument("id", "the id from the list")
 
 const closeConnection = Command.make("close", { id, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["connections", options.id] }, Schema.Undefined),
-    done(options.json, `Closed connection ${options.id}.`)
-  )
+  perform(options, { method: "DELETE", path: ["connections", options.id] }, `Closed connection ${options.id}.`)
 ).pipe(Command.withDescription("close a connection; the client may reconnect"))
 
 export const connection = Command.make("connection").pipe(

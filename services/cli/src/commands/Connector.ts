@@ -3,13 +3,13 @@
  */
 import { resolve } from "node:path"
 import process from "node:process"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { done, list, record } from "../Output.js"
 import {
   choice,
@@ -45,7 +45,7 @@ const webhook = Command.make(
   "webhook",
   {
     name,
-    url: Args.text({ name: "url" }).pipe(Args.withDescription("URL to call; its path and query may be a template")),
+    url: Flags.argument("url", "URL to call; its path and query may be a template"),
     method: choice("method", ["POST", "PUT", "PATCH"], "HTTP method; default: POST"),
     headers: texts("header", "HTTP header as NAME=TEMPLATE"),
     body: text("body", "template for the request body; default: the payload"),
@@ -69,9 +69,7 @@ const mqtt = Command.make(
   "mqtt",
   {
     name,
-    url: Args.text({ name: "url" }).pipe(
-      Args.withDescription("mqtt://, mqtts://, ws:// or wss://, with user:password@ if needed")
-    ),
+    url: Flags.argument("url", "mqtt://, mqtts://, ws:// or wss://, with user:password@ if needed"),
     subscribe: texts("subscribe", "subscribe to this filter on the other broker"),
     localPrefix: text("local-prefix", "prefix for incoming topics; default: none"),
     remotePrefix: text("remote-prefix", "prefix for outgoing topics; default: none"),
@@ -110,8 +108,8 @@ const kafka = Command.make(
   "kafka",
   {
     name,
-    url: Args.text({ name: "url" }).pipe(Args.withDescription("kafka:// or, with TLS, kafkas://, with user:password@ if needed")),
-    remoteTopic: Args.text({ name: "remote-topic" }).pipe(Args.withDescription("topic in the other cluster")),
+    url: Flags.argument("url", "kafka:// or, with TLS, kafkas://, with user:password@ if needed"),
+    remoteTopic: Flags.argument("remote-topic", "topic in the other cluster"),
     intoTopic: text("into", "copy the remote topic into this topic; default: send to the remote topic"),
     group: text("group", "with --into: the remote consumer group that keeps the position; default: none"),
     brokers: texts("broker", "another bootstrap broker, as host:port"),
@@ -126,8 +124,8 @@ const postgres = Command.make(
   "postgres",
   {
     name,
-    url: Args.text({ name: "url" }).pipe(Args.withDescription("postgres://user:password@host/database")),
-    table: Args.text({ name: "table" }).pipe(Args.withDescription("table to write to")),
+    url: Flags.argument("url", "postgres://user:password@host/database"),
+    table: Flags.argument("table", "table to write to"),
     columns: texts("column", "a column as NAME=EXPRESSION; default: the properties of the JSON payload"),
     upsertKeys: texts("upsert", "a column of the unique key by which rows are replaced"),
     batchSize: integer("batch-size", "maximum rows per transaction; default: 5000"),
@@ -143,8 +141,9 @@ const parquet = Command.make(
   "parquet",
   {
     name,
-    target: Args.text({ name: "folder|s3://bucket/prefix" }).pipe(
-      Args.withDescription("where the files go; S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+    target: Flags.argument(
+      "folder|s3://bucket/prefix",
+      "where the files go; S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     ),
     endpoint: text("endpoint", "S3 endpoint; default: AWS in the region"),
     region: text("region", "S3 region; default: us-east-1"),

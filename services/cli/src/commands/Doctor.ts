@@ -12,13 +12,14 @@ import { call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
 import { diagnose, reportText, totalsText } from "../doctor/diagnose.js"
 import { checkNames } from "../doctor/Finding.js"
+import * as Flags from "../internal/Flags.js"
 import { json, line } from "../Output.js"
 import { period, quantityOption } from "../UnitOptions.js"
 
 const backupAgeMsDefault = 2 * 86_400_000
 
 const options = {
-  strict: Options.boolean("strict").pipe(Options.withDescription("exit with 1 on warnings too, not only on errors")),
+  strict: Flags.flag("strict", "exit with 1 on warnings too, not only on errors"),
   skip: Options.choice("skip", checkNames).pipe(Options.withDescription("leave out this check"), Options.repeated),
   backupAgeMsMax: quantityOption(
     "backup-age-max",

@@ -4,13 +4,13 @@
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { EncryptionStatus, hasReached, type NodeEncryption, RotationBegun } from "@effectmq/schemas/admin/Encryption"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { type Cell, done, json, line, table } from "../Output.js"
 
-const wait = Options.boolean("wait").pipe(Options.withDescription("wait until all data on all nodes uses the newest key"))
+const wait = Flags.flag("wait", "wait until all data on all nodes uses the newest key")
 
 const look = (target: AdminTarget) =>
   Effect.gen(function* () {

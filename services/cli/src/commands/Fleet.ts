@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { line, record } from "../Output.js"
 import { textOf } from "../TextFile.js"
 
@@ -23,20 +24,14 @@ const csvField = (text: string): string => (/[",]/.test(text) ? `"${text.replace
 export const devices = Command.make(
   "devices",
   {
-    names: Args.text({ name: "name" }).pipe(Args.withDescription("names of the devices"), Args.repeated),
+    names: Flags.argument("name", "names of the devices").pipe(Args.repeated),
     file: Options.fileContent("file").pipe(
       Options.withDescription("a file with a name on each line; default: none"),
       Options.optional
     ),
-    prefix: Options.text("prefix").pipe(
-      Options.withDescription("with --count: prefix of the numbered names"),
-      Options.withDefault("device-")
-    ),
-    count: Options.integer("count").pipe(
-      Options.withDescription("number of devices, numbered from 1; default: 0"),
-      Options.optional
-    ),
-    rotate: Options.boolean("rotate").pipe(Options.withDescription("devices that exist get a new secret")),
+    prefix: Flags.text("prefix", "with --count: prefix of the numbered names").pipe(Options.withDefault("device-")),
+    count: Flags.optionalInteger("count", "number of devices, numbered from 1; default: 0"),
+    rotate: Flags.flag("rotate", "devices that exist get a new secret"),
     ...adminOptions
   },
   (options) =>
@@ -67,13 +62,11 @@ export const devices = Command.make(
 export const hashing = Command.make(
   "hashing",
   {
-    cost: Options.text("cost").pipe(
-      Options.withDescription("scrypt's N = 2^cost, from 4 to 16, or standard; default: unchanged"),
-      Options.optional
-    ),
-    imported: Options.choice("imported", ["keep", "replace"]).pipe(
-      Options.withDescription("whether a login rehashes an imported password; default: unchanged"),
-      Options.optional
+    cost: Flags.optionalText("cost", "scrypt's N = 2^cost, from 4 to 16, or standard; default: unchanged"),
+    imported: Flags.optionalChoice(
+      "imported",
+      ["keep", "replace"],
+      "whether a login rehashes an imported password; default: unchanged"
     ),
     ...adminOptions
   },

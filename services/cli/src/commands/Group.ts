@@ -3,19 +3,18 @@
  */
 import { assignmentText } from "@effectmq/schemas/admin/groupPartitions"
 import { GroupList, type GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
-import { date, done, json, line, list, record, table } from "../Output.js"
+import { date, json, line, list, record, table } from "../Output.js"
 import { time } from "../UnitOptions.js"
 
-const name = Args.text({ name: "group" }).pipe(Args.withDescription("id of the group"))
+const name = Flags.argument("group", "id of the group")
 
 const lagOf = ({ lag, unavailable }: GroupSummary) => (unavailable === undefined ? lag : `${lag} or more`)
 
@@ -71,7 +70,7 @@ const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
 
 const targets = "earliest, latest, an offset, or a time such as 2026-01-31T12:00Z or 2h (ago)"
 
-export const toOption = Options.text("to").pipe(Options.withDescription(targets))
+export const toOption = Flags.text("to", targets)
 
 export const targetOf = (to: string) => {
   if (to === "earliest" || to === "latest") return Effect.succeed({ to })
@@ -85,10 +84,7 @@ const reset = Command.make(
   {
     name,
     to: toOption,
-    topic: Options.text("topic").pipe(
-      Options.withDescription("only this topic, even if the group has not read it; default: all its topics"),
-      Options.optional
-    ),
+    topic: Flags.optionalText("topic", "only this topic, even if the group has not read it; default: all its topics"),
     ...adminOptions
   },
   (options) =>
@@ -102,10 +98,7 @@ const reset = Command.make(
 ).pipe(Command.withDescription("reset a group's offsets; its consumers must be stopped"))
 
 const deleteGroup = Command.make("delete", { name, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["groups", options.name] }, Schema.Undefined),
-    done(options.json, `Deleted group ${options.name}.`)
-  )
+  perform(options, { method: "DELETE", path: ["groups", options.name] }, `Deleted group ${options.name}.`)
 ).pipe(Command.withDescription("delete a group and its offsets; its consumers must be stopped"))
 
 export const group = Command.make("group").pipe(

@@ -11,10 +11,12 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { type Cell, date, done } from "../Output.js"
 import { quantityOption, seconds, time } from "../UnitOptions.js"
 
-export const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the rule or connector"))
+export const name = Flags.argument("name", "name of the rule or connector")
 
 const absent = <A>(option: Options.Options<A>, description: string) =>
   option.pipe(Options.withDescription(description), Options.optional, Options.map(Option.getOrUndefined))
@@ -25,8 +27,7 @@ export const duration = (flag: string, description: string) =>
   quantityOption(flag, seconds, description).pipe(Options.optional, Options.map(Option.getOrUndefined))
 export const choice = <const A extends ReadonlyArray<string>>(flag: string, choices: A, description: string) =>
   absent(Options.choice(flag, choices), description)
-export const texts = (flag: string, description: string) =>
-  Options.text(flag).pipe(Options.withDescription(description), Options.repeated)
+export const texts = (flag: string, description: string) => Flags.repeatedText(flag, description)
 
 export const jobOptions = {
   start: text(
@@ -38,7 +39,7 @@ export const jobOptions = {
     "dead-letter",
     "topic for messages that cannot be processed; default: none for a rule, connector.NAME.dead for a connector"
   ),
-  replace: Options.boolean("replace").pipe(Options.withDescription("replace an existing one with that name")),
+  replace: Flags.flag("replace", "replace an existing one with that name"),
   ...adminOptions
 }
 
@@ -92,10 +93,7 @@ const apply = (noun: "rule" | "connector") =>
   Command.make(
     "apply",
     {
-      files: Args.text({ name: "file" }).pipe(
-        Args.withDescription("YAML or JSON: each name with its definition"),
-        Args.atLeast(1)
-      ),
+      files: Flags.argument("file", "YAML or JSON: each name with its definition").pipe(Args.atLeast(1)),
       ...adminOptions
     },
     (options) =>
@@ -124,10 +122,7 @@ export const controls = (noun: "rule" | "connector") => {
       const path = [`${noun}s`, options.name]
       const wish =
         verb === "delete" ? ({ method: "DELETE", path } as const) : ({ method: "POST", path: [...path, verb] } as const)
-      return Effect.zipRight(
-        call(options, wish, Schema.Undefined),
-        done(options.json, `The ${noun} ${options.name} is ${verb}d.`)
-      )
+      return perform(options, wish, `The ${noun} ${options.name} is ${verb}d.`)
     }).pipe(Command.withDescription(`${verb} a ${noun}`))
   return [apply(noun), control("pause"), control("resume"), control("delete")] as const
 }

@@ -2,17 +2,17 @@
  * `effectmq retained` and `effectmq delayed`: messages that the broker keeps for later.
  */
 import { DelayedList, RetainedList, type RetainedSummary, RetainedView } from "@effectmq/schemas/admin/Messages"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
-import { date, done, line, list, payloadOf, record } from "../Output.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
+import { date, line, list, payloadOf, record } from "../Output.js"
 
-const limit = Options.integer("limit").pipe(Options.withDescription("maximum number to list"), Options.withDefault(100))
-const topic = Args.text({ name: "topic" }).pipe(Args.withDescription("MQTT topic"))
+const limit = Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100))
+const topic = Flags.argument("topic", "MQTT topic")
 const heads = ["topic", "qos", "bytes", "publisher", "published", "expires"]
 
 const cellsOf = (message: RetainedSummary) => [
@@ -29,7 +29,7 @@ const more = (there: boolean, asJson: boolean) => (there && !asJson ? line("Ther
 const listRetained = Command.make(
   "list",
   {
-    filter: Options.text("filter").pipe(Options.withDescription("only topics that match, with + and #"), Options.optional),
+    filter: Flags.optionalText("filter", "only topics that match, with + and #"),
     limit,
     ...adminOptions
   },
@@ -54,10 +54,7 @@ const showRetained = Command.make("show", { topic, ...adminOptions }, (options) 
 ).pipe(Command.withDescription("show the retained message of a topic"))
 
 const deleteRetained = Command.make("delete", { topic, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["retained", options.topic] }, Schema.Undefined),
-    done(options.json, `Deleted the retained message of ${options.topic}.`)
-  )
+  perform(options, { method: "DELETE", path: ["retained", options.topic] }, `Deleted the retained message of ${options.topic}.`)
 ).pipe(Command.withDescription("delete the retained message of a topic"))
 
 export const retained = Command.make("retained").pipe(
@@ -82,12 +79,8 @@ const listDelayed = Command.make("list", { limit, ...adminOptions }, (options) =
 
 const cancelDelayed = Command.make(
   "cancel",
-  { id: Args.text({ name: "id" }).pipe(Args.withDescription("id of the message, from effectmq delayed list")), ...adminOptions },
-  (options) =>
-    Effect.zipRight(
-      call(options, { method: "DELETE", path: ["delayed", options.id] }, Schema.Undefined),
-      done(options.json, `Cancelled message ${options.id}.`)
-    )
+  { id: Flags.argument("id", "id of the message, from effectmq delayed list"), ...adminOptions },
+  (options) => perform(options, { method: "DELETE", path: ["delayed", options.id] }, `Cancelled message ${options.id}.`)
 ).pipe(Command.withDescription("cancel a delayed message"))
 
 export const delayed = Command.make("delayed").pipe(

@@ -3,6 +3,7 @@
  */
 import process from "node:process"
 import { createInterface } from "node:readline"
+import { buffer } from "node:stream/consumers"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
@@ -10,6 +11,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { IClientPublishOptions, MqttClient } from "mqtt"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { connect, mqttOptions, readBytes, rejected } from "../MqttClient.js"
 import { mqttReason } from "../MqttReasons.js"
 import { seconds } from "../UnitOptions.js"
@@ -93,46 +95,27 @@ const lines = Stream.fromAsyncIterable(standardInput, (error) => failed(`standar
 )
 
 const wholeInput = Effect.tryPromise({
-  try: async () => {
-    const chunks: Array<Buffer> = []
-    for await (const chunk of process.stdin) chunks.push(chunk as Buffer)
-    return Buffer.concat(chunks)
-  },
+  try: () => buffer(process.stdin),
   catch: (error) => failed(`standard input cannot be read: ${String(error)}`)
 })
 
 export const pub = Command.make(
   "pub",
   {
-    topic: Options.text("topic").pipe(Options.withAlias("t"), Options.withDescription("topic to publish to")),
-    message: Options.text("message").pipe(
-      Options.withAlias("m"),
-      Options.withDescription("the payload; one of --message, --file, --lines and --stdin is required; default: none"),
-      Options.optional
+    topic: Flags.text("topic", "topic to publish to", "t"),
+    message: Flags.optionalText(
+      "message",
+      "the payload; one of --message, --file, --lines and --stdin is required; default: none",
+      "m"
     ),
-    file: Options.text("file").pipe(
-      Options.withAlias("f"),
-      Options.withDescription("read the payload from this file; default: none"),
-      Options.optional
-    ),
-    lines: Options.boolean("lines").pipe(
-      Options.withAlias("l"),
-      Options.withDescription("publish every line of standard input as a message of its own")
-    ),
-    stdin: Options.boolean("stdin").pipe(
-      Options.withAlias("s"),
-      Options.withDescription("publish all of standard input as one message")
-    ),
-    qos: Options.integer("qos").pipe(
-      Options.withAlias("q"),
-      Options.withDescription("0, 1 or 2; the broker reports a refused message only at QoS 1 and 2"),
+    file: Flags.optionalText("file", "read the payload from this file; default: none", "f"),
+    lines: Flags.flag("lines", "publish every line of standard input as a message of its own", "l"),
+    stdin: Flags.flag("stdin", "publish all of standard input as one message", "s"),
+    qos: Flags.integer("qos", "0, 1 or 2; the broker reports a refused message only at QoS 1 and 2", "q").pipe(
       Options.withDefault(0)
     ),
-    retain: Options.boolean("retain").pipe(Options.withAlias("r"), Options.withDescription("retain the message")),
-    property: Options.text("property").pipe(
-      Options.withDescription(`MQTT 5 property as name=value: ${propertyNames}`),
-      Options.repeated
-    ),
+    retain: Flags.flag("retain", "retain the message", "r"),
+    property: Flags.repeatedText("property", `MQTT 5 property as name=value: ${propertyNames}`),
     ...mqttOptions
   },
   (options) =>

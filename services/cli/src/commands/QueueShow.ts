@@ -1,7 +1,6 @@
 /**
  * `effectmq queue show`: one AMQP queue with its settings, counts, bindings and consumers.
  */
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import { AmqpBindingList } from "@effectmq/schemas/admin/Amqp"
 import { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
@@ -10,9 +9,10 @@ import { formatSize } from "@effectmq/schemas/Units"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
+import * as Flags from "../internal/Flags.js"
 import { type Cell, json, line, record, table } from "../Output.js"
 
-const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the queue"))
+const name = Flags.argument("name", "name of the queue")
 
 const tableText = (values: object): string | undefined =>
   Object.keys(values).length === 0 ? undefined : stringifyWithBigInts(values)

@@ -5,29 +5,27 @@ import process from "node:process"
 import { createInterface } from "node:readline"
 import type { RecoveryReport } from "@effectmq/server/RecoverCluster"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { json as jsonOption } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { done, line } from "../Output.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
 const options = {
-  survivors: Options.text("survivors").pipe(
-    Options.withDescription("ids of all nodes whose data directories still exist, such as 1,2; default: only this node"),
-    Options.optional
+  survivors: Flags.optionalText(
+    "survivors",
+    "ids of all nodes whose data directories still exist, such as 1,2; default: only this node"
   ),
-  save: Options.text("save").pipe(
-    Options.withDescription(
-      "only write this node's state to a file, for a recovery with several surviving voters; default: recover now"
-    ),
-    Options.optional
+  save: Flags.optionalText(
+    "save",
+    "only write this node's state to a file, for a recovery with several surviving voters; default: recover now"
   ),
-  from: Options.text("from").pipe(Options.withDescription("a file written by --save or by cluster export"), Options.repeated),
-  dryRun: Options.boolean("dry-run").pipe(Options.withDescription("only report what may be lost")),
-  yes: Options.boolean("yes").pipe(Options.withDescription("do not ask for confirmation")),
+  from: Flags.repeatedText("from", "a file written by --save or by cluster export"),
+  dryRun: Flags.flag("dry-run", "only report what may be lost"),
+  yes: Flags.flag("yes", "do not ask for confirmation"),
   json: jsonOption,
   ...settingsOptions
 }

@@ -1,20 +1,19 @@
 /**
  * `effectmq rocketmq`: consumer groups and access keys of RocketMQ clients.
  */
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import { AccessKeyList, CreatedAccessKey, RocketMqGroupList, RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
-import { date, done, json, line, list, record, table } from "../Output.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
+import { date, json, line, list, record, table } from "../Output.js"
 import { targetOf, toOption } from "./Group.js"
 
 const groups = "rocketmq-groups"
 const keys = "access-keys"
-const name = Args.text({ name: "group" }).pipe(Args.withDescription("name of the group"))
+const name = Flags.argument("group", "name of the group")
 
 const show = (asJson: boolean) => (group: RocketMqGroupView) =>
   Effect.gen(function* () {
@@ -45,13 +44,14 @@ const setGroup = Command.make(
   "set",
   {
     name,
-    ordered: Options.choice("ordered", ["true", "false"]).pipe(
-      Options.withDescription("whether gRPC consumers get the messages of a queue in order; default: unchanged"),
-      Options.optional
+    ordered: Flags.optionalChoice(
+      "ordered",
+      ["true", "false"],
+      "whether gRPC consumers get the messages of a queue in order; default: unchanged"
     ),
-    retries: Options.integer("retries").pipe(
-      Options.withDescription("deliveries after the first, before a message goes to the dead-letter topic; default: unchanged"),
-      Options.optional
+    retries: Flags.optionalInteger(
+      "retries",
+      "deliveries after the first, before a message goes to the dead-letter topic; default: unchanged"
     ),
     ...adminOptions
   },
@@ -70,10 +70,7 @@ const resetGroup = Command.make(
   {
     name,
     to: toOption,
-    topic: Options.text("topic").pipe(
-      Options.withDescription("only in this topic; default: all that it has read"),
-      Options.optional
-    ),
+    topic: Flags.optionalText("topic", "only in this topic; default: all that it has read"),
     ...adminOptions
   },
   (options) =>
@@ -85,13 +82,10 @@ const resetGroup = Command.make(
 ).pipe(Command.withDescription("reset the offsets of a group; its consumers must have stopped"))
 
 const deleteGroup = Command.make("delete", { name, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: [groups, options.name] }, Schema.Undefined),
-    done(options.json, `Deleted group ${options.name}.`)
-  )
+  perform(options, { method: "DELETE", path: [groups, options.name] }, `Deleted group ${options.name}.`)
 ).pipe(Command.withDescription("delete a group and its offsets; its consumers must have stopped"))
 
-const user = Args.text({ name: "user" }).pipe(Args.withDescription("user whose rights the key has"))
+const user = Flags.argument("user", "user whose rights the key has")
 
 const addKey = Command.make("add", { user, ...adminOptions }, (options) =>
   Effect.flatMap(call(options, { method: "POST", path: [keys], body: { user: options.user } }, CreatedAccessKey), (key) =>
@@ -113,13 +107,10 @@ const listKeys = Command.make("list", adminOptions, (options) =>
   )
 ).pipe(Command.withDescription("list access keys"))
 
-const id = Args.text({ name: "access-key" }).pipe(Args.withDescription("the access key"))
+const id = Flags.argument("access-key", "the access key")
 
 const deleteKey = Command.make("delete", { id, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: [keys, options.id] }, Schema.Undefined),
-    done(options.json, `Deleted access key ${options.id}.`)
-  )
+  perform(options, { method: "DELETE", path: [keys, options.id] }, `Deleted access key ${options.id}.`)
 ).pipe(Command.withDescription("delete an access key, and disconnect its clients"))
 
 export const rocketmq = Command.make("rocketmq").pipe(

@@ -6,25 +6,21 @@ import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { RoleList, RoleSummary } from "@effectmq/schemas/admin/Roles"
 import { AdminRole } from "@effectmq/schemas/metadata/User"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { done, json, line, list, record, table } from "../Output.js"
 import { validityOf, validityOptions } from "../ValidityOptions.js"
 
-const name = Args.text({ name: "role" }).pipe(Args.withDescription("name of the role"))
+const name = Flags.argument("role", "name of the role")
 
 const granteeOptions = {
-  user: Options.text("user").pipe(
-    Options.withDescription("a user of the broker, of a token or of LDAP; --user or --group is required; default: none"),
-    Options.optional
-  ),
-  group: Options.text("group").pipe(Options.withDescription("a group from tokens or LDAP; default: none"), Options.optional)
+  user: Flags.optionalText("user", "a user of the broker, of a token or of LDAP; --user or --group is required; default: none"),
+  group: Flags.optionalText("group", "a group from tokens or LDAP; default: none")
 }
 
 const granteeOf = ({ group, user }: Readonly<Record<"user" | "group", Option.Option<string>>>) =>
@@ -36,9 +32,10 @@ const set = Command.make(
   "set",
   {
     name,
-    adminRole: Options.choice("admin-role", AdminRole.literals).pipe(
-      Options.withDescription("what its holders may do in the dashboard and the admin API; default: no access"),
-      Options.optional
+    adminRole: Flags.optionalChoice(
+      "admin-role",
+      AdminRole.literals,
+      "what its holders may do in the dashboard and the admin API; default: no access"
     ),
     ...validityOptions,
     ...adminOptions
@@ -60,20 +57,22 @@ const grant = Command.make("grant", { name, ...granteeOptions, ...validityOption
   Effect.gen(function* () {
     const grantee = yield* granteeOf(options)
     const validity = yield* validityOf(options)
-    yield* call(
+    yield* perform(
       options,
       { method: "PUT", path: ["roles", options.name, "grants", ...grantee], body: { validity } },
-      Schema.Undefined
+      `The ${grantee.join(" ")} has the role ${options.name} (${validityText(validity)}).`
     )
-    yield* done(options.json, `The ${grantee.join(" ")} has the role ${options.name} (${validityText(validity)}).`)
   })
 ).pipe(Command.withDescription("grant a role to a user or a group"))
 
 const revoke = Command.make("revoke", { name, ...granteeOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const grantee = yield* granteeOf(options)
-    yield* call(options, { method: "DELETE", path: ["roles", options.name, "grants", ...grantee] }, Schema.Undefined)
-    yield* done(options.json, `The role ${options.name} is revoked from the ${grantee.join(" ")}.`)
+    yield* perform(
+      options,
+      { method: "DELETE", path: ["roles", options.name, "grants", ...grantee] },
+      `The role ${options.name} is revoked from the ${grantee.join(" ")}.`
+    )
   })
 ).pipe(Command.withDescription("revoke a role"))
 
@@ -111,10 +110,7 @@ const show = Command.make("show", { name, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("show a role with its rules and grants"))
 
 const deleteRole = Command.make("delete", { name, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["roles", options.name] }, Schema.Undefined),
-    done(options.json, `Deleted role ${options.name}.`)
-  )
+  perform(options, { method: "DELETE", path: ["roles", options.name] }, `Deleted role ${options.name}.`)
 ).pipe(Command.withDescription("delete a role that has no rules, with its grants"))
 
 export const role = Command.make("role").pipe(

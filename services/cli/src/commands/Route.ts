@@ -9,10 +9,11 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { json, line, table } from "../Output.js"
 
 const optional = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional, Options.map(Option.getOrUndefined))
+  Flags.optionalText(name, description).pipe(Options.map(Option.getOrUndefined))
 
 const labels: Partial<Record<RouteStep["kind"], string>> = {
   "mqtt-topic": "MQTT topic ",
@@ -50,15 +51,13 @@ export const route = Command.make(
       ],
       { name: "mqtt|kafka|amqp|rocketmq" }
     ).pipe(Args.withDescription("the publisher's protocol")),
-    destination: Args.text({ name: "topic|exchange" }).pipe(
-      Args.withDescription("where the message is published; amq.default is the default exchange")
-    ),
+    destination: Flags.argument("topic|exchange", "where the message is published; amq.default is the default exchange"),
     key: optional("key", "the record's key, the routing key, or RocketMQ's keys; default: none"),
     payload: optional("payload", "the payload, which is needed to check schemas and run rules; default: none"),
-    header: Options.text("header").pipe(Options.withDescription("a header as NAME=VALUE"), Options.repeated),
-    retain: Options.boolean("retain").pipe(Options.withDescription("with MQTT's retain flag")),
+    header: Flags.repeatedText("header", "a header as NAME=VALUE"),
+    retain: Flags.flag("retain", "with MQTT's retain flag"),
     user: optional("user", "publish as this user; default: an anonymous client"),
-    group: Options.text("group").pipe(Options.withDescription("a group that the user's token or LDAP names"), Options.repeated),
+    group: Flags.repeatedText("group", "a group that the user's token or LDAP names"),
     clientId: optional("client-id", "the publisher's client id; default: the user name"),
     address: optional("address", "the publisher's address; default: 127.0.0.1"),
     ...adminOptions

@@ -1,14 +1,13 @@
 /**
  * `effectmq rule`: SQL over messages.
  */
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import { actionInWords, RuleTrial, RuleView } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { done, json, line, list, payloadOf, record } from "../Output.js"
 import { controls, headersOf, integer, jobOptions, name, startOf, stateOf, statusFields, text, texts } from "./Jobs.js"
 
@@ -16,7 +15,7 @@ const add = Command.make(
   "add",
   {
     name,
-    sql: Args.text({ name: "sql" }).pipe(Args.withDescription('SELECT ... FROM "filter" WHERE ...')),
+    sql: Flags.argument("sql", 'SELECT ... FROM "filter" WHERE ...'),
     mqtt: texts("mqtt", "publish to this MQTT topic"),
     topics: texts("topic", "append to this stored topic, which is created if missing"),
     queues: texts("queue", "publish to this AMQP queue"),
@@ -31,7 +30,7 @@ const add = Command.make(
     ),
     headers: texts("header", "header of the output, as NAME=TEMPLATE"),
     qos: integer("qos", "for --mqtt: 0 or 1; default: that of the message"),
-    retain: Options.boolean("retain").pipe(Options.withDescription("for --mqtt: retain the output")),
+    retain: Flags.flag("retain", "for --mqtt: retain the output"),
     ...jobOptions
   },
   (options) =>
@@ -64,9 +63,9 @@ const add = Command.make(
 const tryRule = Command.make(
   "try",
   {
-    rule: Args.text({ name: "name|sql" }).pipe(Args.withDescription("name of a rule, or an SQL statement")),
-    payload: Args.text({ name: "payload" }).pipe(Args.withDescription("payload of the sample; for an event, its fields as JSON")),
-    isBase64: Options.boolean("base64").pipe(Options.withDescription("the payload is given in Base64")),
+    rule: Flags.argument("name|sql", "name of a rule, or an SQL statement"),
+    payload: Flags.argument("payload", "payload of the sample; for an event, its fields as JSON"),
+    isBase64: Flags.flag("base64", "the payload is given in Base64"),
     topic: text("topic", "topic of the sample; default: one that FROM matches"),
     clientId: text("client-id", "client id of the sample; default: none"),
     username: text("username", "user name of the sample; default: none"),

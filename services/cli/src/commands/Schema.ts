@@ -4,7 +4,6 @@
 import { extname } from "node:path"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Registry from "@effectmq/schemas/admin/Registry"
 import { TopicList } from "@effectmq/schemas/admin/Topics"
@@ -23,37 +22,26 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { done, json, line, list, record } from "../Output.js"
 import { textOf } from "../TextFile.js"
 
 const { getOrUndefined: given } = Option
 
-const subject = Args.text({ name: "subject" }).pipe(
-  Args.withDescription("name of the subject; Kafka's serializers use TOPIC-value")
-)
-
-const text = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
-const integer = (name: string, description: string) =>
-  Options.integer(name).pipe(Options.withDescription(description), Options.optional)
-const flag = (name: string, description: string) => Options.boolean(name).pipe(Options.withDescription(description))
-const oneOf = <A extends string>(name: string, { literals }: { readonly literals: ReadonlyArray<A> }, description: string) =>
-  Options.choice(name, literals).pipe(Options.withDescription(description), Options.optional)
+const subject = Flags.argument("subject", "name of the subject; Kafka's serializers use TOPIC-value")
 
 /** `--version` is the command line's own. */
-const version = (description: string) => integer("schema-version", description)
+const version = (description: string) => Flags.optionalInteger("schema-version", description)
 
 const typeByExtension: Readonly<Record<string, SchemaType>> = { ".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON" }
 
 const schemaOptions = {
   subject,
-  file: Args.text({ name: "file" }).pipe(Args.withDescription("Avro (.avsc), Protobuf (.proto) or JSON Schema (.json)")),
-  type: oneOf("type", SchemaType, "schema format; default: from the file's extension"),
-  references: Options.text("reference").pipe(
-    Options.withDescription("NAME=SUBJECT or NAME=SUBJECT@VERSION: a schema that it imports"),
-    Options.repeated
-  )
+  file: Flags.argument("file", "Avro (.avsc), Protobuf (.proto) or JSON Schema (.json)"),
+  type: Flags.optionalChoice("type", SchemaType.literals, "schema format; default: from the file's extension"),
+  references: Flags.repeatedText("reference", "NAME=SUBJECT or NAME=SUBJECT@VERSION: a schema that it imports")
 }
 
 const bodyOf = (options: { file: string; type: Option.Option<SchemaType>; references: ReadonlyArray<string> }) =>
@@ -76,8 +64,8 @@ const register = Command.make(
   "register",
   {
     ...schemaOptions,
-    normalize: flag("normalize", "normalize the schema"),
-    id: integer("id", "in IMPORT mode: the schema's original id; default: the next id"),
+    normalize: Flags.flag("normalize", "normalize the schema"),
+    id: Flags.optionalInteger("id", "in IMPORT mode: the schema's original id; default: the next id"),
     version: version("in IMPORT mode: the schema's original version; default: the next version"),
     ...adminOptions
   },
@@ -134,7 +122,7 @@ const remove = Command.make(
   {
     subject,
     version: version("only this version"),
-    permanent: flag("permanent", "permanently delete what was soft-deleted"),
+    permanent: Flags.flag("permanent", "permanently delete what was soft-deleted"),
     ...adminOptions
   },
   (options) =>
@@ -151,9 +139,21 @@ const config = Command.make(
   "config",
   {
     subject: Args.optional(subject),
-    compatibility: oneOf("compatibility", Compatibility, "which new versions are accepted; default: unchanged"),
-    policy: oneOf("policy", CompatibilityPolicy, "whether an open JSON object may gain a property; default: unchanged"),
-    mode: oneOf("mode", RegistryMode, "whether schemas can be registered or imported; default: unchanged"),
+    compatibility: Flags.optionalChoice(
+      "compatibility",
+      Compatibility.literals,
+      "which new versions are accepted; default: unchanged"
+    ),
+    policy: Flags.optionalChoice(
+      "policy",
+      CompatibilityPolicy.literals,
+      "whether an open JSON object may gain a property; default: unchanged"
+    ),
+    mode: Flags.optionalChoice(
+      "mode",
+      RegistryMode.literals,
+      "whether schemas can be registered or imported; default: unchanged"
+    ),
     ...adminOptions
   },
   (options) =>
@@ -170,9 +170,9 @@ const config = Command.make(
 ).pipe(Command.withDescription("show or set a subject's settings, or the defaults"))
 
 const targetOptions = {
-  topic: text("topic", "a stored topic; one of --topic, --filter and --exchange is required; default: none"),
-  filter: text("filter", "an MQTT topic filter; default: none"),
-  exchange: text("exchange", "an AMQP exchange; default: none")
+  topic: Flags.optionalText("topic", "a stored topic; one of --topic, --filter and --exchange is required; default: none"),
+  filter: Flags.optionalText("filter", "an MQTT topic filter; default: none"),
+  exchange: Flags.optionalText("exchange", "an AMQP exchange; default: none")
 }
 
 const targetOf = (options: Readonly<Record<BindingTarget, Option.Option<string>>>) => {
@@ -197,14 +197,17 @@ const bind = Command.make(
   {
     subject,
     ...targetOptions,
-    deadLetter: text("dead-letter", "store invalid messages in this topic, which is created; default: refuse them"),
-    count: flag("count", "let invalid messages pass, and count them"),
-    framing: oneOf(
+    deadLetter: Flags.optionalText("dead-letter", "store invalid messages in this topic, which is created; default: refuse them"),
+    count: Flags.flag("count", "let invalid messages pass, and count them"),
+    framing: Flags.optionalChoice(
       "framing",
-      Framing,
+      Framing.literals,
       "id: payloads must name their schema; bare: they do not; default: id for Avro, either for the other formats"
     ),
-    message: text("message", "the Protobuf message that payloads must be; default: the first, or the one that they name"),
+    message: Flags.optionalText(
+      "message",
+      "the Protobuf message that payloads must be; default: the first, or the one that they name"
+    ),
     version: version("version for payloads that name no schema; default: the latest"),
     ...adminOptions
   },
@@ -236,8 +239,11 @@ const bind = Command.make(
 const unbind = Command.make("unbind", { ...targetOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const [target, name] = yield* targetOf(options)
-    yield* call(options, { method: "DELETE", path: ["schema-bindings", target, name] }, Schema.Undefined)
-    yield* done(options.json, `Messages for the ${target} ${name} are no longer checked.`)
+    yield* perform(
+      options,
+      { method: "DELETE", path: ["schema-bindings", target, name] },
+      `Messages for the ${target} ${name} are no longer checked.`
+    )
   })
 ).pipe(Command.withDescription("stop checking the messages of a topic, filter or exchange"))
 

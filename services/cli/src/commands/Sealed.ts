@@ -7,6 +7,8 @@ import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { done, list } from "../Output.js"
 
 const destination = {
@@ -14,7 +16,7 @@ const destination = {
     sealedTargets.map((target): [string, string] => [target, target]),
     { name: "target" }
   ).pipe(Args.withDescription("topic (stored), filter (of MQTT) or exchange")),
-  name: Args.text({ name: "name" }).pipe(Args.withDescription("its name, or the filter")),
+  name: Flags.argument("name", "its name, or the filter"),
   ...adminOptions
 }
 
@@ -25,10 +27,7 @@ const add = Command.make("add", destination, ({ name, target, ...options }) =>
 ).pipe(Command.withDescription("refuse unsealed payloads there, from all protocols"))
 
 const remove = Command.make("remove", destination, ({ name, target, ...options }) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["sealed", target, name] }, Schema.Undefined),
-    done(options.json, `The ${target} ${name} now accepts any payload.`)
-  )
+  perform(options, { method: "DELETE", path: ["sealed", target, name] }, `The ${target} ${name} now accepts any payload.`)
 ).pipe(Command.withDescription("accept any payload again"))
 
 const listAll = Command.make("list", adminOptions, (options) =>

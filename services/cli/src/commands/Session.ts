@@ -10,17 +10,17 @@ import {
   SubscriptionList
 } from "@effectmq/schemas/admin/Sessions"
 import { SlowSubscriberList } from "@effectmq/schemas/admin/SlowSubscribers"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, record, table } from "../Output.js"
 
-const clientId = Args.text({ name: "client-id" }).pipe(Args.withDescription("MQTT client id"))
+const clientId = Flags.argument("client-id", "MQTT client id")
 
 const neverExpires = 0xffffffff
 
@@ -29,14 +29,11 @@ const expiryToString = (seconds: number): string => (seconds === neverExpires ? 
 const listSessions = Command.make(
   "list",
   {
-    limit: Options.integer("limit").pipe(Options.withDescription("maximum number to list"), Options.withDefault(100)),
-    prefix: Options.text("prefix").pipe(Options.withDescription("only client ids with this prefix"), Options.optional),
+    limit: Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100)),
+    prefix: Flags.optionalText("prefix", "only client ids with this prefix"),
     ...nameOptions,
-    after: Options.text("after").pipe(
-      Options.withDescription("only client ids after this one, for the next page"),
-      Options.optional
-    ),
-    connected: Options.boolean("connected").pipe(Options.withDescription("only connected sessions")),
+    after: Flags.optionalText("after", "only client ids after this one, for the next page"),
+    connected: Flags.flag("connected", "only connected sessions"),
     ...adminOptions
   },
   (options) =>
@@ -132,25 +129,19 @@ const clear = Command.make("clear", { clientId, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("drop a client's queued messages; keeps its session and subscriptions"))
 
 const kick = Command.make("kick", { clientId, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "POST", path: ["sessions", options.clientId, "kick"] }, Schema.Undefined),
-    done(options.json, `Disconnected ${options.clientId}.`)
-  )
+  perform(options, { method: "POST", path: ["sessions", options.clientId, "kick"] }, `Disconnected ${options.clientId}.`)
 ).pipe(Command.withDescription("disconnect a client; keeps its session"))
 
 const deleteSession = Command.make("delete", { clientId, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["sessions", options.clientId] }, Schema.Undefined),
-    done(options.json, `Deleted the session of ${options.clientId}.`)
-  )
+  perform(options, { method: "DELETE", path: ["sessions", options.clientId] }, `Deleted the session of ${options.clientId}.`)
 ).pipe(Command.withDescription("disconnect a client and delete its session"))
 
 const listSubscriptions = Command.make(
   "subscriptions",
   {
-    clientId: Options.text("client-id").pipe(Options.withDescription("only of this client"), Options.optional),
-    filter: Options.text("filter").pipe(Options.withDescription("only this filter, as the client wrote it"), Options.optional),
-    limit: Options.integer("limit").pipe(Options.withDescription("maximum number to list"), Options.withDefault(100)),
+    clientId: Flags.optionalText("client-id", "only of this client"),
+    filter: Flags.optionalText("filter", "only this filter, as the client wrote it"),
+    limit: Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100)),
     ...adminOptions
   },
   (options) =>

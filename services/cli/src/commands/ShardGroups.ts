@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { done, line, table } from "../Output.js"
 
 export const groupsOf = (target: AdminTarget) => call(target, { path: ["cluster", "groups"] }, Schema.Array(GroupStatus))
@@ -98,13 +99,13 @@ const begin = (target: AdminTarget & { readonly json: boolean }, command: string
     return target.json || rows.length === 0 ? Effect.void : line(table(["group", "owner", "replicas"], rows))
   })
 
-export const dryRun = Options.boolean("dry-run").pipe(Options.withDescription("only show what would happen"))
+export const dryRun = Flags.flag("dry-run", "only show what would happen")
 
 export const drain = Command.make(
   "drain",
   {
     nodeId: Args.integer({ name: "node" }).pipe(Args.withDescription("node id")),
-    cancel: Options.boolean("cancel").pipe(Options.withDescription("make the node eligible for groups again")),
+    cancel: Flags.flag("cancel", "make the node eligible for groups again"),
     ...nodeOptions
   },
   ({ cancel, nodeId, ...target }) =>
@@ -146,7 +147,7 @@ export const balance = Command.make("balance", { dryRun, ...nodeOptions }, ({ dr
 export const replicate = Command.make(
   "replicate",
   {
-    replicas: Options.integer("replicas").pipe(Options.withDescription("number of replicas"), Options.withDefault(3)),
+    replicas: Flags.integer("replicas", "number of replicas").pipe(Options.withDefault(3)),
     ...nodeOptions
   },
   ({ replicas, ...target }) =>

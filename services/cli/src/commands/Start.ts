@@ -8,22 +8,20 @@ import type { RunOptions } from "@effectmq/server/Main"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { machineSize } from "../MachineSize.js"
 import { canReusePorts, claimPort } from "../PortClaims.js"
 import { allRestored } from "../ProcessMessages.js"
 import { ownPart, runProcesses } from "../ServerProcesses.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
-const processes = Options.text("processes").pipe(
-  Options.withDescription("number of processes, or auto for one per core; they serve clients together"),
+const processes = Flags.text("processes", "number of processes, or auto for one per core; they serve clients together").pipe(
   Options.withDefault("1")
 )
 
-const roles = Options.text("roles").pipe(
-  Options.withDescription(
-    "comma-separated list of meta, journal and broker; short for --set node.roles=ROLES; default: all three"
-  ),
-  Options.optional
+const roles = Flags.optionalText(
+  "roles",
+  "comma-separated list of meta, journal and broker; short for --set node.roles=ROLES; default: all three"
 )
 
 export const start = Command.make("start", { ...settingsOptions, processes, roles }, (given) =>

@@ -10,6 +10,7 @@ import * as Option from "effect/Option"
 import type { IPublishPacket } from "mqtt"
 import type { CliFailure } from "../CliFailure.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { connect, mqttOptions, rejected } from "../MqttClient.js"
 import { receive } from "../Receive.js"
 import { mqttReason } from "../MqttReasons.js"
@@ -50,17 +51,9 @@ const reconnectMs = 1000
 export const sub = Command.make(
   "sub",
   {
-    topic: Options.text("topic").pipe(
-      Options.withAlias("t"),
-      Options.withDescription("filter to subscribe to"),
-      Options.atLeast(1)
-    ),
-    qos: Options.integer("qos").pipe(Options.withAlias("q"), Options.withDescription("0, 1 or 2"), Options.withDefault(0)),
-    count: Options.integer("count").pipe(
-      Options.withAlias("C"),
-      Options.withDescription("exit after this many messages; default: no limit"),
-      Options.optional
-    ),
+    topic: Flags.text("topic", "filter to subscribe to", "t").pipe(Options.atLeast(1)),
+    qos: Flags.integer("qos", "0, 1 or 2", "q").pipe(Options.withDefault(0)),
+    count: Flags.optionalInteger("count", "exit after this many messages; default: no limit", "C"),
     timeout: quantityOption(
       "timeout",
       fractionalSeconds,
@@ -73,11 +66,8 @@ export const sub = Command.make(
         "resume the session of --id, and keep it this long afterwards (a number is seconds); default: a clean session"
       )
     ),
-    verbose: Options.boolean("verbose").pipe(
-      Options.withAlias("v"),
-      Options.withDescription("print the topic before the payload")
-    ),
-    json: Options.boolean("json").pipe(Options.withDescription("print a line of JSON per message, with its properties")),
+    verbose: Flags.flag("verbose", "print the topic before the payload", "v"),
+    json: Flags.flag("json", "print a line of JSON per message, with its properties"),
     ...mqttOptions
   },
   (options) =>

@@ -3,18 +3,18 @@
  */
 import { TenantList, TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import { QueueType } from "@effectmq/schemas/metadata/Tenant"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { date, done, list, record } from "../Output.js"
 import { bytes, count, limit, type Quantity, quantityOption } from "../UnitOptions.js"
 
-const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the tenant"))
+const name = Flags.argument("name", "name of the tenant")
 
 /** The options of `create` and `alter`. Only their defaults differ. */
 const tenantOptions = (isNew: boolean) => {
@@ -36,9 +36,10 @@ const tenantOptions = (isNew: boolean) => {
       "maximum bytes per second from all clients",
       "limits.tenant.bytesPerSecond"
     ),
-    defaultQueueType: Options.choice("default-queue-type", QueueType.literals).pipe(
-      Options.withDescription(about("type of durable AMQP queues that are declared without one", "classic")),
-      Options.optional
+    defaultQueueType: Flags.optionalChoice(
+      "default-queue-type",
+      QueueType.literals,
+      about("type of durable AMQP queues that are declared without one", "classic")
     )
   }
 }
@@ -102,10 +103,7 @@ const listTenants = Command.make("list", nodeOptions, (options) =>
 ).pipe(Command.withDescription("list tenants and their limits"))
 
 const deleteTenant = Command.make("delete", { name, ...nodeOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["tenants", options.name] }, Schema.Undefined),
-    done(options.json, `Deleted tenant ${options.name}.`)
-  )
+  perform(options, { method: "DELETE", path: ["tenants", options.name] }, `Deleted tenant ${options.name}.`)
 ).pipe(Command.withDescription("delete a tenant that has no users and no topics"))
 
 export const tenant = Command.make("tenant").pipe(

@@ -5,20 +5,20 @@ import { TopicList, TopicPartitionList, type TopicRecord, TopicRecords } from "@
 import { engineNames } from "@effectmq/schemas/Ids"
 import { Topic, TopicCleanup, TopicDurability, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import { formatDuration, formatSize } from "@effectmq/schemas/Units"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, payloadOf, record, table } from "../Output.js"
 import { exportTopic } from "./TopicExport.js"
 import { bytes, limit, milliseconds, type Quantity, quantityOption } from "../UnitOptions.js"
 
-const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the topic"))
+const name = Flags.argument("name", "name of the topic")
 
 /** The options of `create` and `alter`. Only their defaults differ. */
 const topicOptions = (isNew: boolean) => {
@@ -204,20 +204,10 @@ const readTopic = Command.make(
   "read",
   {
     name,
-    partition: Options.integer("partition").pipe(
-      Options.withDescription("only this partition; default: all partitions"),
-      Options.optional
-    ),
-    from: Options.integer("from").pipe(Options.withDescription("offset to begin at, in each partition"), Options.withDefault(0)),
-    count: Options.integer("count").pipe(
-      Options.withAlias("C"),
-      Options.withDescription("maximum messages per partition"),
-      Options.withDefault(100)
-    ),
-    key: Options.text("key").pipe(
-      Options.withDescription("only messages with this key (MQTT: topic); + and # are wildcards"),
-      Options.optional
-    ),
+    partition: Flags.optionalInteger("partition", "only this partition; default: all partitions"),
+    from: Flags.integer("from", "offset to begin at, in each partition").pipe(Options.withDefault(0)),
+    count: Flags.integer("count", "maximum messages per partition", "C").pipe(Options.withDefault(100)),
+    key: Flags.optionalText("key", "only messages with this key (MQTT: topic); + and # are wildcards"),
     ...adminOptions
   },
   (options) =>
@@ -251,10 +241,7 @@ const readTopic = Command.make(
 ).pipe(Command.withDescription("print a topic's messages"))
 
 const deleteTopic = Command.make("delete", { name, ...adminOptions }, (options) =>
-  Effect.zipRight(
-    call(options, { method: "DELETE", path: ["topics", options.name] }, Schema.Undefined),
-    done(options.json, `Deleted topic ${options.name}.`)
-  )
+  perform(options, { method: "DELETE", path: ["topics", options.name] }, `Deleted topic ${options.name}.`)
 ).pipe(Command.withDescription("delete a topic and its data"))
 
 export const topic = Command.make("topic").pipe(

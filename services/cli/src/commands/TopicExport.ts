@@ -2,7 +2,6 @@
  * `effectmq topic export`: a fixed range of a topic as a file.
  */
 import { extname } from "node:path"
-import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -12,15 +11,11 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { adminOptions, call, receive } from "../AdminClient.js"
 import { CliFailure, failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { done } from "../Output.js"
 import { quantityOption, time } from "../UnitOptions.js"
 
 const { getOrUndefined: given } = Option
-
-const text = (name: string, description: string) =>
-  Options.text(name).pipe(Options.withDescription(description), Options.optional)
-const integer = (name: string, description: string) =>
-  Options.integer(name).pipe(Options.withDescription(description), Options.optional)
 
 const formatByExtension: Readonly<Record<string, ExportFormat>> = {
   ".parquet": "parquet",
@@ -47,20 +42,17 @@ const save = (content: ReadableStream<Uint8Array>, file: string) =>
 export const exportTopic = Command.make(
   "export",
   {
-    name: Args.text({ name: "name" }).pipe(Args.withDescription("name of the topic")),
-    file: Args.text({ name: "file" }).pipe(Args.withDescription("output file: .parquet, .arrow or .jsonl")),
-    format: Options.choice("format", ExportFormat.literals).pipe(
-      Options.withDescription("file format; default: from the file's extension"),
-      Options.optional
-    ),
-    partition: integer("partition", "only this partition"),
-    from: integer("from", "first offset, in each partition; default: the start"),
-    to: integer("to", "end offset, exclusive; default: the current end"),
+    name: Flags.argument("name", "name of the topic"),
+    file: Flags.argument("file", "output file: .parquet, .arrow or .jsonl"),
+    format: Flags.optionalChoice("format", ExportFormat.literals, "file format; default: from the file's extension"),
+    partition: Flags.optionalInteger("partition", "only this partition"),
+    from: Flags.optionalInteger("from", "first offset, in each partition; default: the start"),
+    to: Flags.optionalInteger("to", "end offset, exclusive; default: the current end"),
     since: Options.optional(quantityOption("since", time, "only records from this time on")),
     until: Options.optional(quantityOption("until", time, "only records up to this time")),
-    range: text("range", "only these offsets, as an earlier export printed them"),
-    subject: text("subject", "the subject that defines the columns; default: the bound subject, or NAME-value"),
-    version: integer("schema-version", "version of that subject, or 0 for no schema columns; default: the latest"),
+    range: Flags.optionalText("range", "only these offsets, as an earlier export printed them"),
+    subject: Flags.optionalText("subject", "the subject that defines the columns; default: the bound subject, or NAME-value"),
+    version: Flags.optionalInteger("schema-version", "version of that subject, or 0 for no schema columns; default: the latest"),
     ...adminOptions
   },
   (options) =>

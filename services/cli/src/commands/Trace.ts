@@ -11,6 +11,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { nodeOptions, receive } from "../AdminClient.js"
 import { failed, unreachable } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
 import { line } from "../Output.js"
 import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
 
@@ -42,7 +43,7 @@ const cutOff = () => unreachable("the broker ended the trace early")
 export const trace = Command.make(
   "trace",
   {
-    client: Options.text("client").pipe(Options.withDescription("MQTT or Kafka client id, or AMQP connection name")),
+    client: Flags.text("client", "MQTT or Kafka client id, or AMQP connection name"),
     seconds: quantityOption(
       "seconds",
       wholeSeconds,

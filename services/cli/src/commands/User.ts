@@ -7,12 +7,13 @@ import { UserName } from "@effectmq/schemas/Ids"
 import { AdminRole } from "@effectmq/schemas/metadata/User"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import * as Flags from "../internal/Flags.js"
+import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list } from "../Output.js"
 import { oneAtMost, passwordOf, passwordOptions } from "../PasswordOptions.js"
@@ -21,14 +22,11 @@ import { devices, hashing } from "./Fleet.js"
 
 const isUserName = Schema.is(UserName)
 
-const name = Args.text({ name: "name" }).pipe(Args.withDescription("name of the user"))
+const name = Flags.argument("name", "name of the user")
 
 const roles = AdminRole.literals
 
-const role = Options.choice("role", roles).pipe(
-  Options.withDescription("what the user may do in the dashboard and the admin API; default: no access"),
-  Options.optional
-)
+const role = Flags.optionalChoice("role", roles, "what the user may do in the dashboard and the admin API; default: no access")
 
 /** Only for a hint. Undefined for the administrator of a tenant, who may not see the node. */
 const statusOf = (target: AdminTarget) => Effect.orElseSucceed(call(target, { path: ["status"] }, Status), () => undefined)
@@ -57,10 +55,8 @@ const add = Command.make(
   {
     name,
     ...passwordOptions,
-    noScram: Options.boolean("no-scram").pipe(
-      Options.withDescription("disable SCRAM, whose keys are cheaper to crack than the password hash")
-    ),
-    superuser: Options.boolean("superuser").pipe(Options.withDescription("no ACL rule applies to this user")),
+    noScram: Flags.flag("no-scram", "disable SCRAM, whose keys are cheaper to crack than the password hash"),
+    superuser: Flags.flag("superuser", "no ACL rule applies to this user"),
     role,
     ...adminOptions
   },
@@ -168,8 +164,7 @@ const listUsers = Command.make("list", { ...nameOptions, ...adminOptions }, (opt
 
 const deleteUser = Command.make("delete", { name, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    yield* call(options, { method: "DELETE", path: ["users", options.name] }, Schema.Undefined)
-    yield* done(options.json, `Deleted user ${options.name}.`)
+    yield* perform(options, { method: "DELETE", path: ["users", options.name] }, `Deleted user ${options.name}.`)
     if (options.json) return
     const after = yield* statusOf(options)
     if (after?.users === 0) yield* line(`That was the last user. ${withoutUsers[after.authentication]}`)

@@ -4,7 +4,7 @@
 import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpConnectionSummary, AmqpQueueDetails, AmqpQueueHistory } from "@effectmq/schemas/admin/AmqpDetails"
 import { call } from "../api.js"
-import { Act } from "../ask.js"
+import { Act, Delete } from "../ask.js"
 import { Figures, Pairs, pairsOf, RouteLink } from "../details.js"
 import { useLive } from "../live.js"
 import { bytes, count, number, rate, short } from "../text.js"
@@ -25,10 +25,9 @@ export const QueueActs = ({ queue, done }: { readonly queue: AmqpQueueSummary; r
         done={done}
       />
     )}
-    <Act
-      label="Delete"
+    <Delete
+      path={["amqp", "queues", queue.name]}
       question={`Delete the queue ${short(queue.name)}? This deletes ${count(queue.ready + queue.unacknowledged, "message")} and its bindings, and cancels ${count(queue.consumers, "consumer")}.`}
-      act={() => call(["amqp", "queues", queue.name], { method: "DELETE" })}
       done={done}
     />
   </>

@@ -3,13 +3,13 @@
  */
 import { assignmentText, groupPartitions, type PartitionRow } from "@effectmq/schemas/admin/groupPartitions"
 import type { GroupMember, GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
-import { call } from "../api.js"
+import { ResetOffsets } from "../ResetOffsets.js"
 import { SaveCsv } from "../SaveCsv.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Delete } from "../ask.js"
 import { Figures } from "../details.js"
 import { number, short } from "../text.js"
-import { Ago, Field, Form, ItemHead, Name, NameLink, pageOf, Pages, Problem, SearchField, Table, useSearch } from "../ui.js"
+import { actionsColumn, Ago, ItemHead, Name, NameLink, pageOf, Problem, SearchTable, Table, useSearch } from "../ui.js"
 
 const lagOf = ({ lag, unavailable }: GroupSummary): string => `${number(lag)}${unavailable ? " or more" : ""}`
 
@@ -66,70 +66,42 @@ const One = ({ name }: { readonly name: string }) => {
           { head: "Assigned partitions", cell: (each) => <Name text={assignmentText(each)} /> }
         ]}
       />
-      {group.data?.members === 0 ? (
-        <>
-          <h2>Reset offsets</h2>
-          <Form
-            label="Reset"
-            send={async (field) => {
-              const to = field("to")
-              await call(["groups", name, "reset"], { method: "POST", body: { to: /^\d+$/.test(to) ? Number(to) : to } })
-              group.reload()
-            }}
-          >
-            <Field label="earliest, latest or an offset">
-              <input name="to" required pattern="earliest|latest|\d{1,15}" />
-            </Field>
-          </Form>
-        </>
-      ) : null}
+      {group.data?.members === 0 ? <ResetOffsets group={["groups", name]} done={group.reload} /> : null}
     </>
   )
 }
-
-const nameOf = (group: GroupSummary) => group.group
 
 const List = () => {
   const search = useSearch()
   const groups = useLive<ReadonlyArray<GroupSummary>>(["groups"], search.query)
   return (
-    <>
-      <div class="row">
-        <SearchField label="Name contains" search={search} />
-        <SaveCsv
-          name="groups.csv"
-          heads={["group", "state", "members", "lag"]}
-          rows={pageOf(groups.data)?.map((each) => [each.group, each.state, each.members, each.lag])}
-        />
-      </div>
-      <Problem of={groups} />
-      <Table<GroupSummary>
-        label="Consumer groups"
-        items={pageOf(groups.data)}
-        id={nameOf}
-        none="No groups found."
-        columns={[
-          { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
-          { head: "Type", cell: (each) => each.type ?? "classic" },
-          { head: "State", cell: (each) => each.state },
-          { head: "Members", cell: (each) => each.members, right: true },
-          { head: "Lag", cell: lagOf, right: true },
-          {
-            head: "Actions",
-            unseen: true,
-            cell: (each) => (
-              <Act
-                label="Delete"
-                question={`Delete the group ${short(each.group)}? Its committed offsets are deleted.`}
-                act={() => call(["groups", each.group], { method: "DELETE" })}
-                done={groups.reload}
-              />
-            )
-          }
-        ]}
+    <SearchTable<GroupSummary>
+      label="Consumer groups"
+      search={search}
+      list={groups}
+      id={(group) => group.group}
+      none="No groups found."
+      columns={[
+        { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
+        { head: "Type", cell: (each) => each.type ?? "classic" },
+        { head: "State", cell: (each) => each.state },
+        { head: "Members", cell: (each) => each.members, right: true },
+        { head: "Lag", cell: lagOf, right: true },
+        actionsColumn((each) => (
+          <Delete
+            path={["groups", each.group]}
+            question={`Delete the group ${short(each.group)}? Its committed offsets are deleted.`}
+            done={groups.reload}
+          />
+        ))
+      ]}
+    >
+      <SaveCsv
+        name="groups.csv"
+        heads={["group", "state", "members", "lag"]}
+        rows={pageOf(groups.data)?.map((each) => [each.group, each.state, each.members, each.lag])}
       />
-      <Pages search={search} items={groups.data} nameOf={nameOf} />
-    </>
+    </SearchTable>
   )
 }
 

@@ -3,12 +3,12 @@
  */
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import type { ComponentChildren } from "preact"
-import { call } from "../api.js"
 import { Delete } from "../ask.js"
 import { ConnectedClients } from "../ConnectedClients.js"
 import { useLive } from "../live.js"
+import { ResetOffsets } from "../ResetOffsets.js"
 import { number, short } from "../text.js"
-import { actionsColumn, Form, InputField, ItemHead, Name, NameLink, Problem, SearchTable, Table, useSearch } from "../ui.js"
+import { actionsColumn, ItemHead, Name, NameLink, Problem, SearchTable, Table, useSearch } from "../ui.js"
 
 const place = "rocketmq-groups"
 
@@ -41,21 +41,7 @@ const One = ({ name }: { readonly name: string }) => {
           { head: "Address", cell: (each) => each.address }
         ]}
       />
-      {group.data?.members.length === 0 ? (
-        <>
-          <h2>Reset offsets</h2>
-          <Form
-            label="Reset"
-            send={async (field) => {
-              const to = field("to")
-              await call([place, name, "reset"], { method: "POST", body: { to: /^\d+$/.test(to) ? Number(to) : to } })
-              group.reload()
-            }}
-          >
-            <InputField label="earliest, latest or an offset" name="to" required pattern="earliest|latest|\d{1,15}" />
-          </Form>
-        </>
-      ) : null}
+      {group.data?.members.length === 0 ? <ResetOffsets group={[place, name]} done={group.reload} /> : null}
     </>
   )
 }
