@@ -101,6 +101,7 @@ describe("calls", () => {
       // Shared code that also runs without a broker around it.
       "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
+      "packages/amqp/src/Queues.ts": "Metadata",
       "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",
       "packages/kafka/src/internal/ConsumerTraces.ts": "Metadata",
       "packages/messaging/src/BrokerNodes.ts": "Metadata",
