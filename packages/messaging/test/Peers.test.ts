@@ -113,6 +113,15 @@ describe("subscribers on other nodes", () => {
     expect(origins).toEqual(["n:"])
   })
 
+  it("on two nodes get delayed messages of one topic that fall due on both nodes at once", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    const sessions = [1, 2].map((nodeId) => cluster.subscriber(nodeId, `session ${nodeId}`, true).subscribe("s/#").follow())
+    for (const nodeId of [1, 2]) await cluster.routed(nodeId)
+    // Each message waits for its copy on the other node before it enters its own node's log.
+    for (const nodeId of [1, 2]) cluster.publish(nodeId, "s/1", `due on ${nodeId}`, { origin: "d:0:0" })
+    for (const { received } of sessions) await eventually(() => expect(received.toSorted()).toEqual(["due on 1", "due on 2"]))
+  })
+
   it("get a message of QoS 2 once, also if their node restarts twice before it comes again", async () => {
     cluster = await PeerCluster.start(1, 2)
     const session = () => void cluster.subscriber(2, "session", true).subscribe("s/#")

@@ -4,6 +4,7 @@
  * Invariants
  * - A message with an origin enters the log last. There it says that the message was received, so after a crash nobody writes its copies again.
  * - The messages of a topic enter the log in the order of publishing [MQTT-4.6.0-6]. A copy that takes long holds up no other topic.
+ * - A message from another group never waits behind one of this group. That one may be waiting for the other group in turn.
  * - If a QoS 2 publish fails in some places and is stored in others, its retry is written only to those that lack it.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
@@ -32,6 +33,8 @@ const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) =
 /** A place that has stored a message. */
 type Place = StreamBinding | "log"
 
+type Orders = Map<string, WaitingOrder<PendingPublish>>
+
 /** Failed publishes that are remembered until their retry. Beyond the limit the oldest is forgotten. */
 const failedPublishesMax = 10_000
 
@@ -41,7 +44,8 @@ const retryKeyOf = ({ origin, payload, topic }: Message): string =>
 
 export class PublishWrites {
   private readonly placesByFailedPublish = new Map<string, Set<Place>>()
-  private readonly ordersByTopic = new Map<string, WaitingOrder<PendingPublish>>()
+  private readonly ownOrdersByTopic: Orders = new Map()
+  private readonly receivedOrdersByTopic: Orders = new Map()
 
   constructor(
     private readonly log: MessageLog,
@@ -58,7 +62,8 @@ export class PublishWrites {
     if (hasCopies && (isLogged || message.qos === 2)) return this.logLast(publish, isLogged)
     if (isLogged) {
       publish.waiting++
-      const order = this.ordersByTopic.size === 0 ? undefined : this.ordersByTopic.get(message.topic)
+      const orders = this.ordersOf(publish)
+      const order = orders.size === 0 ? undefined : orders.get(message.topic)
       if (order === undefined) this.append(publish)
       else order.push(publish)
     }
@@ -72,6 +77,10 @@ export class PublishWrites {
   }
 
   private readonly append = (publish: PendingPublish): void => this.log.append(publish.route.source, publish)
+
+  private ordersOf({ route }: PendingPublish): Orders {
+    return route.isReceived ? this.receivedOrdersByTopic : this.ownOrdersByTopic
+  }
 
   /** The places that have stored an earlier attempt of the publish. The caller adds to them, and they are kept if this attempt fails too. */
   private placesOf(publish: PendingPublish): Set<Place> {
@@ -91,12 +100,13 @@ export class PublishWrites {
   /** Takes the publish's turn in the log. The returned function appends it, or gives up the turn. */
   private reserveLog(publish: PendingPublish): (isAppended: boolean) => void {
     const { topic } = publish.message
-    const order = this.ordersByTopic.get(topic) ?? new WaitingOrder(this.append)
-    this.ordersByTopic.set(topic, order)
+    const orders = this.ordersOf(publish)
+    const order = orders.get(topic) ?? new WaitingOrder(this.append)
+    orders.set(topic, order)
     const goOn = order.hold(publish)
     return (isAppended) => {
       goOn(isAppended)
-      if (order.isEmpty) this.ordersByTopic.delete(topic)
+      if (order.isEmpty) orders.delete(topic)
     }
   }
 
