@@ -1,6 +1,7 @@
 /**
  * `/topics`, their partitions and what is stored in them.
  */
+import { isDeepStrictEqual } from "node:util"
 import { ConfigureTopicBody, CreateTopicBody } from "@effectmq/schemas/admin/Topics"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -110,11 +111,25 @@ const createTopic = Effect.gen(function* () {
   return created(yield* show(tenantId, name))
 })
 
+const discardingFields = ["retentionMs", "retentionBytes", "cleanup", "engine", "durability", "settings"] as const
+
+/** Whether the request changes a field that decides which records are kept. Repeating a current value is not a change. */
+const mayDiscard = (before: Topic, wished: ConfigureTopicBody): boolean =>
+  discardingFields.some((field) => {
+    const unset = field === "settings" ? [] : null
+    return wished[field] !== undefined && !isDeepStrictEqual(wished[field], before[field] ?? unset)
+  })
+
 const configureTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
   const { replicas: asked, ...wished } = yield* body(ConfigureTopicBody)
   const before = yield* show(tenantId, name)
+  if (mayDiscard(before, wished)) {
+    // An operator who may not subscribe to the filter still manages the retention of a bound topic.
+    const { mqttFilter: _, ...unbound } = before
+    yield* checkNotDenied(tenantId, `change how the topic ${name} is kept`, (permissions) => deniesWriting(permissions, unbound))
+  }
   if (wished.mqttFilter !== undefined && (wished.mqttFilter ?? undefined) !== before.mqttFilter) {
     // The filter decides who may read the records that are already stored.
     yield* checkMayReadTopic(before)

@@ -400,4 +400,32 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     expect(changes).toContain("audited")
     expect(changes).not.toContain("a-secret")
   })
+
+  it("an operator cannot discard the records of a denied topic by changing how they are kept", async () => {
+    const token = await scene.addUser("trimmer", "operator")
+    const statusOf = async (method: string, path: string, body?: object) => (await scene.call(token, method, path, body)).status
+    for (const name of ["ledger", "scratch"]) await scene.admin("PUT", `/topics/${name}`, {})
+    await scene.admin("POST", "/acl/rules", {
+      effect: "deny",
+      action: "all",
+      filter: "ledger",
+      who: { user: "trimmer" },
+      position: 0
+    })
+    const settings = [{ key: "segment.ms", value: "1000" }]
+    for (const change of [{ retentionMs: 1000 }, { retentionBytes: 1 }, { cleanup: "compact" }, { engine: "x" }, { settings }])
+      expect(await statusOf("PATCH", "/topics/ledger", change), JSON.stringify(change)).toBe(403)
+    expect(await statusOf("PATCH", "/topics/ledger", { retentionMs: null, cleanup: "delete", settings: [] })).toBe(200)
+    expect(await statusOf("PATCH", "/topics/scratch", { retentionMs: 1000 })).toBe(200)
+
+    const policyOf = (name: string) => ({ pattern: `^${name}$`, definition: { "max-age": "1s" } })
+    expect(await statusOf("PUT", "/amqp/policies/trim", policyOf("ledger"))).toBe(403)
+    await scene.admin("PUT", "/amqp/queues/ledger", { durable: true, arguments: { "x-queue-type": "stream" } })
+    expect(await statusOf("PUT", "/amqp/policies/trim", policyOf("ledger"))).toBe(403)
+    await scene.admin("PUT", "/amqp/policies/cover", { pattern: "^ledger$", priority: 9, definition: { "max-length": 9 } })
+    await scene.admin("PUT", "/amqp/policies/covered", policyOf("ledger"))
+    expect(await statusOf("DELETE", "/amqp/policies/cover")).toBe(403)
+    expect(await statusOf("PUT", "/amqp/policies/trim", policyOf("scratch"))).toBe(201)
+    expect((await scene.admin("GET", "/topics/ledger")).retentionMs).toBeUndefined()
+  })
 })

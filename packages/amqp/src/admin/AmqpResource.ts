@@ -224,7 +224,7 @@ const putPolicy = (isOperator: boolean) =>
       const problem = yield* policyProblem(key, field)
       if (problem !== undefined) return yield* preconditionFailed(`policy '${name}': ${problem}`)
     }
-    yield* checkPolicyRetention(vhost, name, policy)
+    yield* checkPolicyRetention(vhost, policy, policy)
     yield* checkPolicyTargets(vhost, policy, policy)
     yield* asked((done) => vhost.putPolicy(policy, done))
     yield* audited(yield* tenant, `amqp-${policyKind(policy)}-put`, name)
@@ -237,7 +237,7 @@ const deletePolicy = (isOperator: boolean) =>
     const vhost = yield* host
     if (!vhost.policies.some((policy) => isSamePolicy(policy, { name, isOperator })))
       return yield* Effect.fail(notFound(`there is no policy ${name}`))
-    yield* checkPolicyRetention(vhost, name, undefined)
+    yield* checkPolicyRetention(vhost, { name, isOperator }, undefined)
     yield* checkPolicyTargets(vhost, { name, isOperator }, undefined)
     yield* asked((done) => vhost.deletePolicy(name, done, isOperator))
     yield* audited(yield* tenant, `amqp-${policyKind({ isOperator })}-delete`, name)

@@ -1,13 +1,14 @@
 /**
  * A stream can use a topic that was not created for it, and a change of its policy then changes that topic's retention. The tag `policymaker`
- * gives no right to alter topics, so its holder must not make such a change.
+ * gives no right to alter topics, so its holder must not make such a change. An operator may, unless a rule denies it the topic.
  */
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { tenant } from "@effectmq/admin/AdminRequest"
-import { forbidden } from "@effectmq/admin/CallerRights"
-import { lookThrough } from "@effectmq/admin/NamePages"
+import { checkNotDenied, deniesWriting, forbidden } from "@effectmq/admin/CallerRights"
+import { lookThrough, nextTurn } from "@effectmq/admin/NamePages"
+import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import * as Effect from "effect/Effect"
 import type { Policy, QueueDefinition } from "../../exchanges/Definitions.js"
@@ -27,30 +28,44 @@ const streamNamed = (name: string): QueueDefinition => ({
   arguments: new Map([["x-queue-type", { type: "S", value: "stream" }]])
 })
 
-/** `policy` replaces the policy of that name; undefined: that policy is deleted. Callers with a role pass. */
-export const checkPolicyRetention = (host: VirtualHost, name: string, policy: Policy | undefined) =>
+/** `policy` replaces the policy that `replaced` names; undefined: that policy is deleted. */
+export const checkPolicyRetention = (
+  host: VirtualHost,
+  replaced: Pick<Policy, "name" | "isOperator">,
+  policy: Policy | undefined
+) =>
   Effect.gen(function* () {
-    if ((yield* AdminCaller).tag === undefined) return
     const tenantId = yield* tenant
+    const metadata = yield* Metadata
     const before = [...host.policies]
     const added = policy === undefined ? [] : [policy]
-    const after = [...before.filter((one) => !isSamePolicy(one, { name })), ...added]
-    let isAllowed = true
+    const after = [...before.filter((one) => !isSamePolicy(one, replaced)), ...added]
+    const affected: Array<Topic> = []
     // Adding or deleting any policy can change which other policy applies.
     yield* lookThrough(host.topology.queuesByName.values(), namesPerTurn, ({ definition }) => {
-      if (host.foreignTopic(definition) !== undefined)
-        isAllowed &&= isSameRetention(policyFor(before, definition), policyFor(after, definition))
-      return isAllowed
+      const foreign = host.foreignTopic(definition)
+      const topic = foreign && topicOf(metadata.image(), tenantId, foreign.name)
+      if (topic !== undefined && !isSameRetention(policyFor(before, definition), policyFor(after, definition)))
+        affected.push(topic)
+      return true
     })
     // The caller could declare a stream on a topic while the policy is being stored, so topics without a stream count too.
-    const topics = isSameRetention(policy, undefined) ? [] : (yield* Metadata).image().topicsByName.values()
+    const topics = isSameRetention(policy, undefined) ? [] : metadata.image().topicsByName.values()
     yield* lookThrough(topics, namesPerTurn, (topic) => {
-      if (topic.tenant === tenantId && !isReservedTopic(topic.name) && streamOfTopic(topic) === undefined)
-        isAllowed &&= policyFor(added, streamNamed(topic.name)) === undefined
-      return isAllowed
+      const isForeign = topic.tenant === tenantId && !isReservedTopic(topic.name) && streamOfTopic(topic) === undefined
+      if (isForeign && policyFor(added, streamNamed(topic.name)) !== undefined) affected.push(topic)
+      return true
     })
-    if (!isAllowed)
+    if (affected.length > 0 && (yield* AdminCaller).tag !== undefined)
       return yield* forbidden(
-        `policy '${name}' could change the retention of a topic that was not created as a stream, which requires the role operator: narrow its pattern or its apply-to`
+        `policy '${replaced.name}' could change the retention of a topic that was not created as a stream, which requires the role operator: narrow its pattern or its apply-to`
       )
+    for (let at = 0; at < affected.length; at += namesPerTurn) {
+      if (at > 0) yield* nextTurn
+      yield* checkNotDenied(
+        tenantId,
+        "change a policy that could set the retention of a topic that is denied to it: narrow its pattern or its apply-to",
+        (permissions) => affected.slice(at, at + namesPerTurn).some((topic) => deniesWriting(permissions, topic))
+      )
+    }
   })

@@ -87,8 +87,7 @@ export class RetainedCaller<Write extends RemoteWrite> {
     this.schedule()
   }
 
-  /** `done` is called once the batch is durable there. */
-  /** Calls back only if the batch is stored. Otherwise the handover stays incomplete, and this group keeps its messages. */
+  /** Calls back only once the batch is durable there. Otherwise the handover stays incomplete, and this group keeps its messages. */
   merge(tenant: string, batch: Buffer, done: () => void): void {
     this.add("merge", tenant, batch, ({ failure }) => failure === undefined && done())
     this.schedule()
