@@ -142,7 +142,13 @@ export const createTopics = api(
       }
     }
 
-    const create = (wanted: Wanted, validateOnly: boolean, isDouble: boolean, call: Call): Effect.Effect<TopicAnswer> => {
+    const create = (
+      wanted: Wanted,
+      validateOnly: boolean,
+      isDouble: boolean,
+      call: Call,
+      behind: MetadataError | undefined
+    ): Effect.Effect<TopicAnswer> => {
       const { configs, name } = wanted
       const refuse = (errorCode: number, message: string) => Effect.succeed(refused(name, errorCode, message))
       if (isDouble) return refuse(ErrorCode.invalidRequest, "duplicate topic in the request")
@@ -152,6 +158,7 @@ export const createTopics = api(
       // Kafka does not tell such a client whether the topic exists.
       if (isRefusedByName(client, "create", name) && !mayCreate(client, name))
         return refuse(ErrorCode.topicAuthorizationFailed, notAuthorized)
+      if (behind !== undefined) return refuse(errorCodeOf(behind), behind.message)
       if (client.topics.get(name) !== undefined) return refuse(ErrorCode.topicAlreadyExists, `topic ${name} exists`)
       const texts = withConfigs(new Map(), configs)
       if (typeof texts === "string") return refuse(ErrorCode.invalidConfig, texts)
@@ -176,8 +183,11 @@ export const createTopics = api(
 
     const handler: Handler<typeof table> = ({ topics, validateOnly }, call) => {
       const isRepeated = repeatsIn(topics, ({ name }) => name)
-      const each = (wanted: Wanted) => create(wanted, validateOnly, isRepeated(wanted), call)
-      return answerList(call, table, { field: "topics", rest: {}, items: distinct(topics, ({ name }) => name), each })
+      const namesKnownTopic = topics.some(({ name }) => call.client.topics.get(name) !== undefined)
+      return Effect.flatMap((namesKnownTopic && maker.catchUp) || Effect.succeed(undefined), (behind) => {
+        const each = (wanted: Wanted) => create(wanted, validateOnly, isRepeated(wanted), call, behind)
+        return answerList(call, table, { field: "topics", rest: {}, items: distinct(topics, ({ name }) => name), each })
+      })
     }
     return handler
   })

@@ -79,17 +79,20 @@ export const deleteTopics = api(
       const wanted = [...topicNames.map((name) => ({ name, topicId: zeroUuid })), ...topics]
       const keyOf = ({ name, topicId }: (typeof wanted)[number]) => name ?? topicId
       const isRepeated = repeatsIn(wanted, keyOf)
-      return answerList(call, table, {
-        field: "responses",
-        rest: {},
-        items: distinct(wanted, keyOf),
-        each: (one) => {
-          if (isRepeated(one))
-            return { ...one, errorCode: ErrorCode.invalidRequest, errorMessage: "duplicate topic in the request" }
-          const { name, topicId } = one
-          return remove(name === null ? call.client.topics.byUuid(topicId) : call.client.topics.get(name), one, call)
-        }
-      })
+      return Effect.flatMap(maker.catchUp ?? Effect.succeed(undefined), (behind) =>
+        answerList(call, table, {
+          field: "responses",
+          rest: {},
+          items: distinct(wanted, keyOf),
+          each: (one) => {
+            if (isRepeated(one))
+              return { ...one, errorCode: ErrorCode.invalidRequest, errorMessage: "duplicate topic in the request" }
+            if (behind !== undefined) return { ...one, errorCode: errorCodeOf(behind), errorMessage: behind.message }
+            const { name, topicId } = one
+            return remove(name === null ? call.client.topics.byUuid(topicId) : call.client.topics.get(name), one, call)
+          }
+        })
+      )
     }
   })
 )
