@@ -166,14 +166,14 @@ export class Lane implements LaneStoreOwner {
     return this.slab.keep(message)
   }
 
-  /** What stays longer than the turn in which it came gets bytes of its own. */
-  endTurn(): void {
+  /** What stays longer than the turn in which it came gets bytes of its own. Messages stay fresh until consumers were offered them. */
+  endTurn(isOffered = true): void {
     for (; this.keptCount < this.window.length; this.keptCount++) {
       const entry = this.window.at(this.keptCount) as Entry
       entry.message = this.slab.keep(entry.message as QueueMessage)
     }
     if (this.window.length === 0) this.slab.clear()
-    this.freshFrom = this.isStoredFirst ? (this.store as LaneStore).committedOffset() : this.nextOrder
+    if (isOffered) this.freshFrom = this.isStoredFirst ? (this.store as LaneStore).committedOffset() : this.nextOrder
     if (this.givenOutEnd > this.toldGivenOut) {
       this.toldGivenOut = this.givenOutEnd
       this.store?.givenOut(this.givenOutEnd)

@@ -189,8 +189,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.readyBytes -= bytes
   }
 
-  // Turns
-
   wake(): void {
     if (this.isMarked) return
     this.isMarked = true
@@ -202,13 +200,14 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     const wasBehind = this.deadLetters.isBehind && !this.isRemoved
     if (!this.isRemoved && this.host.isRestoring !== true) {
       this.resting.takeDue(nowMs, this.giveBack)
-      this.serve(nowMs)
+      // Messages that wait only for the lease neither expire nor overflow.
+      const isOffered = this.serve(nowMs)
       while (this.late.length > 0) this.admit(this.late.shift() as Late, nowMs)
-      this.keepWithinLimits(nowMs)
-      for (const lane of this.lanes) lane.endTurn()
+      if (isOffered) this.keepWithinLimits(nowMs)
+      for (const lane of this.lanes) lane.endTurn(isOffered)
       this.deadLetters.send(nowMs)
       if (wasBehind && !this.deadLetters.isBehind) this.wake()
-      this.lookAhead(nowMs)
+      if (isOffered) this.lookAhead(nowMs)
     }
     this.receipts.send()
     if (this.observers?.isEmpty === false && !this.deadLetters.isBehind && !wasBehind)
@@ -241,20 +240,19 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     return this.lanes.length === 1 ? (this.lanes[0] as Lane) : this.lane(entry.lane)
   }
 
-  private serve(nowMs: number): void {
-    if (this.getting.length + this.consumers.count === 0 || !this.mayDeliver()) return
+  private serve(nowMs: number): boolean {
+    if (this.getting.length + this.consumers.count > 0 && !this.mayDeliver()) return false
     while (this.getting.length > 0) {
       const entry = this.first(nowMs)
-      if (entry === undefined && this.readyCount > 0) return
+      if (entry === undefined && this.readyCount > 0) return true
       const { noAck, callback } = this.getting.shift() as { noAck: boolean; callback: GetCallback }
       this.answer(entry, noAck, callback)
     }
-    if (this.consumers.count === 0) return
-    while (this.readyCount > 0 && this.heldBytes < heldBytesMax) {
+    while (this.consumers.count > 0 && this.readyCount > 0 && this.heldBytes < heldBytesMax) {
       const entry = this.first(nowMs)
-      if (entry === undefined) return
+      if (entry === undefined) return true
       const subscription = this.consumers.next()
-      if (subscription === undefined) return
+      if (subscription === undefined) return true
       this.take(entry)
       const message = this.asDelivered(entry)
       const isRedelivered = entry.deliveryCount > 0
@@ -267,6 +265,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       subscription.consumer.deliver(message, isRedelivered, entry)
       entry.deliveryCount++
     }
+    return true
   }
 
   private mayDeliver(): boolean {

@@ -4,9 +4,10 @@
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it } from "vitest"
 import { OwnerLease } from "../src/internal/OwnerLease.js"
+import type { QueueSettings } from "../src/QueueSettings.js"
 import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
 
-const make = () => {
+const make = (settings: Partial<QueueSettings> = {}) => {
   const world = new QueueWorld()
   const node = { isCutOff: false, pausedMs: 0, writes: [] as Array<(error: StorageError | undefined) => void> }
   const { time } = world
@@ -20,7 +21,7 @@ const make = () => {
     isCutOff: () => node.isCutOff,
     write: (done) => void node.writes.push(done)
   })
-  const queue = world.queue()
+  const queue = world.queue(settings)
   const consumer = new TestConsumer()
   const pass = (ms: number) => {
     for (let passed = 0; passed <= ms; passed += 50) {
@@ -87,4 +88,16 @@ it("after a pause, a get waits until the news of a failover has had time to arri
   expect(answers).toEqual([])
   pass(1000)
   expect(answers).toEqual([true])
+})
+
+it.each([{ messageTtlMs: 0 }, { lengthMax: 1 }])("a queue with %o drops nothing that waits only for the lease", (settings) => {
+  const { consumer, node, pass, publish, queue } = make(settings)
+  queue.consume(consumer, plainConsume)
+  node.isCutOff = true
+  pass(500)
+  for (const id of [1, 2, 3]) publish(id)
+  pass(300)
+  node.writes.shift()?.(undefined)
+  pass(0)
+  expect(consumer.ids).toEqual([1, 2, 3])
 })

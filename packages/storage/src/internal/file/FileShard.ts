@@ -11,7 +11,6 @@ import * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { withKeyTest } from "../../KeyPatterns.js"
-import { keep } from "../../LentBatch.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { handOver } from "../Handover.js"
@@ -126,9 +125,7 @@ export class FileShard extends BaseShard implements Shard {
   }
 
   #readTail(fromOffset: number, options: ReadOptions): ReadResult {
-    const result = this.tail.read(fromOffset, this.committed, options)
-    keep(result.batches)
-    return result
+    return this.tail.read(fromOffset, this.committed, options)
   }
 
   /** Goes through segments, then the tail, until there is something or nothing is left. */
