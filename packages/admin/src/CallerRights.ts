@@ -13,13 +13,16 @@ import { sharePasswordHash } from "@effectmq/security/core/LoginProof"
 import { findBan } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { AdminCaller, mayAs } from "./AdminCaller.js"
+import { AdminCaller, type AdminCallerService, mayAs } from "./AdminCaller.js"
 import { AdminError } from "./AdminRequest.js"
 
 /** As rules, interceptors and readers see the caller. */
 export const callerClientId = "admin API"
 
 export const forbidden = (message: string) => new AdminError({ status: 403, error: "Forbidden", message })
+
+const isAdministratorOf = (caller: AdminCallerService, tenant: string): boolean =>
+  mayAs(caller, "administrator") && (caller.tenant ?? tenant) === tenant
 
 const userIn = (tenant: string): Effect.Effect<Principal | undefined, never, Metadata> =>
   Effect.zipWith(AdminCaller, Metadata, (caller, metadata) => {
@@ -51,7 +54,7 @@ export const principalIn = (tenant: string): Effect.Effect<Principal | undefined
 export const callerPermissions = (tenant: string): Effect.Effect<Permissions | undefined, AdminError, Metadata> =>
   Effect.gen(function* () {
     const caller = yield* AdminCaller
-    if (mayAs(caller, "administrator") && (caller.tenant ?? tenant) === tenant) return undefined
+    if (isAdministratorOf(caller, tenant)) return undefined
     const principal = yield* principalIn(tenant)
     if (principal === undefined)
       return yield* forbidden(`only administrators and users of tenant ${tenant} may access its messages`)
@@ -83,17 +86,24 @@ export const callerMay = (
 /**
  * For changes that discard or block messages and reveal none. The role is enough for those, unless a rule denies the caller the topic or queue in
  * particular, or the caller is banned in that tenant.
+ *
+ * Rights need proof that the caller is the tenant's user, but denials and bans go by the name alone. Otherwise a user could shed them by changing
+ * a password or by deleting its account in that tenant.
  */
 export const checkNotDenied = (tenant: string, deed: string, isDenied: (permissions: Permissions) => boolean) =>
   Effect.gen(function* () {
-    if ((yield* userIn(tenant)) === undefined || Option.isNone(yield* Effect.serviceOption(Authorizer))) return
-    const permissions = yield* callerPermissions(tenant)
-    if (permissions === undefined || !isDenied(permissions)) return
-    return yield* forbidden(`user ${(yield* AdminCaller).user} is not authorized to ${deed}`)
+    const caller = yield* AdminCaller
+    const { address = "", user } = caller
+    const authorizer = yield* Effect.serviceOption(Authorizer)
+    if (user === undefined || isAdministratorOf(caller, tenant) || Option.isNone(authorizer)) return
+    const principal = (yield* userIn(tenant)) ?? { tenant, user, superuser: false }
+    if (yield* isBanned(principal)) return yield* forbidden(`user ${user} is banned in tenant ${tenant}`)
+    if (!isDenied(authorizer.value.permissions({ principal, clientId: callerClientId, address }))) return
+    return yield* forbidden(`user ${user} is not authorized to ${deed}`)
   })
 
 /** Whether a rule denies writing to the stored topic: by its name, by its filter, or as a stream. */
-export const deniesWriting = (permissions: Permissions, topic: Topic): boolean => {
+export const deniesWriting = (permissions: Permissions, topic: Pick<Topic, "name" | "mqttFilter" | "settings">): boolean => {
   const stream = streamOfTopic(topic)
   return (
     deniesTopic(permissions, "publish", topic.name) ||

@@ -1,7 +1,6 @@
 /**
  * `/topics`, their partitions and what is stored in them.
  */
-import { isDeepStrictEqual } from "node:util"
 import { ConfigureTopicBody, CreateTopicBody } from "@effectmq/schemas/admin/Topics"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -30,6 +29,7 @@ import {
   tenant
 } from "./AdminRequest.js"
 import { checkMayRead, checkMayReadTopic, checkNotDenied, deniesWriting } from "./CallerRights.js"
+import { checkMayConfigure, checkMayCreate } from "./internal/checkTopicRetention.js"
 import { isForwarded } from "./internal/isForwarded.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { namesOf } from "./NamePages.js"
@@ -101,6 +101,7 @@ const createTopic = Effect.gen(function* () {
     yield* checkNotDenied(tenantId, `bind the topic ${name}`, (permissions) => deniesTopic(permissions, "subscribe", name))
     yield* checkMayBind(tenantId, name, wished.mqttFilter)
   }
+  yield* checkMayCreate(tenantId, name, wished)
   const usual = (yield* ServerSettings).live.current["storage.engine"]
   const storage = yield* storageOf({ engine: wished.engine ?? usual, replicas })
   yield* checkEngine(storage.engine, wished.engine !== undefined, wished)
@@ -111,25 +112,12 @@ const createTopic = Effect.gen(function* () {
   return created(yield* show(tenantId, name))
 })
 
-const discardingFields = ["retentionMs", "retentionBytes", "cleanup", "engine", "durability", "settings"] as const
-
-/** Whether the request changes a field that decides which records are kept. Repeating a current value is not a change. */
-const mayDiscard = (before: Topic, wished: ConfigureTopicBody): boolean =>
-  discardingFields.some((field) => {
-    const unset = field === "settings" ? [] : null
-    return wished[field] !== undefined && !isDeepStrictEqual(wished[field], before[field] ?? unset)
-  })
-
 const configureTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
   const { replicas: asked, ...wished } = yield* body(ConfigureTopicBody)
   const before = yield* show(tenantId, name)
-  if (mayDiscard(before, wished)) {
-    // An operator who may not subscribe to the filter still manages the retention of a bound topic.
-    const { mqttFilter: _, ...unbound } = before
-    yield* checkNotDenied(tenantId, `change how the topic ${name} is kept`, (permissions) => deniesWriting(permissions, unbound))
-  }
+  yield* checkMayConfigure(before, wished)
   if (wished.mqttFilter !== undefined && (wished.mqttFilter ?? undefined) !== before.mqttFilter) {
     // The filter decides who may read the records that are already stored.
     yield* checkMayReadTopic(before)

@@ -94,5 +94,5 @@ export type Topic = typeof Topic.Type
 /** The setting of a topic that was created for an AMQP stream: the stream's name. */
 export const streamSetting = "effectmq.amqp.stream"
 
-export const streamOfTopic = ({ settings }: Topic): string | undefined =>
+export const streamOfTopic = ({ settings }: Pick<Topic, "settings">): string | undefined =>
   settings?.find(({ key }) => key === streamSetting)?.value

@@ -428,4 +428,51 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     expect(await statusOf("PUT", "/amqp/policies/trim", policyOf("scratch"))).toBe(201)
     expect((await scene.admin("GET", "/topics/ledger")).retentionMs).toBeUndefined()
   })
+
+  it("an operator cannot create a denied topic or queue that discards its records", async () => {
+    const token = await scene.addUser("early", "operator")
+    const statusOf = async (method: string, path: string, body: object) => (await scene.call(token, method, path, body)).status
+    for (const target of [{ filter: "vault" }, { filter: "sensors/#" }, { filter: "#", names: "^payroll$" }])
+      await scene.admin("POST", "/acl/rules", { effect: "deny", action: "all", who: { user: "early" }, position: 0, ...target })
+    for (const body of [{ retentionMs: 1 }, { retentionBytes: 1 }, { cleanup: "compact" }, { engine: "x" }])
+      expect(await statusOf("PUT", "/topics/vault", body), JSON.stringify(body)).toBe(403)
+    const stream = { durable: true, arguments: { "x-queue-type": "stream", "x-max-age": "1s" } }
+    expect(await statusOf("PUT", "/amqp/queues/vault", stream)).toBe(403)
+    expect(await statusOf("PUT", "/topics/vault", { partitions: 2, cleanup: "delete" })).toBe(201)
+
+    expect(await statusOf("PUT", "/topics/brief", { retentionMs: 1, mqttFilter: "sensors/#" })).toBe(403)
+    expect(await statusOf("PUT", "/topics/brief", { retentionMs: 1 })).toBe(201)
+    expect(await statusOf("PATCH", "/topics/brief", { mqttFilter: "sensors/#" })).toBe(403)
+    expect(await statusOf("PATCH", "/topics/brief", { mqttFilter: "weather/#" })).toBe(200)
+
+    const expiring = { durable: true, arguments: { "x-message-ttl": 0 } }
+    expect(await statusOf("PUT", "/amqp/queues/payroll", expiring)).toBe(403)
+    expect(await statusOf("PUT", "/amqp/queues/payroll", { durable: true })).toBe(201)
+    expect(await statusOf("PUT", "/amqp/queues/errands", expiring)).toBe(201)
+  })
+
+  it("an operator keeps its denials and bans in another tenant, whatever becomes of its account there", async () => {
+    const token = await scene.addUser("roamer", "operator")
+    const permissions = { configure: ".*", write: ".*", read: ".*" }
+    const deleted = async (topic: string) => (await scene.call(token, "DELETE", `/topics/${topic}?tenant=bank`)).status
+    await scene.admin("PUT", "/tenants/bank", {})
+    for (const topic of ["books", "notes", "drafts"]) await scene.admin("PUT", `/topics/${topic}?tenant=bank`, {})
+    const copied = await scene.http(
+      scene.portOf("amqp.http"),
+      "PUT",
+      "/api/permissions/bank/roamer",
+      scene.adminToken,
+      permissions
+    )
+    expect(copied.status).toBe(201)
+    const rule = { effect: "deny", action: "all", filter: "books", who: { user: "roamer" }, position: 0 }
+    await scene.admin("POST", "/acl/rules?tenant=bank", rule)
+    expect(await deleted("books")).toBe(403)
+    await scene.admin("PUT", "/users/roamer?tenant=bank", { password: "another", superuser: true })
+    expect(await deleted("books")).toBe(403)
+    await scene.admin("DELETE", "/users/roamer?tenant=bank")
+    expect([await deleted("books"), await deleted("notes")]).toEqual([403, 204])
+    await scene.admin("PUT", "/bans/user/roamer?tenant=bank", {})
+    expect(await deleted("drafts")).toBe(403)
+  })
 })

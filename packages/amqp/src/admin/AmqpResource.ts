@@ -32,6 +32,7 @@ import { emptyTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { checkPolicyRetention } from "../internal/admin/checkPolicyRetention.js"
 import { checkPolicyTargets } from "../internal/admin/checkPolicyTargets.js"
+import { checkQueueLimits } from "../internal/admin/checkQueueLimits.js"
 import { checkAsClient } from "../internal/admin/taggedCallers.js"
 import {
   checkBinding,
@@ -92,6 +93,7 @@ const putQueue = Effect.gen(function* () {
   yield* checkMayPassOn(name, given.arguments["x-dead-letter-exchange"])
   const declared = { name, ...given, arguments: yield* checkedTable(given.arguments, name) }
   yield* checkAsClient((client) => queueToDeclare(client, declared, { isServerNamed: false, isExclusive: false }))
+  yield* checkQueueLimits(yield* host, declared)
   const hosted = yield* declareQueue(yield* host, { name, ...given })
   yield* audited(yield* tenant, "amqp-queue-put", name)
   return created(queueSummary(hosted))

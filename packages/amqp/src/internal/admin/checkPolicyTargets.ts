@@ -11,7 +11,8 @@ import type { ExchangeDeclaration } from "../../exchanges/Exchange.js"
 import { isIgnoredPolicyKey, isSamePolicy, policyFor } from "../../exchanges/Policies.js"
 import type { VirtualHost } from "../../exchanges/VirtualHost.js"
 
-const discardingKeys = [
+/** Keys of a policy. With the prefix `x-`, they are arguments of a queue. */
+export const discardingKeys = [
   "message-ttl",
   "expires",
   "max-length",
