@@ -33,7 +33,10 @@ export const GroupMember = Schema.Struct({
   instanceId: Schema.NullOr(Schema.String),
   clientId: Schema.String,
   address: Schema.String,
-  /** The partitions that it reads. Absent for members that are not consumers, such as Kafka Connect workers, and from releases up to 0.6.0. */
+  /**
+   * The partitions that it reads. Absent for members that are not consumers, such as Kafka Connect workers, for members beyond the first 512 KiB of
+   * a classic group's assignments, and from releases up to 0.6.0.
+   */
   assignment: Schema.optional(Schema.Array(Schema.Struct({ topic: Schema.String, partitions: Schema.Array(Schema.Int) })))
 })
 export type GroupMember = typeof GroupMember.Type

@@ -7,7 +7,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import { readAssignment } from "../internal/groups/core/ConsumerProtocol.js"
+import { readAssignedPartitions } from "../internal/groups/core/ConsumerProtocol.js"
 import { byTopic } from "../internal/groups/core/PartitionKey.js"
 import { removeGroup } from "../internal/removeGroup.js"
 import { shareLag } from "../internal/shares/core/shareText.js"
@@ -66,6 +66,9 @@ const inUse = (groupId: string) =>
 
 const askedAtOnceMax = 16
 
+/** The leader of a classic group chooses these bytes, and they are decoded in one turn. This is room for about 100,000 partitions. */
+const assignmentBytesMax = 512 * 1024
+
 const nobody = { memberId: "", instanceId: undefined, generation: -1 }
 
 export class GroupOperations {
@@ -84,13 +87,13 @@ export class GroupOperations {
     })
   }
 
-  /** The partitions of each member, by member id. A classic group that does not use the consumer protocol has none. */
+  /**
+   * The partitions of each member, by member id. A classic group that does not use the consumer protocol has none, and one whose assignments
+   * exceed `assignmentBytesMax` has them only for its first members.
+   */
   assignments({ classic, modern }: Group): ReadonlyMap<string, GroupMember["assignment"]> {
     if (modern === undefined) {
-      const consumers = classic.protocolType === "consumer" ? [...classic.members.all()] : []
-      return new Map(
-        consumers.map(({ assignment, memberId }) => [memberId, readAssignment(assignment)?.assignedPartitions ?? []])
-      )
+      return readAssignedPartitions(classic.protocolType === "consumer" ? classic.members.all() : [], assignmentBytesMax)
     }
     return new Map(
       Array.from(modern.state.subscriptionsById.keys(), (memberId) => {

@@ -41,10 +41,40 @@ const readerOf = <F extends Fields>(fields: F) => {
 export const readSubscription = readerOf(subscriptionFields)
 export const readAssignment = readerOf(assignmentFields)
 
-export const keysOf = (
-  named: Received<typeof assignmentFields>["assignedPartitions"],
-  topics: GroupTopics
-): Array<PartitionKey> =>
+type AssignedPartitions = Received<typeof assignmentFields>["assignedPartitions"]
+
+const partitionsOnly = new Struct({ assignedPartitions: topicPartitions })
+
+/**
+ * The partitions of each member, by member id; none for bytes that are something else. Decodes at most `bytesMax` in total, not counting user
+ * data. The member that exceeds this limit and all later members are omitted.
+ */
+export const readAssignedPartitions = (
+  members: Iterable<{ readonly memberId: string; readonly assignment: Buffer }>,
+  bytesMax: number
+): ReadonlyMap<string, AssignedPartitions> => {
+  const partitionsByMemberId = new Map<string, AssignedPartitions>()
+  let bytesLeft = bytesMax
+  for (const { assignment, memberId } of members) {
+    if (bytesLeft <= 0) break
+    const encoded = assignment.subarray(0, bytesLeft)
+    const reader = new WireReader(encoded)
+    try {
+      const isConsumer = encoded.length > 0 && reader.int16() >= 0
+      const read = isConsumer ? (partitionsOnly.read(reader.begin(0, false)) as Received<typeof assignmentFields>) : undefined
+      partitionsByMemberId.set(memberId, read?.assignedPartitions ?? [])
+    } catch (error) {
+      if (!(error instanceof BytesError)) throw error
+      if (encoded.length < assignment.length) break
+      partitionsByMemberId.set(memberId, [])
+    }
+    // A malformed assignment can announce many more elements than it has.
+    bytesLeft -= Math.max(encoded.length - reader.remaining, reader.elements)
+  }
+  return partitionsByMemberId
+}
+
+export const keysOf = (named: AssignedPartitions, topics: GroupTopics): Array<PartitionKey> =>
   named.flatMap(({ partitions, topic: name }) => {
     const topic = topics.get(name)
     return topic === undefined ? [] : partitions.filter(isPartitionIndex).map((index) => partitionKey(topic.topicId, index))
