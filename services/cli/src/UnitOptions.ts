@@ -65,13 +65,17 @@ export const bytes: Quantity<number> = {
   parse: (text) => whole(bareNumber(text) ?? parseSize(text))
 }
 
-/** In bytes. A number without a unit counts megabytes. */
+/** A node ends a backup that sends nothing for two minutes, and it sends up to 256 KiB at a time. */
+const backupRateMin = 10_000
+
+/** The rate of a backup, in bytes. A number without a unit counts megabytes, and has always meant at least one. */
 export const megabytes: Quantity<number> = {
   word: "size",
-  expected: "a size such as 20MiB, or a whole number of megabytes",
+  expected: "a size of at least 10KB, such as 20MiB, or a whole number of megabytes",
   parse: (text) => {
     const given = whole(bareNumber(text))
-    return given === undefined ? parseSize(text) : given * 1_000_000
+    const size = given === undefined ? (parseSize(text) ?? 0) : Math.max(1, given) * 1_000_000
+    return size >= backupRateMin ? size : undefined
   }
 }
 

@@ -4,9 +4,11 @@
  */
 import { existsSync } from "node:fs"
 import { readFile, writeFile } from "node:fs/promises"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import { connect, connectAsync } from "mqtt"
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest"
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest"
 import type { Broker } from "./cliProcess.js"
 import { run, startBroker, temporaryDirectory } from "./cliProcess.js"
 
@@ -96,6 +98,19 @@ describe("backup", { timeout }, () => {
     const unique = new Set(numbers)
     for (let number = 0; number < before - 10; number++) expect(unique.has(number)).toBe(true)
     expect((await again.run(["topic", "show", "kept"])).code).toBe(0)
+  })
+
+  it("asks the node for a rate below one megabyte as it was given", async () => {
+    const urls: Array<string | undefined> = []
+    const node = createServer((request, response) => {
+      urls.push(request.url)
+      response.writeHead(409).end()
+    })
+    await new Promise<void>((resolve) => node.listen(0, "127.0.0.1", resolve))
+    onTestFinished(() => void node.close())
+    const admin = `http://127.0.0.1:${(node.address() as AddressInfo).port}`
+    await run(["backup", join(directory.path, "slow"), "--admin", admin, "--megabytes-per-second", "500KiB"])
+    expect(urls).toContain("/api/v1/backup?bytesPerSecond=512000")
   })
 
   it("that is damaged, or not restored to its end, starts no node", async () => {

@@ -103,6 +103,7 @@ it("numbers without a unit keep their meaning", () => {
   expect(["60000", "1m"].map(milliseconds.parse)).toEqual([60_000, 60_000])
   expect(["60", "1m", "1500ms", "", "1GiB"].map(seconds.parse)).toEqual([60, 60, undefined, undefined, undefined])
   expect(["50", "50MB", "1MiB"].map(megabytes.parse)).toEqual([50e6, 50e6, 2 ** 20])
+  expect(["0", "-1", "10KB", "9KB", "0B"].map(megabytes.parse)).toEqual([1e6, 1e6, 10_000, undefined, undefined])
   expect(["60", "0s", "1h"].map(period.parse)).toEqual([undefined, undefined, 3_600_000])
   expect(["1024", "1KiB", "none", "-1"].map(limit(bytes).parse)).toEqual([1024, 1024, null, undefined])
 })

@@ -45,7 +45,7 @@ const cutOff = failed("backup failed: the broker stopped sending data. See its l
 
 /** The node is asked each time the stream is run. */
 const archiveOf = (target: AdminTarget, bytesPerSecond: number): Stream.Stream<Uint8Array, CliFailure> =>
-  receive(target, { path: ["backup"], query: { bytesPerSecond: Math.max(1_000_000, bytesPerSecond) } }).pipe(
+  receive(target, { path: ["backup"], query: { bytesPerSecond } }).pipe(
     Effect.map((content) =>
       Stream.fromReadableStream(
         () => content,
