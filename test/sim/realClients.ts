@@ -13,7 +13,7 @@ import rhea from "rhea"
 interface Library {
   prepare(): Promise<unknown>
   /** Resolves with a function that publishes one message and waits for its acknowledgement. */
-  publisher(): Promise<(text: string) => Promise<unknown>>
+  publisher(onError: (cause: unknown) => void): Promise<(text: string) => Promise<unknown>>
   consume(onMessage: (text: string) => void): Promise<unknown>
 }
 
@@ -56,8 +56,8 @@ const mqttjs = ({ mqttUrl }: Environment): Library => {
       await client.subscribeAsync("mqttjs", { qos: 1 })
       await client.endAsync()
     },
-    publisher: async () => {
-      const client = mqtt.connect(mqttUrl, { keepalive: 10, connectTimeout: 5000 }).on("error", crash)
+    publisher: async (onError) => {
+      const client = mqtt.connect(mqttUrl, { keepalive: 10, connectTimeout: 5000 }).on("error", onError)
       return (text) => client.publishAsync("mqttjs", text, { qos: 1 })
     },
     consume: async (onMessage) =>
@@ -76,8 +76,8 @@ const declare = async (url: string, queue: string) => {
 
 const amqplib = ({ amqpUrl }: Environment): Library => ({
   prepare: () => declare(amqpUrl, "amqplib"),
-  publisher: async () => {
-    const channel = await (await amqp.connect(amqpUrl)).createConfirmChannel()
+  publisher: async (onError) => {
+    const channel = await (await amqp.connect(amqpUrl)).on("error", onError).createConfirmChannel()
     return (text) => {
       channel.sendToQueue("amqplib", Buffer.from(text), { persistent: true })
       return channel.waitForConfirms()
@@ -94,7 +94,7 @@ const amqplib = ({ amqpUrl }: Environment): Library => ({
 })
 
 const rheaLibrary = ({ amqpUrl }: Environment): Library => {
-  const connect = () => {
+  const connect = (onError: (cause: unknown) => void = crash) => {
     const container = rhea.create_container()
     for (const event of [
       "disconnected",
@@ -105,13 +105,13 @@ const rheaLibrary = ({ amqpUrl }: Environment): Library => {
       "rejected",
       "released"
     ])
-      container.on(event, () => crash(new Error(event)))
+      container.on(event, () => onError(new Error(event)))
     return container.connect({ host: "localhost", port: 5672, username: "guest", password: "guest", reconnect: false })
   }
   return {
     prepare: () => declare(amqpUrl, "rhea"),
-    publisher: async () => {
-      const sender = connect().open_sender("/queues/rhea")
+    publisher: async (onError) => {
+      const sender = connect(onError).open_sender("/queues/rhea")
       return (body) => {
         sender.send({ body, durable: true })
         return once(sender, "accepted")
@@ -147,7 +147,9 @@ export const realClients =
     const missing = new Set<string>()
     let foreign: string | undefined
     const publish = async (name: LibraryName, library: Library) => {
-      const send = await library.publisher()
+      let isDone = false
+      // A group may still move after the faults, which closes the connection of a publisher that has finished.
+      const send = await library.publisher((cause) => isDone || crash(cause))
       // The last message is sent after the faults, so the cluster must have recovered.
       for (let isLast = false; !isLast; await sleep(pauseMs)) {
         isLast = environment.faultsHaveEnded()
@@ -157,6 +159,7 @@ export const realClients =
         if (!arrived.has(text)) missing.add(text)
         onAcknowledged?.(name)
       }
+      isDone = true
     }
     const arrive = (name: LibraryName) => (text: string) => {
       if (!sent.has(text) || !text.startsWith(name)) foreign = text

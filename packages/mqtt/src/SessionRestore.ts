@@ -146,13 +146,18 @@ const fetchRetained = (space: TenantSpace, places: ReadonlyArray<Wanted>): Effec
     { discard: true }
   )
 
-const fetchFrom = (space: TenantSpace, source: number, places: ReadonlyArray<Wanted>, first: number): Effect.Effect<void> => {
+const fetchFrom = (
+  space: TenantSpace,
+  source: number,
+  places: ReadonlyArray<Wanted>,
+  first: number
+): Effect.Effect<void, StorageError> => {
   const place = places[first]
   if (place === undefined) return Effect.void
   // Nothing is dispatched there: it was never durable.
   if (place.offset >= space.log.dispatched(source)) return Effect.void
   return Effect.flatMap(
-    Effect.async<number>((resume) => {
+    Effect.async<number, StorageError>((resume) => {
       space.log.read(
         source,
         place.offset,
@@ -167,7 +172,10 @@ const fetchFrom = (space: TenantSpace, source: number, places: ReadonlyArray<Wan
             at.message = messagesByOffset.get(at.offset)
           }
           resume(Effect.succeed(Math.max(index, first + 1)))
-        }
+        },
+        true,
+        // A restore cannot be interrupted, and the group's next activation on this node waits for it.
+        (error) => resume(Effect.fail(error))
       )
     }),
     (next) => fetchFrom(space, source, places, next)

@@ -135,7 +135,7 @@ export class MessageLog {
 
   /**
    * Reads on behind `from`; where messages were trimmed it goes on at the first there is, and says how many are gone. `isSearched`:
-   * whether the topics are looked for in the index first.
+   * whether the topics are looked for in the index first. A read that fails is tried again, unless `onLost` is given and this node has lost the log.
    */
   read(
     source: number,
@@ -143,7 +143,8 @@ export class MessageLog {
     bytesMax: number,
     wants: (topic: string) => boolean,
     callback: ReadCallback,
-    isSearched = true
+    isSearched = true,
+    onLost?: (error: StorageError) => void
   ): void {
     const shard = this.shards[source] as Shard
     const start = Math.max(from, shard.startOffset())
@@ -161,6 +162,10 @@ export class MessageLog {
         })
       ),
       Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], shard.startOffset(), 0))),
+      Effect.catchIf(
+        ({ reason }) => onLost !== undefined && (reason === "not-owner" || reason === "closed"),
+        (error) => Effect.sync(() => onLost?.(error))
+      ),
       Effect.catchAll((error) =>
         Effect.logError("a subscriber's backlog cannot be read; retrying").pipe(
           Effect.annotateLogs({ shard: shard.id.topic, source, from, reason: error.reason, error: error.message }),

@@ -159,11 +159,14 @@ const committer = (run: Run, group: string, topic: Topic): (() => ReadonlyArray<
   return () => (isConfirmed ? [] : [`${group} cannot confirm its offset`])
 }
 
+/** The most that a topic can ask for. */
+const replicasMax = 7
+
 export const kafkaWorkload = (run: Run): Workload => {
   const bound = run.protocols.includes("mqtt") ? boundTopic(run) : undefined
   const { faults, nodes } = run.scenario
   const fewest = faults.some(({ kind }) => ["loseShards", "replace", "damageFile"].includes(kind)) ? 2 : 1
-  const most = nodes.filter((roles) => roles.includes("journal")).length
+  const most = Math.min(replicasMax, nodes.filter((roles) => roles.includes("journal")).length)
   const topics: ReadonlyArray<Topic> = [
     { name: "orders", partitions: 3, replicas: -1, exists: false },
     { name: "audit", partitions: 1, replicas: run.random.int(Math.min(fewest, most), most), exists: false }
