@@ -106,7 +106,8 @@ describe("the management API", () => {
       [201, "PUT", "queues/%2F/mine2", { arguments: { "x-dead-letter-exchange": "mine" } }],
       [401, "PUT", "exchanges/%2F/theirs2", { arguments: { "alternate-exchange": "mine" } }],
       [401, "PUT", "policies/%2F/r", { pattern: "^theirs", definition: toMine }],
-      [201, "PUT", "policies/%2F/r", { pattern: "^theirs", definition: { "max-length": 9 } }]
+      [401, "PUT", "policies/%2F/r", { pattern: "^theirs", definition: { "max-length": 9 } }],
+      [201, "PUT", "policies/%2F/r", { pattern: "^mine2$", definition: { "max-length": 9 } }]
     ] as const) {
       expect((await user(method, path, body)).status, path).toBe(status)
     }
