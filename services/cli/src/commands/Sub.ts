@@ -107,7 +107,9 @@ export const sub = Command.make(
       let reason = mqttReason(0)
       let lost = false
       client.on("disconnect", ({ properties, reasonCode }) => {
-        reason = mqttReason(reasonCode ?? 0, properties?.reasonString)
+        // The explanation of a temporary reason only repeats it.
+        reason = mqttReason(reasonCode ?? 0)
+        if (!reason.isTemporary) reason = mqttReason(reasonCode ?? 0, properties?.reasonString)
       })
       const closed = () => {
         if (!reason.isTemporary) return end(Effect.fail(failed(`disconnected: ${reason.words}`)))
