@@ -214,7 +214,7 @@ it("moves a partition only for the owner that read its last records, and keeps n
     step(groupId, "seal")
     return { sealedAt: moveOf(topic(), 1)?.sealedAt }
   }
-  expect(submit({ _tag: "MovePartition", ...place, replicas: [9] })).toContain("different nodes")
+  expect(submit({ _tag: "MovePartition", ...place, replicas: [9] })).toContain("distinct ids")
 
   const abandoned = begin([4])
   const to = begin([4, 1])
