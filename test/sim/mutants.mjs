@@ -69,7 +69,7 @@ export const mutants = {
     find: "if (raft.committedInTerm && holdsLease(raft))",
     replace: "if (raft.committedInTerm)",
     also: { path: node, find: "checkQuorum: true,", replace: "checkQuorum: false," },
-    seed: 2199
+    seed: 13
   },
   "a pre-vote counts as a vote": {
     path: election,
@@ -143,7 +143,7 @@ export const mutants = {
     find: 'if (hasMajority(membership, (nodeId) => votes.get(nodeId) === true)) return "won"',
     replace:
       'const old = isJoint(membership) ? membership.outgoingVoters : membership.voters\n  if (majorityOf(old, (nodeId) => votes.get(nodeId) === true)) return "won"',
-    seed: 361
+    seed: 2
   },
   "a joint membership is left before it is committed": {
     path: commit,
@@ -199,7 +199,7 @@ export const mutants = {
     path: registers,
     find: "if (last === undefined || last.number < number) {",
     replace: "if (last === undefined || last.number <= number) {",
-    seed: 3319
+    seed: 1
   },
   "answered before it is applied": {
     path: registers,
@@ -323,28 +323,28 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "majorityOf(replicas.length) + 1",
     replace: "majorityOf(replicas.length)",
-    seed: 2
+    seed: 1
   },
   "a new owner opens although a replica is ahead": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "compareEnds(one.end, end) <= 0",
     replace: "true",
-    seed: 2
+    seed: 1
   },
   "a longer log of an older epoch wins": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "left.epoch - right.epoch || ",
     replace: "",
-    seed: 14
+    seed: 22
   },
   "a returning replica keeps what the owner does not have": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
     replace: "end?.index ?? -1",
-    seed: 10
+    seed: 92
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
@@ -358,7 +358,7 @@ export const mutants = {
     path: "packages/journal/src/Replica.ts",
     find: ": formerEnd,",
     replace: ": (formerEnd ?? noCopy.applied),",
-    seed: 22
+    seed: 1
   },
   "entries are applied before they are committed": {
     suite: "journal",
@@ -372,14 +372,14 @@ export const mutants = {
     path: "packages/journal/src/internal/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 2
+    seed: 11
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 1
+    seed: 10
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -387,7 +387,7 @@ export const mutants = {
     find: "group?.epoch === epoch && group.primary === primary &&",
     replace: "group !== undefined &&",
     also: { path: "packages/journal/src/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
-    seed: 30
+    seed: 1
   },
   "a returning replica cuts back to what it knew as committed": {
     suite: "journal",
@@ -412,14 +412,14 @@ export const mutants = {
         this.replica.cutAfter(this.replica.committed)
         for (const { callbacks } of this.pending.splice(0)) for (const done of callbacks) done(asStorageError("late"))
       }`,
-    seed: 1
+    seed: 2
   },
   "new replicas count before the metadata name them": {
     suite: "journal",
     path: "packages/cluster/src/internal/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 21
+    seed: 5
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
@@ -433,6 +433,6 @@ export const mutants = {
     path: "packages/cluster/src/internal/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 9
+    seed: 12
   }
 }

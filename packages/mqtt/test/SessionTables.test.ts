@@ -159,6 +159,18 @@ describe("AckQueue", () => {
 })
 
 describe("InboundQos2", () => {
+  it.each([
+    ["continues a failed use when the same payload is sent again", 7, true, 1],
+    ["begins a new use for a new publish of the same payload", 7, false, 2],
+    ["begins a new use when another payload is sent again", 8, true, 2]
+  ])("%s", (_, checksum, isDuplicate, use) => {
+    const inbound = new InboundQos2()
+    inbound.begin(5, 7)
+    inbound.fail(5)
+    expect(inbound.size).toBe(0)
+    expect(inbound.begin(5, checksum, isDuplicate).use).toBe(use)
+  })
+
   it("knows after a restart what the log and the last progress know", () => {
     const before = new InboundQos2()
     before.begin(1).received = true

@@ -20,6 +20,8 @@ export interface StoredUse {
 export interface InboundUse extends StoredUse {
   received: boolean
   settled: boolean
+  /** Of the payload. It is not stored. */
+  readonly checksum?: number | undefined
   /**
    * Storing has failed and the client was not told, so it will send the PUBLISH again. That attempt continues this use.
    * `unknown`: one of the attempts may have been stored.
@@ -33,11 +35,16 @@ export interface InboundUse extends StoredUse {
   whenReceived?: ((reasonCode: number) => void) | undefined
 }
 
+/** Only the last answers can be lost with a connection. */
+const failedUsesMax = 1024
+
 export class InboundQos2 {
   private readonly usesByPacketId = new Map<number, InboundUse>()
   /** `nextUse` of the progress this was restored from: what later uses are judged by while the log is folded in. */
   private restoredNext = 1
   private next = 1
+  /** Uses that were answered with a failure, although some places may have stored their message. */
+  private failedUsesByPacketId: Map<number, Pick<InboundUse, "use" | "checksum">> | undefined
   /** Messages that live subscribers are to get, in the order in which they came. */
   private readonly deliveries = new WaitingOrder<() => void>((deliver) => deliver())
 
@@ -54,9 +61,20 @@ export class InboundQos2 {
     return this.usesByPacketId.get(packetId)
   }
 
-  /** A PUBLISH with an identifier that is not in use. */
-  begin(packetId: number): InboundUse {
-    const use: InboundUse = { packetId, use: this.next++, received: false, settled: false }
+  /**
+   * A PUBLISH with an identifier that is not in use. A duplicate with the same payload continues the identifier's failed use, whose PUBREC the
+   * client has missed. So the places that stored the first attempt do not store it again.
+   */
+  begin(packetId: number, checksum = 0, isDuplicate = false): InboundUse {
+    const failed = isDuplicate ? this.failedUsesByPacketId?.get(packetId) : undefined
+    this.failedUsesByPacketId?.delete(packetId)
+    const use: InboundUse = {
+      packetId,
+      use: failed?.checksum === checksum ? failed.use : this.next++,
+      checksum,
+      received: false,
+      settled: false
+    }
     this.usesByPacketId.set(packetId, use)
     return use
   }
@@ -70,6 +88,15 @@ export class InboundQos2 {
   /** PUBREL, or a PUBLISH that was refused: the identifier is free again. */
   release(packetId: number): boolean {
     return this.usesByPacketId.delete(packetId)
+  }
+
+  /** The client is told of a failure, which frees the identifier. */
+  fail(packetId: number): void {
+    const use = this.usesByPacketId.get(packetId)
+    if (use === undefined) return
+    this.release(packetId)
+    const failed = (this.failedUsesByPacketId ??= new Map()).set(packetId, { use: use.use, checksum: use.checksum })
+    if (failed.size > failedUsesMax) failed.delete(failed.keys().next().value as number)
   }
 
   /** Puts back what the last durable progress knew; `fold` and `settle` follow. */

@@ -158,7 +158,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
       use.whenReceived = undefined
     }
     if (reasonCode >= 0x80) {
-      if (use?.awaitsRetry !== true) session.inbound.release(packetId)
+      if (use?.awaitsRetry !== true) session.inbound.fail(packetId)
       finish()
       return
     }

@@ -4,6 +4,7 @@
  * The hot path: for the topic the client published to last, everything but the message itself is known already.
  */
 import { isUtf8 } from "node:buffer"
+import { crc32c } from "@effectmq/bytes/Crc32c"
 import { Message } from "@effectmq/messaging/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
@@ -87,7 +88,8 @@ const publishQos2 = (machine: ConnectionMachine, publish: ParsedPublish, topic: 
   }
   // A retry has the origin of the first attempt, so the places that have stored that one are skipped.
   if (known !== undefined) known.awaitsRetry = false
-  const { use } = known ?? session.inbound.begin(packetId)
+  const checksum = session.durable ? crc32c(publish.buffer, publish.payloadStart, publish.payloadEnd) : 0
+  const { use } = known ?? session.inbound.begin(packetId, checksum, publish.dup)
   let origin: string | undefined
   if (session.durable) {
     origin = originOf(session.clientId, session.incarnation, packetId, use)
