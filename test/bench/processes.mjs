@@ -3,7 +3,7 @@
  */
 import { spawn, spawnSync } from "node:child_process"
 import { randomInt } from "node:crypto"
-import { readFileSync } from "node:fs"
+import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs"
 import { availableParallelism } from "node:os"
 import { createConnection, createServer } from "node:net"
 
@@ -111,8 +111,20 @@ export const cpuSeconds = (pid) => {
 /** Resident memory in bytes. */
 export const residentBytes = (pid) => Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1024
 
-/** Bytes that a process has made the kernel write to disks, in whole pages. */
-export const writtenBytes = (pid) => Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))[1])
+/** Bytes that a broker has passed to system calls that write, less the zeros with which it created the files of its write-ahead log. */
+export const writtenBytes = (pid) => {
+  const descriptors = readdirSync(`/proc/${pid}/fd`).map((name) => `/proc/${pid}/fd/${name}`)
+  const sizeIfWal = (path) => {
+    try {
+      return readlinkSync(path).endsWith(".wal") ? statSync(path).size : 0
+    } catch {
+      // The descriptor has been closed since.
+      return 0
+    }
+  }
+  const allBytes = Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))[1])
+  return descriptors.reduce((bytes, path) => bytes - sizeIfWal(path), allBytes)
+}
 
 /** The most that the resident memory has been. */
 export const peakResidentBytes = (pid) => Number(/VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1024

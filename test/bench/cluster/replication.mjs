@@ -252,7 +252,8 @@ const writeRow = ({ batchBytes, ratioMax }, _hasBeside, _runs, timing) =>
     await send(records / 4)
     const before = written()
     await send(records)
-    const ratio = (written() - before) / nodes.length / (records * 1024)
+    // The leader also sends each byte to the other replicas.
+    const ratio = ((written() - before) / (records * 1024) - (nodes.length - 1)) / nodes.length
     return {
       EffectMQ: ratio.toFixed(2),
       beside: "",
