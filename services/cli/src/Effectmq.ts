@@ -35,7 +35,7 @@ import { trace } from "./commands/Trace.js"
 import { user } from "./commands/User.js"
 
 /** In the order of the help: the commands that a new user needs come first. */
-const commands = [
+export const commands = [
   start,
   status,
   doctor,
