@@ -118,7 +118,7 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
           if ((isAwaited || performance.now() - beganMs < startMsMax) && code !== null && code !== 0) {
             return resume(Effect.fail(failed(`process ${part.index} of ${count} ${how}; the others are stopped`)))
           }
-          process.stderr.write(`process ${part.index} of ${count} ${how}: it is started again\n`)
+          process.stderr.write(`process ${part.index} of ${count} ${how}; restarting it\n`)
 
           setTimeout(() => begin(part), againMs)
         })

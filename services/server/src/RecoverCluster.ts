@@ -38,7 +38,7 @@ const ofProcesses = (settings: Settings): Effect.Effect<ReadonlyArray<Settings>,
 const refuseDamaged = (settings: Settings) =>
   Effect.gen(function* () {
     const files = yield* FileSystem.FileSystem
-    const advice = `Nothing was changed. Recover without this node, restore a backup, or see "Damaged files" in the manual to go on without the damaged data`
+    const advice = `Nothing was changed. Recover without this node, restore a backup, or see "Damaged files" in the manual to continue without the damaged data`
     for (const one of yield* ofProcesses(settings)) {
       const hasData = (path: string) => Effect.orElseSucceed(files.exists(path), () => true)
       if (!(yield* Effect.exists([shardsDirectory(one), witnessPath(one, "shards")], hasData))) continue

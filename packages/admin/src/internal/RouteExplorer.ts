@@ -225,7 +225,7 @@ export class RouteExplorer {
     let place = at
     if (permissions !== undefined && !mayWriteTopic(permissions, topic))
       place = this.stop(place, rights.refusal(`write to ${name}`))
-    else if (verdict?.refusal !== undefined) place = this.stop(place, stops("Key", `nobody may publish to ${mqttTopic}`))
+    else if (verdict?.refusal !== undefined) place = this.stop(place, stops("Key", `no client may publish to ${mqttTopic}`))
     else if (verdict !== undefined && permissions?.publish(verdict.topic, false) === false) {
       place = this.stop(place, rights.refusal(`publish to ${verdict.topic}`))
     }

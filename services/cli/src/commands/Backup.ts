@@ -122,7 +122,7 @@ export const restore = Command.make(
         : yield* Effect.mapError(restoreBackup(settings, options.directory), (error) => failed(error.message))
       if (restored === undefined) return yield* done(false, "The data directory was restored from this backup before.")
       if (restored.problems.length > 0)
-        process.stderr.write(`Warning: this backup has lacked data since it was made:${listProblems(restored.problems)}\n`)
+        process.stderr.write(`Warning: this backup was incomplete when it was taken:${listProblems(restored.problems)}\n`)
       const oldSettings = isS3 ? "" : `; the old ones are in ${join(options.directory, backupNames.settings)}`
       const { dataDir, madeAtMs, memberIds, processes, topics, users } = restored
       yield* done(

@@ -27,11 +27,11 @@ const print = (asJson: boolean, entries: ReadonlyArray<ConfigEntry>) => {
     entry.key,
     valueToString(entry.value),
     entry.unit,
-    entry.problem === undefined ? entry.source : `${entry.source}, left aside`,
+    entry.problem === undefined ? entry.source : `${entry.source}, ignored`,
     entry.dynamic ? "dynamic" : "at start",
     entry.doc
   ])
-  return line(table(["key", "value", "unit", "source", "changes", "what it is"], rows))
+  return line(table(["key", "value", "unit", "source", "changes", "description"], rows))
 }
 
 /** One key with all there is to know of it. */
@@ -42,10 +42,10 @@ const printOne = (asJson: boolean, entry: ConfigEntry) =>
     ["unit", entry.unit === "" ? undefined : entry.unit],
     ["source", entry.source],
     ["started with", entry.hidden && `${valueToString(entry.hidden.value)} (${entry.hidden.source})`],
-    ["left aside", entry.problem],
+    ["ignored", entry.problem],
     ["changes", entry.dynamic ? "dynamic" : "at start"],
     ["environment", environmentNameOf(entry.key)],
-    ["what it is", entry.doc]
+    ["description", entry.doc]
   ])
 
 const key = Flags.argument("key", "name of a setting, such as log.level")

@@ -37,13 +37,13 @@ const reportText = (report: RecoveryReport): string => {
     names.length === 0 ? [] : [`${text}: ${names.join(", ")}`]
   return [
     ...listing("Surviving nodes", report.survivors),
-    ...listing("Nodes that are given up, and can never rejoin with their data", report.lostNodes),
+    ...listing("Nodes that are abandoned, and can never rejoin with their data", report.lostNodes),
     `The metadata log is kept up to entry ${report.lastIndex}. Later changes of users, rights, topics and queues are lost.`,
     ...listing("Shard groups that lose nothing", report.wholeGroups),
     ...listing("Shard groups that may lose their newest acknowledged writes", report.reducedGroups),
     ...listing("  of these, groups whose surviving replicas were already behind", report.laggingGroups),
     ...listing("Shard groups that are lost, with their MQTT sessions, delayed messages and committed offsets", report.lostGroups),
-    ...listing("  partitions that begin again, empty", report.partitions),
+    ...listing("  partitions that are recreated empty", report.partitions),
     ...listing("  tenants that lose queued AMQP messages", report.virtualHosts)
   ].join("\n")
 }

@@ -139,7 +139,7 @@ const deleteSession = Command.make("delete", { clientId, ...adminOptions }, (opt
 const listSubscriptions = Command.make(
   "subscriptions",
   {
-    clientId: Flags.optionalText("client-id", "only of this client"),
+    clientId: Flags.optionalText("client-id", "only the subscriptions of this client"),
     filter: Flags.optionalText("filter", "only this filter, as the client wrote it"),
     limit: Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100)),
     ...adminOptions

@@ -44,9 +44,9 @@ const tellOfFirst = (before: Status | undefined) => {
 
 /** What follows where the last user is gone. */
 const withoutUsers: Readonly<Record<Status["authentication"], string>> = {
-  open: "Clients on the broker's own machine may connect without a password, and nobody else.",
+  open: "Only clients on the broker's own machine may connect, and they need no password.",
   users:
-    "Nobody can log in with a password now. After a restart, clients on the broker's own machine may connect without one, and nobody else.",
+    "Nobody can log in with a password now. After a restart, only clients on the broker's own machine may connect, and they need no password.",
   anonymous: "Clients connect without a name (auth.allowAnonymous)."
 }
 

@@ -67,7 +67,8 @@ const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: T
       const topics = given.topic_permissions.filter((one) => one.user === user && one.vhost === vhost)
       for (const one of topics) unused.delete(one)
       const { allowsAll, notes, rules } = permissionRules(permission, topics, [])
-      if (!allowsAll && administrators.has(user)) notes.push("wider here: an administrator is a superuser, whom no rule limits")
+      if (!allowsAll && administrators.has(user))
+        notes.push("wider here: an administrator is a superuser, and ACL rules do not apply to superusers")
       for (const note of notes) report.list("permissions", nameIn(user, vhost), note)
       const deniesTopics = rules.some(({ effect, names }) => effect === "deny" && names === undefined)
       if (deniesTopics && (tenantsById.get(tenant)?.aclDefault ?? usualDefault) === "allow") {

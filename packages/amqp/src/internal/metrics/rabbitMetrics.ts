@@ -88,7 +88,7 @@ const addIdentity = (out: Exposition, { image, node, settings }: MetricSources, 
   out.add("rabbitmq_identity_info", "The names of the node and its cluster", 1, labelText(identity))
   out.add(
     "rabbitmq_build_info",
-    "The version that clients are told",
+    "The version that is reported to clients",
     1,
     labelText({ rabbitmq_version: settings["amqp.version"] })
   )

@@ -60,7 +60,7 @@ export const fixedBrokerConfigs = ({ broker, connection, node, rack, usesSasl }:
       list,
       "The role meta is Kafka's controller."
     ],
-    ["advertised.listeners", advertised, list, "The addresses that clients are told; see kafka.advertised.host."],
+    ["advertised.listeners", advertised, list, "The addresses that are advertised to clients; see kafka.advertised.host."],
     ["listeners", `${own}://:${connection.localPort}`, list, "The listener that this client has reached."],
     [
       "listener.security.protocol.map",
