@@ -11,7 +11,7 @@ export interface ShardId {
 
 export const shardIdToString = (id: ShardId): string => `${id.tenant}/${id.topic}/${id.partition}`
 
-/** The reverse of `shardIdToString`; undefined where the text is no shard's name. */
+/** The reverse of `shardIdToString`. Returns undefined if the text is not the name of a shard. */
 export const shardIdFromString = (text: string): ShardId | undefined => {
   const parts = /^([A-Za-z0-9._-]{1,128}(?:~\d{1,10})?)\/([A-Za-z0-9._-]{1,249})\/(\d{1,5})$/.exec(text)
   return parts === null ? undefined : { tenant: parts[1] as string, topic: parts[2] as string, partition: Number(parts[3]) }

@@ -186,7 +186,7 @@ describe.skipIf(isStandIn)("who may connect and what they may do", () => {
       return client
     }
 
-    it("goes on while the connection is used [MQTT5-4.12.1-1] [MQTT5-4.12.0-5]", async () => {
+    it("re-authentication does not interrupt the connection [MQTT5-4.12.1-1] [MQTT5-4.12.0-5]", async () => {
       const client = await connected()
       const scram = new Scram("ann", "correct")
       answer(client, 0x19, scram.first())

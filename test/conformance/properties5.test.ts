@@ -106,7 +106,7 @@ describe("message expiry", () => {
     }
   })
 
-  it("what has expired is delivered to nobody [MQTT5-3.3.2-5]", async () => {
+  it("an expired message is not delivered [MQTT5-3.3.2-5]", async () => {
     const topic = unique()
     const fields = lasting()
     const away = await connect(fields)

@@ -87,7 +87,7 @@ describe("shared subscriptions", () => {
     await other.expectNothing()
   })
 
-  it("a QoS 2 delivery that has begun goes to nobody else when the session ends [MQTT5-4.8.2-5]", async () => {
+  it("a QoS 2 delivery that has begun is not sent to another member when the session ends [MQTT5-4.8.2-5]", async () => {
     const topic = unique()
     const group = unique("g")
     const fields = lasting()
@@ -106,7 +106,7 @@ describe("shared subscriptions", () => {
     await other.expectNothing()
   })
 
-  it("a message that a member refused goes to nobody else [MQTT5-4.8.2-6]", async () => {
+  it("a message that a member refused is not sent to another member [MQTT5-4.8.2-6]", async () => {
     for (const qos of [1, 2] as const) {
       const topic = unique()
       const group = unique("g")

@@ -59,7 +59,7 @@ export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavaila
 
 export interface AmqpServerOptions {
   readonly listeners: ReadonlyArray<AmqpListener>
-  /** What is not given is as in `defaultAmqpOptions`. */
+  /** Omitted options are taken from `defaultAmqpOptions`. */
   readonly amqp?: Options<Partial<AmqpOptions>>
 }
 

@@ -73,7 +73,7 @@ const withEngine = (engines: ShardEnginesService, definition: QueueDefinition, d
 }
 
 export interface QueuesOptions {
-  /** When a persistent message in a classic queue counts as kept; `fsync`. Quorum queues are always synced. */
+  /** When a persistent message in a classic queue counts as durable. Default `fsync`. Quorum queues are always synced. */
   readonly durability?: Options<Durability> | undefined
   readonly engine?: EngineName | undefined
 }

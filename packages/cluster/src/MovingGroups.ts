@@ -58,11 +58,14 @@ export interface MovingGroupsOptions {
   readonly rack?: string | undefined
   /** The node whose disk this process shares. */
   readonly processOf?: number | undefined
-  /** Of each group, if this node founds a cluster without data; 3. With more than one it waits for a second node. */
+  /**
+   * The number of replicas of each shard group, if this node starts a new cluster. Default 3. With more than one, the node waits for a
+   * second node.
+   */
   readonly replicas?: number | undefined
-  /** How many groups the cluster has for this node, if it is a broker; 2. */
+  /** The number of shard groups that the cluster creates for this node, if it is a broker. Default 2. */
   readonly groups?: number | undefined
-  /** How long a node is fenced before its replicas are rebuilt on a spare one; 5 minutes. */
+  /** How long a node can stay fenced before its replicas are rebuilt on a spare node. Default 5 minutes. */
   readonly rebuildAfterMs?: number | undefined
   /** The engines whose store all nodes use. */
   readonly stores?: SharedStores | undefined

@@ -58,9 +58,9 @@ export type KafkaListener = (TcpListenOptions | TlsListenOptions) & { readonly i
 
 export interface KafkaServerOptions {
   readonly listeners: ReadonlyArray<KafkaListener>
-  /** What is not given is as in `defaultKafkaOptions`. */
+  /** Omitted options are taken from `defaultKafkaOptions`. */
   readonly kafka?: Options<Partial<KafkaOptions>>
-  /** Given where `kafka` follows the settings in the metadata: admin clients may then change configs of brokers. */
+  /** Set this if `kafka` follows the settings in the metadata. Admin clients can then change the configs of brokers. */
   readonly judgeSetting?: JudgeSetting
 }
 

@@ -9,14 +9,14 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
-/** What the messages of a batch have in common. */
+/** The properties that all messages of a batch share. */
 export interface MessageSource {
   readonly tenant: string
   /** The kind of its destination. Every stored topic is `kafka`. */
   readonly protocol: "mqtt" | "kafka" | "amqp"
   /** The protocol that the client spoke, where that differs: `rocketmq`. */
   readonly clientProtocol?: string | undefined
-  /** A delayed message passes when it is received, a will when it is published, a dead letter when it leaves its queue. */
+  /** A delayed message is intercepted when it is received, a will when it is published, and a dead letter when it leaves its queue. */
   readonly cause: "publish" | "delayed" | "will" | "dead-letter"
   /** The MQTT topic, the Kafka topic or the AMQP exchange. */
   readonly destination: string
@@ -25,7 +25,7 @@ export interface MessageSource {
   readonly user: string | undefined
   /** The broker itself passes on a message that has entered before. Only interceptors with `guardsDestinations` see it. */
   readonly isForwarded?: boolean | undefined
-  /** It comes by no connection, so the broker has chosen `clientId`. Only `appliesTo` is told. */
+  /** The message did not arrive over a connection, so the broker has chosen `clientId`. This is set only for `appliesTo`. */
   readonly isFromBroker?: boolean | undefined
 }
 
@@ -36,33 +36,36 @@ export interface MessageChange {
   readonly headers?: Readonly<Record<string, string | Uint8Array | undefined>>
 }
 
-/** Where an AMQP message would go by the bindings of now. */
+/** The destinations that an AMQP message would reach through the current bindings. */
 export interface MessageReach {
-  /** With the one that it is published to. */
+  /** Includes the exchange that the message is published to. */
   readonly exchanges: ReadonlyArray<string>
   /** The topics of the streams among its queues. */
   readonly topics: ReadonlyArray<string>
-  /** It comes from the shared topics, so `amq.topic` does not give it to their subscribers again. */
+  /** The message comes from the MQTT topics, so `amq.topic` does not deliver it to their subscribers again. */
   readonly skipsSubscribers?: boolean | undefined
 }
 
-/** One message, decoded as far as it is asked. It shows the changes so far. Its bytes are lent for the call, and must not be written to. */
+/**
+ * One message, which is decoded on demand and includes the changes made so far. Its buffers are valid only during the call, and must not
+ * be modified.
+ */
 export interface MessageView {
   /** The MQTT topic, the key of the record, or the routing key. */
   readonly key: Buffer | undefined
-  /** What MQTT subscribers would get it under; for a Kafka topic that is bound to no filter, its name. It follows from the key. */
+  /** The MQTT topic that is derived from the key. For a Kafka topic without an MQTT filter, it is the name of that topic. */
   readonly topic: string
   /** undefined for a tombstone. */
   readonly payload: Buffer | undefined
   /** In the vocabulary of `@effectmq/schemas/record/Headers`. */
   readonly headers: ReadonlyArray<RecordHeader>
-  /** It deletes its key: a record without a value, or an empty retained message. */
+  /** Whether the message deletes its key, as a record without a value or an empty retained message does. */
   readonly isTombstone: boolean
-  /** Of an AMQP message. */
+  /** Returns undefined unless this is an AMQP message. */
   reach(): MessageReach | undefined
-  /** The first of that name, as text. */
+  /** The value of the first header with that name, as text. */
   header(name: string): string | undefined
-  /** The result must pass the publisher's rights and the limits again. */
+  /** Changes the message. The result is checked again against the publisher's rights and the limits. */
   change(change: MessageChange): void
   /**
    * `reason` goes to the log, and to the publisher where its protocol has room for it. Kafka refuses the whole batch.
@@ -70,14 +73,15 @@ export interface MessageView {
    */
   refuse(code: "invalid" | "denied", reason: string, summary?: string): void
   /**
-   * The message is not routed, and later interceptors do not see it. `store` is called unless its batch is refused; the publisher is
-   * acknowledged when that resolves, and told of a failure when it rejects. Copy the bytes that it needs before `intercept` returns.
+   * The message is not routed, and later interceptors do not see it. `store` is called unless the batch is refused. The publisher gets
+   * an acknowledgement when its promise resolves, and an error when it rejects. Copy the bytes that `store` needs before `intercept`
+   * returns.
    */
   divert(reason: string, store: () => Promise<unknown>): void
 }
 
 export interface MessageBatch extends MessageSource {
-  /** Of Kafka, the records of one batch, or a run of them where it is large; else one message. */
+  /** For Kafka, the records of one batch, or a part of a large batch. For the other protocols, a single message. */
   readonly messages: ReadonlyArray<MessageView>
 }
 
@@ -89,26 +93,29 @@ export interface Interceptor {
   /** It also sees forwarded messages, once for each exchange and topic that they are about to enter. It must not change those. */
   readonly guardsDestinations?: boolean
   /**
-   * It only looks for headers whose name contains this. Protocols may let other messages skip it, and then do not decode them. It does not
-   * see an AMQP message again for each key in CC and BCC, so it must not guard keys.
+   * An optimisation for an interceptor that looks only at headers whose name contains this text. Protocols may let other messages bypass
+   * it without decoding them. It does not see an AMQP message again for each key in CC and BCC, so do not use it for access checks.
    */
   readonly onlyWithHeader?: string
-  /** While all answer false, messages skip the pipeline. Asked for every message. Absent: true. */
+  /** Called for every message. While all interceptors return false, messages skip the pipeline. Default: always active. */
   isActive?(): boolean
-  /** Asked for each batch before anything is decoded. Absent: it sees all. */
+  /** Called for each batch before anything is decoded. By default, the interceptor sees all batches. */
   appliesTo?(source: MessageSource): boolean
   /** For an interceptor that may take long for one message. A Kafka batch is then passed in shorter runs, with other work between them. */
   runLengthMax?(source: MessageSource): number
-  /** What it neither changes nor refuses passes. If it throws, the batch is refused. */
+  /** Messages that it neither changes nor refuses pass unchanged. If it throws, the batch is refused. */
   intercept(batch: MessageBatch): undefined
   /** `intercept` only changes or refuses messages, and neither counts, logs nor stores: the route explorer may run it. */
   readonly isPure?: boolean
-  /** For the route explorer, in place of `intercept`: what it would do, without any side effect. A payload that is undefined is not known. */
+  /**
+   * The route explorer calls this instead of `intercept`. It reports what would happen, without side effects. Here, an undefined payload
+   * means that the payload is unknown.
+   */
   explain?(source: MessageSource, message: MessageView): ReadonlyArray<Finding>
 }
 
 export interface Finding {
-  /** What checks the message: `schema readings`. */
+  /** The name of the check, such as `schema readings`. */
   readonly name: string
   /** `stops`: the message is not routed. `unknown`: it depends on the payload. */
   readonly verdict: "passes" | "stops" | "unknown"
@@ -123,7 +130,7 @@ const keyPrefix = "@effectmq/messaging/Interceptor/"
 /** Adds an interceptor to all Layers above. One of the same name is replaced. */
 export const layer = (interceptor: Interceptor): Layer.Layer<never> => layerEffect(Effect.succeed(interceptor))
 
-/** The same for one that needs services or a scope. */
+/** Like `layer`, for an interceptor that needs services or a scope. */
 export const layerEffect = <E, R>(make: Effect.Effect<Interceptor, E, R>) =>
   Layer.scopedContext(
     Effect.map(
@@ -132,7 +139,7 @@ export const layerEffect = <E, R>(make: Effect.Effect<Interceptor, E, R>) =>
     )
   )
 
-/** Those that were provided, in the order in which they run: by `order`, then by name. */
+/** The provided interceptors, in the order in which they run: by `order`, then by name. */
 export const all: Effect.Effect<ReadonlyArray<Interceptor>> = Effect.contextWith(({ unsafeMap }: Context.Context<never>) =>
   [...unsafeMap.keys()]
     .filter((key) => key.startsWith(keyPrefix))

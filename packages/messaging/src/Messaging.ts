@@ -48,7 +48,7 @@ import { systemTime, type Time } from "./Time.js"
 import { topicPartitions } from "@effectmq/topics/TopicPartitions"
 import { AccessEvents } from "./core/AccessEvents.js"
 
-/** The rules among them are for what other protocols than MQTT publish: `MqttOptions` has the same. */
+/** The publish rules in these options apply to protocols other than MQTT. `MqttOptions` has the same rules for MQTT. */
 export interface MessagingOptions extends PublishRuleOptions {
   /** Engine of the broker's own topics. */
   readonly engine: EngineName
@@ -58,9 +58,9 @@ export interface MessagingOptions extends PublishRuleOptions {
    * messages of all topics in the order in which they were published; with more, those of each topic.
    */
   readonly logShards: number
-  /** Messages older than this leave the MQTT log even where a subscriber that is away has not had them; undefined: none. */
+  /** Older messages are deleted from the MQTT log even if an offline subscriber has not received them. undefined means no limit. */
   readonly logRetentionMs: number | undefined
-  /** The same by size, bytes per shard. */
+  /** The corresponding size limit of each shard. */
   readonly logRetentionBytes: number | undefined
   readonly retained: RetainedLimits
   readonly delayed: DelayedLimits
@@ -69,7 +69,7 @@ export interface MessagingOptions extends PublishRuleOptions {
   readonly feedQueueMax: number
   /** The same in bytes. */
   readonly feedQueueBytesMax: number
-  /** Messages kept for a durable subscriber that is away; beyond it the oldest are dropped. */
+  /** The maximum number of messages kept for an offline durable subscriber. Above it, the oldest messages are dropped. */
   readonly offlineMax: number
   readonly maintainIntervalMs: number
 }

@@ -25,7 +25,7 @@ import * as MetadataMember from "./MetadataMember.js"
 
 export interface MetadataStoreOptions {
   readonly node: Omit<Node, "registeredAtMs" | "storeId">
-  /** Of a cluster that is made now; random where it is absent. A cluster that exists keeps its id. */
+  /** The id of a new cluster. Default: a random id. An existing cluster keeps its id. */
   readonly clusterId?: string | undefined
   readonly raft?: Partial<RaftNodeOptions> | undefined
   readonly machine?: Partial<MetadataMachineOptions> | undefined
@@ -77,6 +77,6 @@ const nodeInMemory: MetadataStoreOptions = {
   node: { nodeId: 1, name: "node-1", version: "0.6.1", addresses: [], roles: ["meta", "broker"] }
 }
 
-/** In memory, gone with the Layer. Only options of one's own can make it fail. */
+/** Keeps the metadata in memory for the lifetime of the Layer. It can fail only if you pass your own options. */
 export const layerMemory = (options: MetadataStoreOptions = nodeInMemory): Layer.Layer<Metadata | Controller | ClusterControl> =>
   Layer.orDie(Layer.provide(layer(options), Layer.merge(MemoryRaftStore.layer, PrometheusMeters.layerMemory)))

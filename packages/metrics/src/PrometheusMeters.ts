@@ -13,7 +13,7 @@ import { Meters } from "./Meters.js"
 import { MetricsExporter } from "./MetricsExporter.js"
 
 export interface PrometheusMetersOptions {
-  /** At most so many series (label combinations) per name; one more is a bug and throws. */
+  /** The maximum number of series (label combinations) of one metric. Exceeding it is a bug, and throws. */
   readonly seriesPerNameMax?: number
   /** Labels added to every value at scrape, for instance the node's number. */
   readonly defaultLabels?: Readonly<Record<string, string>>

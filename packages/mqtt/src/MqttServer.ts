@@ -59,9 +59,9 @@ export interface MqttServerOptions {
   readonly listeners: ReadonlyArray<FurtherListenOptions>
   /** Opened after `listeners`. */
   readonly quicListeners?: ReadonlyArray<AnyFurtherListenOptions & { readonly kind: "quic" }>
-  /** What is not given is as in `defaultMqttOptions`. What says who the broker is stays as it was first. */
+  /** Omitted options are taken from `defaultMqttOptions`. `nodeName`, `softwareVersion` and `tenant` are read only at startup. */
   readonly mqtt?: Options<Partial<MqttOptions>>
-  /** The clock of sessions and messages, for tests that move it; connections go by the host's. */
+  /** The clock of sessions and messages, for tests that advance it. Connections use the host's clock. */
   readonly time?: Time
 }
 

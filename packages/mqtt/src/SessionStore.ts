@@ -244,7 +244,7 @@ const make = (live: Live<Partial<SessionStoreOptions>>, time: Time) =>
     return service
   })
 
-/** Sessions that a restart of the process forgets. */
+/** Keeps sessions in memory, so they are lost when the process restarts. */
 export const layerMemory: Layer.Layer<SessionStore, never, ShardEngines> = layer({ engine: "memory" })
 
 /** Opens the shards of the tenant's sessions; those that are open are given the options. */

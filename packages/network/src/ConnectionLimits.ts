@@ -59,7 +59,7 @@ export class ConnectionLimits extends Context.Tag("@effectmq/network/ConnectionL
   ConnectionLimitsService
 >() {}
 
-/** Limits that all listeners share which are given this Layer. */
+/** All listeners that use this Layer share its limits. */
 export const layer = (
   options: Options<ConnectionLimitsOptions> = defaultConnectionLimits
 ): Layer.Layer<ConnectionLimits, never, Meters> =>

@@ -28,7 +28,7 @@ export type { MemoryClient, MemoryClientOptions } from "./internal/MemoryPipe.js
 export interface MemoryNetworkOptions {
   /** Tasks run by themselves in the event loop. Default true. */
   readonly automatic?: boolean
-  /** Bytes of large messages that are written before others get their turn. */
+  /** How many bytes of large messages are written before other connections get a turn. */
   readonly largeBytesPerTurn?: number
 }
 
@@ -211,7 +211,7 @@ const listenOn = (
   )
 }
 
-/** `Network` for what is tested, `MemoryNetwork` for who tests it. */
+/** Provides `Network` to the code under test, and `MemoryNetwork` to the test itself. */
 export const layer = (
   options: MemoryNetworkOptions = {}
 ): Layer.Layer<Network | MemoryNetwork, never, ConnectionLimits | Meters> =>

@@ -29,7 +29,7 @@ export interface SqliteRaftStoreOptions {
   readonly filename: string
   /** Default: `@effect/sql-sqlite-node` where its binary loads. */
   readonly driver?: SqliteDriver.SqliteDriver
-  /** Size of SQLite's log from which it is carried into the database; 1 MiB where not given. */
+  /** The size of SQLite's write-ahead log that triggers a checkpoint. Default 1 MiB. */
   readonly checkpointBytes?: number
   /** A second witness in another directory. It shows that the store's files were all deleted, or all replaced by older ones. */
   readonly outerWitness?: {

@@ -46,14 +46,14 @@ export interface Delivery<A> {
   readonly partition: number
   readonly offset: number
   readonly timestampMs: number
-  /** In any order. What is not acknowledged comes again to the group's next subscription. */
+  /** Records may be acknowledged in any order. Unacknowledged records are delivered again to the group's next subscription. */
   readonly ack: Effect.Effect<void>
 }
 
 export interface SubscribeOptions<E = never> {
-  /** Default: all that the topic has now. One subscription at a time may read a partition for a group. */
+  /** Default: all current partitions of the topic. Within a group, only one subscription at a time may read a partition. */
   readonly partitions?: ReadonlyArray<number>
-  /** Per partition; the stream waits at that many. Default 10,000. */
+  /** The stream waits while this many records of a partition are not acknowledged. Default 10,000. */
   readonly unacknowledgedMax?: number
   /**
    * Handles a record that the Schema refuses, which is acknowledged afterwards. Without it the record's partition waits at that record, so
@@ -64,11 +64,11 @@ export interface SubscribeOptions<E = never> {
 
 export interface TypedTopic<A> {
   readonly subject: string
-  /** Of this Schema in the registry. */
+  /** The id of this Schema in the registry. */
   readonly schemaId: number
-  /** Answers when the message is durable. */
+  /** Completes when the message is durable. */
   publish(value: A): Effect.Effect<void, ParseError | PublishFailed>
-  /** At least once, from the group's position on; a new group begins at the start. Tombstones are passed over. */
+  /** Delivers at least once, starting at the group's position. A new group starts at the first record. Tombstones are skipped. */
   subscribe<E = never>(group: string, options?: SubscribeOptions<E>): Stream.Stream<Delivery<A>, E | StorageError | MetadataError>
 }
 

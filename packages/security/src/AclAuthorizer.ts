@@ -38,9 +38,9 @@ import { Timetable } from "./internal/Timetable.js"
 import { rolesOf } from "./Roles.js"
 
 export interface AclAuthorizerOptions {
-  /** What holds where no rule matches and the tenant has not decided otherwise. */
+  /** The decision if no rule matches and the tenant has no default of its own. */
   readonly defaultEffect: AclEffect
-  /** Decisions remembered per client, for publish with and without retain, each; default 64. */
+  /** The size of each of a client's caches of decisions. Default 64. */
   readonly decisionsMax?: number
 }
 

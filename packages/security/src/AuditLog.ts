@@ -14,9 +14,9 @@ import { AuditTrail } from "./AuditTrail.js"
 import { TokenBucket } from "./core/TokenBucket.js"
 
 export interface AuditLogOptions {
-  /** Lines a second of each kind; default 20. */
+  /** The maximum number of log lines per second for each kind of event. Default 20. */
   readonly linesPerSecond?: number
-  /** Lines of each kind that may come at once; default 100. */
+  /** The maximum burst of log lines for each kind of event. Default 100. */
   readonly burst?: number
 }
 

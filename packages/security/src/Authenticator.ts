@@ -8,10 +8,10 @@ import * as Data from "effect/Data"
 import type * as Effect from "effect/Effect"
 import type { FollowRights } from "./Rights.js"
 
-/** Is told each step of a login: who did it, and what. No secret is in the text. */
+/** Called for each step of a login, with the name of the component and a description. The text contains no secrets. */
 export type Explain = (by: string, text: string) => void
 
-/** Of a request that was signed with an access key. */
+/** The signature of a request that was signed with an access key. */
 export interface Signature {
   readonly keyId: string
   isMadeWith(secret: string): boolean
@@ -27,17 +27,17 @@ export interface Credentials {
   /** Common name of a verified client certificate. */
   readonly certificateCommonName: string | undefined
   readonly address: string
-  /** Where the client came in: the protocol and the transport, as in `mqtt.tls`, or `admin`. */
+  /** The listener that accepted the client: a protocol and a transport, such as `mqtt.tls`, or `admin`. */
   readonly listener?: string | undefined
   /** The protocol has said that `password` is a token. */
   readonly isToken?: boolean | undefined
   /** The client has asked for `tenant` in its user name, so no provider may put it into another. */
   readonly isTenantNamed?: boolean | undefined
-  /** Given where the login is only tried. */
+  /** Set for a trial login, as in `effectmq auth try`. */
   readonly explain?: Explain | undefined
 }
 
-/** Who a client turned out to be. */
+/** The identity of an authenticated client. */
 export interface Principal {
   readonly tenant: string
   /** undefined for an anonymous client. */
@@ -45,22 +45,22 @@ export interface Principal {
   readonly superuser: boolean
   /** Wall-clock ms at which the client is disconnected, unless it has authenticated again. Absent: never. */
   readonly expiresAtMs?: number | undefined
-  /** Of a user that an identity provider vouches for. */
+  /** Set if an identity provider authenticated the user. */
   readonly external?: ExternalIdentity | undefined
 }
 
-/** `bad-credentials`: unknown user or wrong password (never told apart). `not-authorized`: known, and not let in. */
+/** The reason `bad-credentials` covers both an unknown user and a wrong password. `not-authorized` refuses a client that is known. */
 export class AuthenticationFailed extends Data.TaggedError("AuthenticationFailed")<{
   readonly reason: "bad-credentials" | "not-authorized" | "unavailable" | "bad-method"
   readonly message: string
-  /** For operators; the client is not told. */
+  /** Details for operators. They are not sent to the client. */
   readonly detail?: string | undefined
 }> {}
 
 export const badCredentials = (detail?: string) =>
   new AuthenticationFailed({ reason: "bad-credentials", message: "unknown user or wrong password", detail })
 
-/** A sign-in through the browser. The page keeps what `begin` answers, so any node can finish it. */
+/** A sign-in through the browser. The page stores the result of `begin`, so any node can finish the sign-in. */
 export interface SignOn<Who> {
   begin(
     redirectUri: string
@@ -80,7 +80,7 @@ export interface SignOn<Who> {
 
 /** One challenge-response conversation [MQTT5 4.12]; ends in a principal. */
 export interface AuthenticationExchange {
-  /** The next message of the client; answers with data for the client, and with the principal when it is the last. */
+  /** Takes the client's next message. Returns the data for the client, and after the last step also the principal. */
   step(
     data: Uint8Array
   ): Effect.Effect<{ readonly data: Uint8Array | undefined; readonly principal: Principal | undefined }, AuthenticationFailed>
@@ -90,24 +90,28 @@ export interface AuthenticatorService {
   authenticate(credentials: Credentials): Effect.Effect<Principal, AuthenticationFailed>
   /** Begins enhanced authentication; fails with `bad-method` for a method it does not know. */
   exchange(method: string, credentials: Credentials): Effect.Effect<AuthenticationExchange, AuthenticationFailed>
-  /** True where nobody has configured any authentication: the broker then listens on loopback only. */
+  /** True if no authentication is configured. The broker then listens only on the loopback interface. */
   readonly open: () => boolean
   /**
-   * Whether the client that logged in as this principal would be let in again as it. Of a principal that was not given by this
-   * authenticator, only whether there is such a user. Absent: a login holds as long as its connection.
+   * Whether the login of this principal is still valid. For a principal from another authenticator, it checks only that the user exists.
+   * Without this member, a login lasts as long as its connection.
    */
   readonly holds?: (principal: Principal) => boolean
-  /** Ties a principal whose password was not checked here to its user, so that `holds` can tell when that changes. */
+  /** Links a principal whose password was checked elsewhere to its user, so that `holds` notices changes of that user. */
   readonly adopt?: (principal: Principal) => Principal
-  /** Tells for whom `holds` may answer otherwise now. */
+  /** Reports the principals for which the result of `holds` may have changed. */
   readonly onChange?: FollowRights
-  /** Whether the login is this one's to decide, without checking it. Absent: a chain tries it, and goes on after `bad-credentials`. */
+  /**
+   * Whether this authenticator is responsible for the credentials, without verifying them. Without this member, a chain tries the
+   * authenticator, and continues with the next one after `bad-credentials`.
+   */
   readonly recognizes?: (credentials: Credentials) => boolean
   /** The identity providers that are asked for clients of a listener. */
   readonly providersOf?: (listener: string) => ReadonlyArray<{ readonly name: string; readonly takes: "token" | "password" }>
   /**
-   * For a principal that a provider gave for this password: an Effect that asks for its groups as they are now, without a login. It gives
-   * undefined if the user is gone. undefined: its provider cannot be asked again.
+   * Returns an Effect that fetches the current groups of a principal that a provider authenticated with this password, without a new
+   * login. The Effect yields undefined if the user no longer exists. `follow` itself returns undefined if the provider cannot be asked
+   * again.
    */
   readonly follow?: (
     principal: Principal,

@@ -11,48 +11,51 @@ export interface Subject {
   readonly principal: Principal
   readonly clientId: string
   readonly address: string
-  /** Of an AMQP client, as it names it. */
+  /** The virtual host, as an AMQP client named it. */
   readonly virtualHost?: string
-  /** It is not connected: its address says nothing, and rules that name one are judged in its favour until it returns. */
+  /** The client is offline, so `address` is ignored. Rules that name an address are decided in its favour until it reconnects. */
   readonly isAway?: boolean
-  /** It may act for any client: every deny rule applies to it, whomever that names. */
+  /** The subject may act for any client, so all deny rules apply to it, whichever user or client they name. */
   readonly isAnybody?: boolean
 }
 
-/** What one connected client may do; follows later changes of the rules by itself. */
+/** The rights of one connected client. The object reflects later changes of the rules. */
 export interface Permissions {
   publish(topic: string, retain: boolean): boolean
-  /** Judged on the filter, so that it holds for every topic the filter can match. */
+  /** Checks the whole filter, so that the result is valid for every topic that the filter can match. */
   subscribe(filter: string): boolean
   /**
-   * The same questions without a trace in audit log and metrics: of who lists what a client may see, nobody was refused anything.
-   * Absent: `publish` and `subscribe` answer them.
+   * The same checks without audit records or metrics. They are used to filter lists, where an omitted entry is not a refusal. Without
+   * this member, `publish` and `subscribe` are used.
    */
   readonly quietly?: Pick<
     Permissions,
     "publish" | "subscribe" | "name" | "deniesName" | "deniesTopic" | "operation" | "grantsByAction" | "writesSomeTopic"
   >
   /**
-   * Of an exchange or a queue, by its name: publish is to write to it, subscribe to read from it. Absent: `subscribe` decides on reading,
-   * and `publish` on writing and configuring, with the name as the topic.
+   * Checks an exchange or a queue by its name. `publish` means writing to it, and `subscribe` means reading from it. Without this
+   * member, the name is checked as a topic: by `subscribe` for reading, and by `publish` for writing and configuring.
    */
   name?(action: "publish" | "subscribe" | "configure", name: string): boolean
   /** For wrappers, which always have `name`: whether the permissions that they wrap have it. */
   readonly judgesNames?: boolean
-  /** Of a topic exchange: publish is to use the routing key, subscribe to bind with the key. Absent: the right to the exchange is enough. */
+  /**
+   * Checks a key of a topic exchange. `publish` means using it as a routing key, and `subscribe` means binding with it. Without this
+   * member, the right to the exchange is enough.
+   */
   key?(action: "publish" | "subscribe", exchange: string, key: string): boolean
-  /** False: `key` allows all for now, so nobody has to look for the keys of a message. */
+  /** Returns false if `key` currently allows every key, so that the broker can skip extracting the keys of a message. */
   limitsKeys?(): boolean
   /**
-   * A stream is both a queue and a topic. A right to one opens it, unless the other is denied in particular: not merely by a default or a
-   * catch-all. Absent: every topic that `publish` or `subscribe` refuses is denied.
+   * An AMQP stream is both a queue and a topic. A right to either grants access, unless the other is denied explicitly, and not merely
+   * by a default or a catch-all rule. Without this member, every topic that `publish` or `subscribe` refuses counts as denied.
    */
   deniesTopic?(action: "publish" | "subscribe", topic: string): boolean
   /** The same for the stream's queue. Absent: every queue that the client may not use is denied. */
   deniesName?(action: "publish" | "subscribe", name: string): boolean
   /** Whether `deniesName` may be true for a name that the regular expression matches. Absent: only the names that exist are checked. */
   mayDenyNames?(action: "publish" | "subscribe", pattern: string): boolean
-  /** What a rule for that operation of Kafka says of a topic or of `$groups/<id>`. undefined, or absent: there is no such rule. */
+  /** The decision of a rule for this Kafka operation on a topic or on `$groups/<id>`. Returns undefined if there is no such rule. */
   operation?(operation: AclOperation, name: string): boolean | undefined
   /**
    * Whether the default or a rule that is not one of Kafka's ACLs allows the action on the topic, or without a topic on any. Such a grant includes
@@ -67,7 +70,7 @@ export const deniesTopic = (permissions: Permissions, action: "publish" | "subsc
   permissions.deniesTopic?.(action, topic) ??
   !(action === "publish" ? permissions.publish(topic, false) : permissions.subscribe(topic))
 
-/** False: exchanges and queues are judged as topics. */
+/** Returns false if exchanges and queues are checked as topics. */
 export const judgesNames = (permissions: Permissions): boolean => permissions.judgesNames ?? permissions.name !== undefined
 
 export const mayUseName = (permissions: Permissions, action: "publish" | "subscribe" | "configure", name: string): boolean =>
@@ -87,7 +90,7 @@ export interface AuthorizerService {
   permissions(subject: Subject): Permissions
   /** The same for a dry run: a denial goes to `denied`, not to the audit log and the metrics. */
   trial?(subject: Subject, denied: (denial: Denial) => void): Permissions
-  /** Tells whose permissions may answer otherwise now. */
+  /** Reports the clients whose permissions may have changed. */
   readonly onChange?: FollowRights
 }
 

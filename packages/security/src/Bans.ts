@@ -20,7 +20,7 @@ export interface BanQuestion extends BanSubject {
   readonly tenant: string
 }
 
-/** A ban of one client id by this node, always with an end. */
+/** A temporary ban of one client id, issued by this node. */
 export interface BanHere {
   readonly tenant: string
   readonly clientId: string
@@ -29,20 +29,20 @@ export interface BanHere {
 }
 
 export interface BansService {
-  /** The ban that holds for the subject now, recorded in the audit; undefined: it may go on. */
+  /** Returns the ban that applies to the subject, and records the refusal in the audit. Returns undefined if there is none. */
   banned(subject: BanQuestion, nowMs: number): BanEntry | undefined
-  /** The same, and nothing is recorded: for clients that were let in. */
+  /** Like `banned`, but records nothing. It is used for clients that are already connected. */
   readonly find?: (subject: BanQuestion, nowMs: number) => BanEntry | undefined
-  /** Tells who may be banned now and was not. */
+  /** Reports the clients that may have become banned. */
   readonly onChange?: FollowRights
-  /** Bans a client id on this node, at once, until the metadata have a ban of it. */
+  /** Bans a client id on this node immediately, until the ban is stored in the metadata. */
   banHere(ban: BanHere): void
 }
 
 export class Bans extends Context.Tag("@effectmq/security/Bans")<Bans, BansService>() {}
 
 export interface BansOptions {
-  /** Bans that this node may have made itself; default 10,000. */
+  /** The maximum number of bans that this node issues itself. Default 10,000. */
   readonly bansHereMax?: number
 }
 
@@ -149,5 +149,5 @@ const make = (options: BansOptions) =>
 export const layer = (options: BansOptions = {}): Layer.Layer<Bans, never, Metadata | Audit | Meters> =>
   Layer.scoped(Bans, make(options))
 
-/** Nobody is banned, for compositions without metadata. */
+/** An empty list of bans, for compositions without metadata. */
 export const layerNone: Layer.Layer<Bans> = Layer.succeed(Bans, { banned: () => undefined, banHere: () => {} })

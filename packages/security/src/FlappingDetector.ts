@@ -16,13 +16,13 @@ import { type BanHere, Bans } from "./Bans.js"
 import { type FlappingLimits, FlappingTable } from "./core/FlappingTable.js"
 
 export interface FlappingDetectorOptions {
-  /** Whether anybody is watched; default true. */
+  /** Whether connections are counted. Default true. */
   readonly enabled?: boolean
-  /** Connects of one client within the window that are still let be; at least 1. */
+  /** The maximum number of times that one client may connect within the window. It must be at least 1. */
   readonly connectsMax: number
   readonly windowSeconds: number
   readonly banSeconds: number
-  /** Clients that are watched at once; default 20,000. */
+  /** The maximum number of clients that are tracked at a time. Default 20,000. */
   readonly clientsMax?: number
 }
 
@@ -97,5 +97,5 @@ export const layer = (
     })
   )
 
-/** Bans nobody. */
+/** Turns the detection off. */
 export const layerOff: Layer.Layer<FlappingDetector> = Layer.succeed(FlappingDetector, { connected: () => false })

@@ -15,7 +15,7 @@ import { LdapConnection, valuesOf } from "./internal/ldap/LdapConnection.js"
 import { causeText, RemoteLogins, type RemoteOptions, timeoutMsDefault } from "./internal/RemoteLogins.js"
 
 export interface LdapProviderOptions extends RemoteOptions {
-  /** In chains; default `ldap`. */
+  /** The provider's name in chains. Default `ldap`. */
   readonly name?: string
   /** Tried in order. `ldap://` must accept StartTLS. */
   readonly urls: ReadonlyArray<string>

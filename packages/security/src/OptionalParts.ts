@@ -21,7 +21,7 @@ export type OptionalParts =
   | RecentErrors.RecentErrors
   | RecentChanges.RecentChanges
 
-/** None of them. To use some, provide those above this Layer: the nearest one wins. */
+/** Provides the empty version of every optional part. To use a part, provide it above this Layer, because the nearest one wins. */
 export const layerNone: Layer.Layer<OptionalParts> = Layer.mergeAll(
   Tenancy.layerNone,
   TenantQuotas.layerNone,

@@ -34,17 +34,17 @@ export class PasswordHashBusy extends Data.TaggedError("PasswordHashBusy")<{ rea
 }
 
 export interface PasswordHashOptions {
-  /** Hashes computed at once; default 2, of the four threads of the pool. */
+  /** The maximum number of concurrent hash computations. Default 2, which is half of the thread pool. */
   readonly concurrencyMax?: number
   /** Requests that may wait; default 5000. */
   readonly waitingMax?: number
-  /** Cost of new hashes: N = 2^costLog2; default 14, with r = 8 16 MiB. */
+  /** The scrypt cost of new hashes, N = 2^costLog2. Default 14, which needs 16 MiB with r = 8. */
   readonly costLog2?: number
-  /** How often that is done for one hash; default 5, some 200 ms: what OWASP asks of N = 2^14. 1 where `costLog2` is given alone. */
+  /** The scrypt parameter p. Default 5, as OWASP recommends for N = 2^14, or 1 if only `costLog2` is given. */
   readonly parallelism?: number
-  /** PBKDF2 iterations of new SCRAM keys, 4096 or more (RFC 7677); default 15,000. Follows changes, the others do not. */
+  /** PBKDF2 iterations of new SCRAM keys, at least 4,096 (RFC 7677). Default 15,000. Only this option can change at run time. */
   readonly scramIterations?: number
-  /** Right passwords that are remembered; default 100,000; 0: none. */
+  /** The maximum number of verified passwords that are cached. Default 100,000. 0 turns the cache off. */
   readonly rememberedMax?: number
 }
 

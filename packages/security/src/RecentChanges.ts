@@ -77,7 +77,7 @@ const changeOf = (event: AuditEvent): Omit<RecentChange, "atMs" | "count"> | und
   return undefined
 }
 
-/** The audit of below, of which changes are remembered too. */
+/** Wraps the provided `Audit`, so that administrative changes are also kept as recent changes. */
 export const layerAudit: Layer.Layer<Audit, never, Audit | RecentChanges> = Layer.effect(
   Audit,
   Effect.gen(function* () {

@@ -44,7 +44,7 @@ export const layer: Layer.Layer<RecentErrors> = Layer.effect(
   })
 )
 
-/** The audit of below, of which clients' denied actions are remembered too. */
+/** Wraps the provided `Audit`, so that the denied actions of clients are also kept as recent errors. */
 export const layerAudit: Layer.Layer<Audit, never, Audit | RecentErrors> = Layer.effect(
   Audit,
   Effect.gen(function* () {

@@ -50,7 +50,7 @@ export const none: TenantQuotasService = fixed()
 /** No quotas. MQTT's options `tenantRate` and `clientRate` still apply. */
 export const layerNone: Layer.Layer<TenantQuotas> = Layer.succeed(TenantQuotas, none)
 
-/** A quota's own rate holds where it has one, even above the default. */
+/** A rate in a tenant's quota overrides `defaultRates`, even if it is higher. */
 export const layer = (
   defaultRates: Options<RateLimits> = {},
   clientRates: Options<RateLimits> = {}

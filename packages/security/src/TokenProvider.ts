@@ -17,7 +17,7 @@ import { Issuer, type OAuthClient, RequestRefused } from "./internal/token/Issue
 import { SigningKeys } from "./internal/token/SigningKeys.js"
 
 export interface TokenProviderOptions extends ClaimMapping, RemoteOptions {
-  /** In chains; default `token`. */
+  /** The provider's name in chains. Default `token`. */
   readonly name?: string
   readonly issuer: string
   /** A token must name one of them. */
@@ -28,7 +28,7 @@ export interface TokenProviderOptions extends ClaimMapping, RemoteOptions {
   readonly keys?: string | (() => Promise<unknown>) | undefined
   /** Absent: opaque tokens are not accepted. Without `url`, the endpoint is found by discovery. */
   readonly introspection?: (OAuthClient & { readonly url?: string | undefined }) | undefined
-  /** The client as which people sign in to the dashboard. */
+  /** The OAuth client that the dashboard uses for single sign-on. */
   readonly signOn?: (OAuthClient & { readonly scope?: string }) | undefined
 }
 

@@ -56,13 +56,13 @@ const hashByMethod: ReadonlyMap<string, Hash> = new Map([
 ])
 
 export interface UsersAuthenticatorOptions {
-  /** Lets clients without a user name in even though users exist; default false. As it was first. */
+  /** Accepts clients without a user name even if users exist. Default false. It is read only at startup. */
   readonly allowAnonymous?: boolean
-  /** The broker is not open even while no user exists; default false. Read at the start. */
+  /** Requires a login even while no user exists. Default false. It is read only at startup. */
   readonly isRequired?: boolean
   /**
-   * A client with a verified certificate is the user of its common name, without a password; default false. That user need not be in
-   * metadata: whoever signs the certificates says who may come in. Where it is, it may be a superuser.
+   * A client with a verified certificate logs in as the user in its common name, without a password. Default false. That user need not
+   * exist in the metadata, so the certificate authority decides who may connect. A user that does exist there may be a superuser.
    */
   readonly useCertificateCommonName?: boolean
 }
@@ -359,7 +359,7 @@ export const layer = (
 ): Layer.Layer<Authenticator, never, Metadata | PasswordHash | Audit | Meters> =>
   Layer.scoped(Authenticator, make(liveOf(options)))
 
-/** Lets everybody in as nobody in particular, whatever they say they are. */
+/** Accepts every client as anonymous, and ignores its credentials. */
 export const layerAnonymous: Layer.Layer<Authenticator> = Layer.succeed(Authenticator, {
   authenticate: ({ tenant }) => Effect.succeed({ tenant, user: undefined, superuser: false }),
   exchange: (method) =>

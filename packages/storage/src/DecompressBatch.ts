@@ -13,10 +13,10 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { codecOf } from "./internal/Codecs.js"
 
-/** Most bytes that the records of a batch may unpack to. */
+/** The maximum decompressed size of a batch's records. */
 export const unpackedBytesMax = 64 * 1024 * 1024
 
-/** Most bytes to unpack on the event loop, where there is a choice: a few milliseconds. */
+/** The maximum size to decompress on the event loop if the thread pool can be used instead. It takes a few milliseconds. */
 export const unpackedInlineBytesMax = 4 * 1024 * 1024
 
 const recordsOf = (batch: Uint8Array): Buffer =>
@@ -27,7 +27,7 @@ const unreadable = (batch: Uint8Array, error: unknown): BytesError =>
     ? error
     : new BytesError(`cannot decompress a batch with compression ${batchCompression(batch)}: ${String(error)}`)
 
-/** The records of a batch, without its header; undefined where they are compressed and could come to more than `bytesMax`. */
+/** Returns the records of a batch without its header, or undefined if they are compressed and could exceed `bytesMax`. */
 export const unpackRecords = (batch: Uint8Array, bytesMax: number): Buffer | undefined => {
   const compression = batchCompression(batch)
   try {
@@ -37,11 +37,11 @@ export const unpackRecords = (batch: Uint8Array, bytesMax: number): Buffer | und
   }
 }
 
-/** Bytes that are no batch; undefined where they could come to more than `bytesMax`. Throws the codec's own errors. */
+/** Decompresses raw bytes. Returns undefined if the result could exceed `bytesMax`. Throws the codec's own errors. */
 export const unpackBytes = (compression: Compression, packed: Buffer, bytesMax: number): Buffer | undefined =>
   codecOf(compression).unpack(packed, bytesMax)
 
-/** The records of a compressed batch, on the thread pool, up to `unpackedBytesMax`. */
+/** Decompresses the records of a batch on the thread pool, up to `unpackedBytesMax`. */
 export const unpackRecordsAsync = async (batch: Uint8Array): Promise<Buffer | undefined> => {
   try {
     return await codecOf(batchCompression(batch)).unpackAsync(recordsOf(batch), unpackedBytesMax)
@@ -58,11 +58,11 @@ const withRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => 
   return plain
 }
 
-/** The batch as if its producer had not compressed it; itself where it did not. Also throws beyond `unpackedBytesMax`. */
+/** Returns the batch without compression, or the same batch if it has none. Throws if the result would exceed `unpackedBytesMax`. */
 export const decompressBatch = (batch: Uint8Array): Uint8Array =>
   batchCompression(batch) === "none" ? batch : withRecords(batch, unpackRecords(batch, unpackedBytesMax))
 
-/** The same; a large batch is unpacked on the thread pool. */
+/** Like `decompressBatch`, but a large batch is decompressed on the thread pool. */
 export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Array> =>
   batchCompression(batch) === "none"
     ? batch
@@ -70,7 +70,7 @@ export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Arra
 
 const codecNumbers: ReadonlyArray<Compression> = ["none", "gzip", "snappy", "lz4", "zstd"]
 
-/** The batch with as many other records, by default compressed as it was. */
+/** Replaces the records of a batch with the same number of other records. By default, it uses the batch's compression. */
 export const repackBatch = async (
   batch: Uint8Array,
   records: Buffer,

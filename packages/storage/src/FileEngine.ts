@@ -31,9 +31,9 @@ import type { StorageError } from "./StorageError.js"
 export type FileEngineOptions = { readonly directory: string } & {
   readonly [K in keyof Omit<FileLogOptions, "directory">]?: FileLogOptions[K] | undefined
 } & {
-  /** How often retention and compaction look whether anything is due; 30 s. */
+  /** How often the engine checks whether retention or compaction is due. Default 30 seconds. */
   readonly cleanIntervalMs?: number | undefined
-  /** Numbers from 0 to 1, for salts that tell old frames from new. */
+  /** Returns random numbers from 0 to 1, for the salts that distinguish old frames from new ones. */
   readonly random?: (() => number) | undefined
 } & ScrubOptions
 

@@ -29,14 +29,14 @@ export const keyTest = (patterns: ReadonlyArray<string>): ((key: Uint8Array) => 
   }
 }
 
-/** Whether a key of the batch passes; without a filter all batches do. */
+/** Whether any key of the batch passes the filter. Without a filter, all batches pass. */
 export const batchTest = (keyFilter: ReadOptions["keyFilter"]): ((batch: Uint8Array) => boolean) => {
   if (keyFilter === undefined) return () => true
   const cursor = new RecordCursor()
   return (batch) => batchPasses(batch, keyFilter, cursor)
 }
 
-/** For engines that look at keys themselves: the patterns as a filter. */
+/** Converts `keyPatterns` to a `keyFilter`, for engines that test the keys themselves. */
 export const withKeyTest = (options: ReadOptions): ReadOptions =>
   options.keyPatterns === undefined || options.keyFilter !== undefined
     ? options

@@ -12,7 +12,7 @@ import { StorageError } from "./StorageError.js"
 
 export interface KeyRotationOptions {
   readonly generation: number
-  /** After a failure, and between looks at shared stores; 5 s. */
+  /** The pause after a failure, and between checks of shared stores. Default 5 seconds. */
   readonly intervalMs?: number | undefined
 }
 

@@ -30,38 +30,38 @@ export const compacts = (cleanup: Cleanup): boolean => cleanup !== "delete"
 
 /** For an engine that must read the records of encrypted batches, as compaction does. Both leave an empty batch as it is. */
 export interface BatchCipher {
-  /** Of the key that encrypts now. */
+  /** The generation of the key that encrypts new batches. */
   readonly generation: number
   encrypt(plain: Uint8Array): Uint8Array
-  /** A plain batch is answered as it is. Rejects with `StorageError`. */
+  /** Returns an unencrypted batch unchanged. Rejects with `StorageError`. */
   decrypt(batch: Uint8Array): Promise<Uint8Array>
 }
 
 export interface ShardOptions {
-  /** Looked at with each append, so that it may follow a setting. */
+  /** Read at each append, so that it can follow a dynamic setting. */
   readonly durability: Durability
   readonly cleanup: Cleanup
   /**
-   * Normally a synced append makes all earlier appends to the engine's other shards durable too. True: nobody relies on that for this
-   * shard's appends, so its syncs need not wait for the large batches of others.
+   * Normally, a synced append also makes all earlier appends to the engine's other shards durable. Set this if the shard's writers do
+   * not rely on that, so that its syncs need not wait for the large batches of other shards.
    */
   readonly syncsAlone?: boolean | undefined
-  /** Oldest age kept, ms; undefined keeps all. */
+  /** The maximum age of records. If it is undefined, there is no limit. */
   readonly retentionMs?: number | undefined
-  /** Bytes kept; undefined keeps all. */
+  /** The maximum size of the shard. If it is undefined, there is no limit. */
   readonly retentionBytes?: number | undefined
-  /** Size and age at which a segment is ended, for engines that have segments; undefined: as the engine has it, and at any age. */
+  /** The size and age at which a segment is rolled, if the engine has segments. Default: the engine's size, and no age limit. */
   readonly segmentBytes?: number | undefined
   readonly segmentMs?: number | undefined
-  /** How long the record that removes a key stays after its first compaction; undefined: as the engine has it. */
+  /** How long a tombstone is kept after its first compaction. Default: the engine's setting. */
   readonly tombstoneRetentionMs?: number | undefined
-  /** Compaction leaves alone what is younger. */
+  /** Records that are younger than this are not compacted. */
   readonly compactionLagMs?: number | undefined
-  /** A record that is older makes compaction due, whatever `dirtyRatioMin` and `segmentMs` say. */
+  /** A record that is older than this triggers compaction, regardless of `dirtyRatioMin` and `segmentMs`. */
   readonly compactionLagMaxMs?: number | undefined
-  /** Compaction is due when more than this share of the bytes has come since the last; undefined: a third. */
+  /** Compaction starts when more than this share of the bytes was appended since the last compaction. Default: one third. */
   readonly dirtyRatioMin?: number | undefined
-  /** For engines with a tier: whether this shard uses it (undefined: as is usual), and what stays on the disk of what it has. */
+  /** Whether this shard uses the engine's tier, and how much tiered data also stays on the local disk. Default: the engine's settings. */
   readonly tier?:
     | { readonly isOn?: boolean | undefined; readonly localMs?: number | undefined; readonly localBytes?: number | undefined }
     | undefined
@@ -81,14 +81,14 @@ export interface ReadOptions {
    * index answers a quiet reader without scanning others' traffic. Records of returned batches may still not pass.
    */
   readonly keyFilter?: ((key: Uint8Array) => boolean) | undefined
-  /** The same hint as data, for an index that lies elsewhere: see `KeyPatterns`. Given instead of `keyFilter`. */
+  /** The same hint as data, for an index in another process. It is given instead of `keyFilter`. See `KeyPatterns`. */
   readonly keyPatterns?: ReadonlyArray<string> | undefined
 }
 
 export interface ReadResult {
   /** Whole v2 batches in offset order. The first may begin before the asked offset. They must not be written to. */
   readonly batches: ReadonlyArray<Uint8Array>
-  /** Where the next read goes on. */
+  /** The offset at which the next read continues. */
   readonly nextOffset: number
 }
 
@@ -108,7 +108,7 @@ export interface Shard {
   committedOffset(): number
   /** One past the last record given an offset. */
   endOffset(): number
-  /** First offset that is on this node's disk; absent: all is. */
+  /** The first offset that is on this node's disk. Without this member, all records are local. */
   localStartOffset?(): number
   /** One past the last offset that the tier has; absent or 0: it has nothing. */
   tieredEndOffset?(): number
@@ -116,32 +116,31 @@ export interface Shard {
   tieredTimestampMsMax?(): number
   /** Present in a store from which another node can take the shard over without the rest of its shard group. */
   snapshotSlot?(): SnapshotSlot | undefined
-  /** Bytes kept, about. */
+  /** The approximate size of the stored batches. */
   sizeBytes(): number
   /**
-   * True while so much waits to be stored that whoever appends should slow down: appends are still taken, and refused as `full` when
-   * much more has gathered.
+   * True while the backlog of writes is so large that writers should slow down. Appends are still accepted, and are refused as `full` if
+   * the backlog grows much larger.
    */
   isCongested?(): boolean
   /**
-   * Gives the batch its offsets and begins to store it; `batch` is the shard's from then on and must not be written to. Returns
-   * the base offset, or -1 where the batch was refused (`done` then carries the error). `done` is never called before `append`
-   * returns.
+   * Assigns offsets to the batch and starts to store it. The shard then owns `batch`, which the caller must not modify. Returns the base
+   * offset, or -1 if the batch was refused, in which case `done` receives the error. `done` is never called before `append` returns.
    */
   append(batch: Uint8Array, done: AppendCallback): number
   /**
-   * Like `append`, for a batch out of another shard: compaction may have left it fewer records than offsets, or none. A shard without
-   * this member takes no topic over that was compacted elsewhere.
+   * Like `append`, for a batch from another shard, in which compaction may have left fewer records than offsets, or none. A shard
+   * without this member cannot take over a topic that was compacted elsewhere.
    */
   appendStored?(batch: Uint8Array, done: AppendCallback): number
   read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange>
-  /** Calls back whenever the committed offset has moved; returns how to stop that. */
+  /** Calls the listener whenever the committed offset advances. Returns a function that removes the listener. */
   onCommitted(listener: (committedOffset: number) => void): () => void
-  /** Forgets what lies before `offset` (whole segments; `startOffset` moves at once). */
+  /** Removes the records before `offset`. `startOffset` moves immediately, and space is freed in whole segments. */
   trim(offset: number): Effect.Effect<void, StorageError>
   /**
-   * Nobody wants what lies from `from` up to `to` any more, though something before it stays: what can be removed of it is, and readers pass
-   * over it. Absent: it stays until the start has moved beyond.
+   * Declares that the records from `from` up to `to` are no longer needed, although earlier records are. The engine removes as many as
+   * it can, and readers skip the gap. Without this member, the records stay until the start offset passes them.
    */
   drop?(from: number, to: number): void
   /** First offset whose record is not older than `timestampMs`; the end offset where there is none. */

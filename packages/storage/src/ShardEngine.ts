@@ -17,38 +17,39 @@ import type { TopicDefinitions } from "./TopicDefinitions.js"
 
 export interface ShardEngineService {
   readonly name: EngineName
-  /** The largest batch that it takes; absent: 16 MiB. */
+  /** The size of the largest batch that the engine accepts. Default 16 MiB. */
   readonly batchBytesMax?: number | undefined
   /**
-   * Opens a shard, making it where it is not. Opening it again gives the same shard and sets its options anew; a retention that is
-   * another one is applied at once.
+   * Opens a shard, and creates it if it does not exist. Opening it again returns the same shard and replaces its options. A changed
+   * retention is applied immediately.
    */
   open(id: ShardId, options: ShardOptions): Effect.Effect<Shard, StorageError>
   readonly list: Effect.Effect<ReadonlyArray<ShardId>, StorageError>
   remove(id: ShardId): Effect.Effect<void, StorageError>
   /**
-   * Why the engine cannot keep a shard by these options, for instance a durability that it does not have; completes "engine NAME ...".
-   * undefined: it can. Looked at when a topic is made or changed; an engine without this member keeps all.
+   * Returns the reason why the engine cannot store a shard with these options, such as an unsupported durability, or else undefined. The
+   * text completes the sentence "engine NAME ...". It is called when a topic is created or changed. Without this member, all options are
+   * accepted.
    */
   unsupported?(options: ShardOptions): string | undefined
   /**
-   * All nodes of the cluster use its store: a shard may have been another node's a moment ago. It removes the shards of deleted topics by
-   * itself.
+   * True if all nodes of the cluster use the same store, so that a shard may recently have belonged to another node. Such an engine
+   * removes the shards of deleted topics by itself.
    */
   readonly isShared?: boolean
   /** Another node may take the shard over from now on. If one does, the next `open` gives another shard. */
   release?(id: ShardId): void
-  /** Whether it can keep what is cold in a tier. */
+  /** Whether the engine can move old records to a tier. */
   readonly hasTier?: boolean
-  /** Of an engine that moves what is cold to a tier: why that takes nothing now; undefined while it does. */
+  /** For an engine with a tier, returns the reason why the tier rejects writes, or undefined while it accepts them. */
   tierFault?(): string | undefined
   /** Runs retention and compaction now (they also run by themselves). */
   readonly clean: Effect.Effect<void, StorageError>
-  /** undefined while the engine takes writes, else why it does not. */
+  /** Returns the reason why the engine rejects writes, or undefined while it accepts them. */
   fenced(): StorageError | undefined
   /**
-   * A copy of all shards as of now, while the engine goes on; it can be read once, until the scope ends. A second one at the same time may be refused with
-   * `locked`. Absent where the engine has none.
+   * A point-in-time copy of all shards, taken while the engine keeps running. The stream can be read once, before the scope closes. A
+   * concurrent second backup may be refused with `locked`. An engine without backups omits this member.
    */
   readonly backup?: Effect.Effect<Stream<BackupFile, StorageError>, StorageError, Scope>
   /** Where the definitions of topics are kept beside their data. Absent where the data do not outlive the node. */

@@ -87,7 +87,7 @@ export const lazy = <E, R>(load: () => Promise<Layer.Layer<ShardEngine, E, R>>):
     })
   )
 
-/** The memory engine, the file engine where a directory is given, and whatever others are handed in. */
+/** Provides the engine `memory`, the engine `file` if a directory is given, and the engines in `others`. */
 export const layer = <E = never, R = never>(options: {
   readonly memory?: Options<MemoryEngine.MemoryEngineOptions> | undefined
   readonly file?: Options<FileEngine.FileEngineOptions> | undefined

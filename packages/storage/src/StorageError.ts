@@ -4,11 +4,17 @@
 import * as Data from "effect/Data"
 
 /**
- * - `io`: the device or system answered an error. `full`: no space. `fenced`: a sync failed once, the log takes no more.
- * - `closed`: the engine or shard was closed. `corrupt`: a stored batch fails its checksum. `malformed`: the caller's batch
- *   is no valid record batch. `too-large`: the batch is over the engine's limit. `locked`: another process holds the directory.
- * - `not-owner`: another node appends to this shard now. `no-engine`: this deployment does not have the engine that was asked for.
- * - `unsupported`: the engine cannot promise what was asked of it.
+ * - `io`: the device or the operating system reported an error.
+ * - `full`: there is no space left.
+ * - `fenced`: a sync has failed, so the log accepts no more writes.
+ * - `closed`: the engine or the shard was closed.
+ * - `corrupt`: a stored batch fails its checksum.
+ * - `malformed`: the caller's batch is not a valid record batch.
+ * - `too-large`: the batch exceeds the engine's limit.
+ * - `locked`: another process holds the directory.
+ * - `not-owner`: another node now appends to this shard.
+ * - `no-engine`: this deployment does not have the requested engine.
+ * - `unsupported`: the engine cannot give the requested guarantee.
  */
 export type StorageErrorReason =
   | "io"
@@ -25,7 +31,7 @@ export type StorageErrorReason =
 
 export class StorageError extends Data.TaggedError("StorageError")<{
   readonly reason: StorageErrorReason
-  /** What was being done, in words a log reader understands. */
+  /** A description of the failed operation, for the log. */
   readonly message: string
   readonly cause?: unknown
   /**
@@ -46,7 +52,7 @@ export const withUnknownOutcome = (error: StorageError): StorageError =>
         isOutcomeUnknown: true
       })
 
-/** The offset asked for was trimmed, or lies past the committed offset. */
+/** The requested offset was trimmed, or is beyond the committed offset. */
 export class OffsetOutOfRange extends Data.TaggedError("OffsetOutOfRange")<{
   readonly offset: number
   readonly startOffset: number

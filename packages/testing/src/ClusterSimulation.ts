@@ -79,7 +79,7 @@ const drive = async (
   for (const one of running) one.judge()
 }
 
-/** One at a time in a process: it takes the place of the host's timers. */
+/** Runs in one process must not overlap, because each replaces the timers of the host. */
 export const simulateCluster = async (
   composition: Composition,
   scenario: ApplicationScenario,

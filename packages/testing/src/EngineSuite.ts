@@ -32,11 +32,11 @@ import { startRestartable } from "./internal/engine/Restartable.js"
 export interface Store {
   /** An empty engine that refuses batches over 4,096 bytes. If it has segments, they are a few KiB. */
   readonly layer: Layer.Layer<ShardEngine, StorageError>
-  /** True where a second start of the same layer has what the first stored. */
+  /** True if the data survives when the same Layer is started a second time. */
   readonly survives: boolean
-  /** Random runs; fewer for an engine that takes long to start. */
+  /** The number of runs of the property test. Default 60. Use fewer for an engine that starts slowly. */
   readonly runs?: number
-  /** What a batch grows by when it is stored. */
+  /** The number of bytes that the engine adds to each stored batch. */
   readonly overheadBytes?: number
 }
 
@@ -45,7 +45,7 @@ const failure = <A, E>(effect: Effect.Effect<A, E>): Promise<E> => Effect.runPro
 export interface SuiteOptions {
   /** False for an engine without compaction: it must then refuse such topics, by `unsupported`. */
   readonly compaction?: boolean
-  /** Of the property test. */
+  /** The seed of the property test. */
   readonly seed?: number
 }
 

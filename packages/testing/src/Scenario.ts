@@ -47,10 +47,10 @@ export type Moment = (typeof moments)[number]
 
 export interface Fault {
   readonly kind: FaultKind
-  /** Since the fault before it began. Faults on different nodes overlap. */
+  /** The time since the previous fault began. Faults on different nodes overlap. */
   readonly afterMs: number
   readonly durationMs: number
-  /** Its place among the nodes, counted round. */
+  /** An index into the nodes, which wraps around. */
   readonly node: number
   /** Waits a few seconds for this moment, and strikes the sender or the receiver of its message instead of `node`. */
   readonly at?: Moment
@@ -58,7 +58,7 @@ export interface Fault {
 
 export interface Scenario {
   readonly seed: number
-  /** The roles of each. */
+  /** The node roles of each node. */
   readonly nodes: ReadonlyArray<ReadonlyArray<NodeRole>>
   /** Only one disk with replicas is lost or damaged in a run. Later faults of that kind are power losses. */
   readonly faults: ReadonlyArray<Fault>
@@ -87,7 +87,10 @@ const clusters: ReadonlyArray<readonly [weight: number, Scenario["nodes"]]> = [
   [3, [...times(1, "meta"), ...times(3, "journal"), ...times(2, "broker")]]
 ]
 
-/** Each seed has only some kinds of faults, so that rare ones meet. `givenNodes` replaces the cluster that the seed would choose. */
+/**
+ * Each seed uses only some kinds of faults, so that rare kinds occur together. `givenNodes` replaces the cluster that the seed would
+ * choose.
+ */
 export const scenarioOf = (seed: number, givenNodes?: Scenario["nodes"]): Scenario => {
   const random = new SeededRandom(seed, 10)
   const nodes = givenNodes ?? random.weighted(clusters)

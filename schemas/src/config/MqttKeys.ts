@@ -50,7 +50,7 @@ export const mqttKeys = {
     min: 1,
     max: 65535,
     unit: "seconds",
-    doc: "Maximum keep-alive interval. An MQTT 5 client that asks for a longer interval is told to use this one."
+    doc: "Maximum keep-alive interval. If an MQTT 5 client asks for a longer interval, the broker assigns this one in its CONNACK."
   }),
   "mqtt.maxPacketSizeBytes": integer({
     fallback: 1024 * 1024,

@@ -4,7 +4,7 @@
 import { flag, integer, optionalText, port, text } from "./Key.js"
 import { proxyKeys, tlsKeys } from "./ListenerKeys.js"
 
-const hostDoc = "Address to listen on. Unset: as for `kafka.tcp.host`."
+const hostDoc = "Address to listen on. The default is chosen in the same way as for `kafka.tcp.host`."
 
 export const rocketMqKeys = {
   "rocketmq.enabled": flag({ fallback: false, doc: "Whether RocketMQ clients are served. Set it on every broker of a cluster." }),
@@ -14,11 +14,14 @@ export const rocketMqKeys = {
   "rocketmq.tcp.port": port({ fallback: 9876, doc: "Port of the name server, the broker and gRPC; 0 lets the system choose." }),
   "rocketmq.tls.enabled": flag({ fallback: true, doc: "Whether RocketMQ is served over TLS; needs `rocketmq.tls.certFile`." }),
   "rocketmq.tls.host": optionalText({ doc: hostDoc }),
-  "rocketmq.tls.port": port({ fallback: 9877, doc: "The same port over TLS; 0 lets the system choose." }),
+  "rocketmq.tls.port": port({
+    fallback: 9877,
+    doc: "TLS port of the name server, the broker and gRPC; 0 lets the system choose."
+  }),
   ...tlsKeys("rocketmq"),
   ...proxyKeys("rocketmq"),
   "rocketmq.advertised.address": optionalText({
-    doc: "`host:port` that remoting clients are told to connect to [brokerIP1]. Unset: the address that each came to, which is right unless there is a proxy or a mapped port between."
+    doc: "The `host:port` that the broker advertises to remoting clients [brokerIP1]. By default, it advertises the address that the client connected to, which is correct unless there is a proxy or a port mapping."
   }),
   "rocketmq.autoCreateTopics": flag({
     fallback: true,
@@ -28,7 +31,7 @@ export const rocketMqKeys = {
     fallback: 4,
     min: 1,
     max: 1024,
-    doc: "Partitions, which clients call queues, of a topic that is created that way [defaultTopicQueueNums]."
+    doc: "Number of partitions (RocketMQ's message queues) of an automatically created topic [defaultTopicQueueNums]."
   }),
   "rocketmq.transactions.checkAfterMs": integer({
     fallback: 6000,
@@ -42,6 +45,6 @@ export const rocketMqKeys = {
     min: 1024,
     max: 2 ** 40,
     unit: "bytes",
-    doc: "Bytes of delayed messages, retries and open transactions, for each tenant and shard group. They are also kept in memory. Further ones are refused."
+    doc: "Maximum size of delayed messages, retries and open transactions, for each tenant and shard group. They are also kept in memory. Above this limit, further ones are refused."
   })
 }

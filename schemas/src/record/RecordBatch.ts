@@ -67,7 +67,7 @@ const compressions: ReadonlyArray<Compression> = ["none", "gzip", "snappy", "lz4
 
 export interface BatchHeader {
   readonly baseOffset: number
-  /** Of the whole batch, header and all. */
+  /** The size of the whole batch, including its header. */
   readonly sizeBytes: number
   readonly partitionLeaderEpoch: number
   readonly magic: number
@@ -163,7 +163,7 @@ export const setBaseOffset = (batch: Uint8Array, offset: number, at = 0): void =
 export const setPartitionLeaderEpoch = (batch: Uint8Array, epoch: number, at = 0): void =>
   putInt32(batch, at + batchLayout.partitionLeaderEpoch, epoch)
 
-/** The checksum does not hold any more: see `sealBatch`. */
+/** This invalidates the checksum. See `sealBatch`. */
 export const setMaxTimestamp = (batch: Uint8Array, timestampMs: number, at = 0): void =>
   putInt64(batch, at + batchLayout.maxTimestamp, timestampMs)
 
@@ -171,9 +171,8 @@ export const setMaxTimestamp = (batch: Uint8Array, timestampMs: number, at = 0):
 export type BatchProblem = "short" | "magic" | "crc" | "count"
 
 /**
- * What is wrong with the batch in `bytes[start, end)`, which must fill that range exactly; undefined: nothing.
- *
- * `stored` also accepts what compaction left: fewer records than offsets, or none.
+ * Validates the batch in `bytes[start, end)`, which must fill that range exactly. Returns the problem, or undefined if the batch is
+ * valid. The kind `stored` also accepts the results of compaction, which can have fewer records than offsets, or none.
  */
 export const validateBatch = (
   bytes: Uint8Array,

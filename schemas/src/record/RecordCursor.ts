@@ -20,7 +20,7 @@ import type { EncodedHeaders } from "./RecordHeaders.js"
 
 export interface ReadHeader {
   readonly name: string
-  /** Lent: a range of the batch. */
+  /** A view of the batch's memory, not a copy. */
   readonly value: Buffer | undefined
 }
 
@@ -73,7 +73,7 @@ export class RecordCursor {
     return this.#reader.buffer
   }
 
-  /** Stands before the first record of the batch that begins at `start`. */
+  /** Positions the cursor before the first record of the batch that begins at `start`. */
   reset(bytes: Uint8Array, start = 0): this {
     if (bytes.length - start < batchHeaderSizeBytes) throw new BytesError("a batch has at least 61 bytes")
     const compression = batchCompression(bytes, start)
@@ -125,22 +125,22 @@ export class RecordCursor {
     return true
   }
 
-  /** The key, lent: a range of the batch; undefined where it is null. */
+  /** The key as a view of the batch's memory, or undefined if it is null. */
   get key(): Buffer | undefined {
     return this.keyEnd < this.keyStart ? undefined : this.bytes.subarray(this.keyStart, this.keyEnd)
   }
 
-  /** The value, lent: a range of the batch; undefined where it is null. */
+  /** The value as a view of the batch's memory, or undefined if it is null. */
   get value(): Buffer | undefined {
     return this.valueEnd < this.valueStart ? undefined : this.bytes.subarray(this.valueStart, this.valueEnd)
   }
 
-  /** Decodes the headers of the record the cursor stands on. */
+  /** Decodes the headers of the current record. */
   headers(): ReadonlyArray<ReadHeader> {
     return this.headerCount === 0 ? [] : readHeaders(new ByteReader(this.bytes, this.headersStart, this.end), this.headerCount)
   }
 
-  /** The headers with their count, lent: a range of the batch. */
+  /** The encoded headers with their count, as a view of the batch's memory. */
   encodedHeaders(): EncodedHeaders {
     return this.bytes.subarray(Math.max(this.valueStart, this.valueEnd), this.end)
   }

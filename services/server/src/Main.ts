@@ -29,17 +29,17 @@ const print = (lines: ReadonlyArray<string>) =>
   })
 
 export interface RunOptions {
-  /** Says nothing on standard output: another process does. */
+  /** Prints nothing on standard output, because another process prints the banner. */
   readonly isQuiet?: boolean
-  /** For SIGHUP; where it is not given only certificates are read again. */
+  /** Reads the configuration again on SIGHUP. Without it, SIGHUP reloads only the certificates. */
   readonly readAgain?: ReadAgain
-  /** Parts of one's own in place of the server's. */
+  /** Your own parts, which replace those of the server. */
   readonly replaced?: Server.Replaced
-  /** In place of all that the server has. */
+  /** The protocols to serve. Default: all protocols of the server. */
   readonly protocols?: ReadonlyArray<Server.ServerProtocol>
 }
 
-/** Serves until it is interrupted; fails where it cannot start. */
+/** Runs the server until it is interrupted. Fails if the server cannot start. */
 export const run = (
   resolved: Resolved,
   { isQuiet = false, readAgain = Effect.succeed(resolved), replaced, protocols }: RunOptions = {}

@@ -73,7 +73,7 @@ export interface ServerOptions<
   readonly authenticator?: Authenticating
   readonly authorizer?: Authorizing
   readonly bans?: Banning
-  /** Beside the built-in ones. A topic chooses one by its name. */
+  /** Engines in addition to the built-in ones. A topic chooses an engine by its name. */
   readonly engines?: ReadonlyArray<Storing>
   readonly interceptors?: ReadonlyArray<Intercepting>
 }
@@ -190,7 +190,7 @@ export const protocols = <List extends ReadonlyArray<Protocols.AnyProtocol>>(
     // The compiler cannot simplify nested exclusions from a type parameter.
   ) as Layer.Layer<MessagingServices | Protocols.ServicesOf<List[number]>, ProtocolsError<List[number]>, never>
 
-/** Where the protocols listen, with the ports that were bound. */
+/** The listeners of the protocols, with the ports that they are bound to. */
 export const listeners = Effect.map(NodeState.NodeState, (state) => [...state.listeners])
 
 /** Keys of parts that only `server` has. */
@@ -223,7 +223,7 @@ export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServi
     )
   )
 
-/** The same in files below `directory`, which it locks. */
+/** Like `inMemory`, but stores everything in files below `directory`, which it locks. */
 export const onDisk = (
   directory: string,
   settings: ProtocolSettings = {}
@@ -244,7 +244,7 @@ export const onDisk = (
     )
   }).pipe(Layer.provideMerge(base({ ...settings, "data.dir": directory })))
 
-/** No access control: an authenticated client may do everything, and nobody is banned. */
+/** Turns off access control and bans, so an authenticated client may do everything. */
 export const allowAll: Layer.Layer<Authorizer | Bans.Bans | FlappingDetector.FlappingDetector> = Layer.mergeAll(
   AclAuthorizer.layerAllowAll,
   Bans.layerNone,

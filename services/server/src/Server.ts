@@ -100,7 +100,7 @@ export type Replaced = Layer.Layer<
   Security.SecurityParts | Metadata | Controller | Meters | ShardEngines
 >
 
-/** One that needs no more than the server has. */
+/** A protocol that needs only services that the server provides. */
 export type ServerProtocol = Protocol<
   never,
   { readonly message: string },
@@ -154,7 +154,7 @@ const roles = (
   )
 }
 
-/** All but the admin API, the meters of the process and the lock of the data directory: what runs on any `Machine`. */
+/** The server without the admin API, the process metrics and the lock of the data directory. It runs on any `Machine`. */
 export const node = (
   serverSettings: ServerSettingsService,
   replaced: Replaced = Layer.empty,

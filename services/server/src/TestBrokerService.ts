@@ -1,11 +1,11 @@
 /**
- * What a broker in a test offers. It imports nothing: the package `effectmq` ships these types without those of Effect.
+ * The types of the test broker. This module imports nothing, so tests can use it without the types of Effect.
  */
 
 export interface TestBrokerOptions {
-  /** Where MQTT listens on 127.0.0.1; left out, the system chooses a port that is free. */
+  /** The MQTT port on 127.0.0.1. By default, the system chooses a free port. */
   readonly port?: number
-  /** Passwords by user name; left out, everybody may connect. */
+  /** Passwords by user name. By default, every client may connect. */
   readonly users?: Readonly<Record<string, string>>
   /** Whether Kafka clients are served too. */
   readonly kafka?: boolean
@@ -30,9 +30,12 @@ export interface TestBrokerService {
   readonly kafka: string
   /** For AMQP clients, for instance `amqp://127.0.0.1:49154`; empty where they are not served. */
   readonly amqpUrl: string
-  /** What was published so far by MQTT and to `amq.topic`, oldest first; with a filter only what matches. The newest 100,000 are kept. */
+  /**
+   * The messages published over MQTT and to `amq.topic`, oldest first, optionally only those that match a filter. The newest 100,000 are
+   * kept.
+   */
   published(filter?: string): ReadonlyArray<PublishedMessage>
-  /** Resolves as soon as so many messages that match were published. */
+  /** Resolves as soon as the given number of matching messages have been published. */
   waitFor(filter: string, count?: number): Promise<ReadonlyArray<PublishedMessage>>
   /** Moves the broker's clock: expiry, delayed messages, ends of sessions and wills that fall due happen at once. */
   advance(milliseconds: number): Promise<void>
