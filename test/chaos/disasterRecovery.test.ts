@@ -83,7 +83,7 @@ it("one survivor of an encrypted cluster serves everything again, and the lost n
   await book.kill(2, 3)
 
   const [backup, recover] = book.steps("One survivor")
-  expect(await backup?.()).toContain("this may be stale")
+  expect(await backup?.()).toContain("this result may be stale")
   expect(await book.command(1, "cluster recover --config node.yaml --yes")).toMatchObject({
     code: 1,
     output: expect.stringContaining("Stop the node first")

@@ -37,7 +37,7 @@ const reportText = (report: RecoveryReport): string => {
     names.length === 0 ? [] : [`${text}: ${names.join(", ")}`]
   return [
     ...listing("Surviving nodes", report.survivors),
-    ...listing("Nodes that are abandoned, and can never rejoin with their data", report.lostNodes),
+    ...listing("Nodes that are given up, and can never rejoin with their data", report.lostNodes),
     `The metadata log is kept up to entry ${report.lastIndex}. Later changes of users, rights, topics and queues are lost.`,
     ...listing("Shard groups that lose nothing", report.wholeGroups),
     ...listing("Shard groups that may lose their newest acknowledged writes", report.reducedGroups),
