@@ -10,6 +10,8 @@ const folders = ["wal", "segments"]
 /** Written last, so its presence means that the move is complete. */
 const reasonName = "reason.txt"
 
+const sweepRequestName = "delete-tier-orphans"
+
 const namesIn = (disk: DiskService, directory: string): ReadonlyArray<string> => {
   try {
     return disk.list(directory)
@@ -23,6 +25,21 @@ export const damagedFolder = (directory: string): string => join(directory, "dam
 
 export const hasDamagedFiles = (disk: DiskService, directory: string): boolean =>
   namesIn(disk, damagedFolder(directory)).includes(reasonName)
+
+/**
+ * Whether the operator has created the file that asks for the tier's orphans to be deleted. The file is removed, so that it does not reach a later
+ * copy of the directory. The request waits while there are damaged files, because those may be put back and would need their objects.
+ */
+export const takeSweepRequest = (disk: DiskService, directory: string): boolean => {
+  try {
+    if (!namesIn(disk, directory).includes(sweepRequestName) || hasDamagedFiles(disk, directory)) return false
+    disk.unlink(join(directory, sweepRequestName))
+    return true
+  } catch (error) {
+    if (error instanceof DiskError) return false
+    throw error
+  }
+}
 
 export interface DamagedEngine {
   readonly directory: string

@@ -1,8 +1,8 @@
 /**
  * The ids with which the processes of one data directory have marked their objects in the tier. Another cluster may use the same bucket, prefix
- * and node id, so only such a mark proves that an object is this directory's.
+ * and node id, so an object without such a mark is never taken for an orphan.
  *
- * The file has one id on each line. Each start adds a new id, so a copy of the directory does not share the marks of later starts.
+ * The file has one id on each line. Each start adds a new id, so a copy of the directory shares only the marks of earlier starts.
  * An id that is lost only keeps its objects from being removed.
  */
 import { type DiskService, readWhole, replaceWhole } from "./Disk.js"

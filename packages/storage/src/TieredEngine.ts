@@ -18,7 +18,7 @@ import { StoreCalls } from "./internal/objects/StoreCalls.js"
 import { rewriteTier } from "./internal/tier/rewriteTier.js"
 import { TieredShard, type TierHost } from "./internal/tier/TieredShard.js"
 import { sweepOrphans } from "./internal/tier/sweepOrphans.js"
-import { hasLost, lost, TierJournal } from "./internal/tier/TierJournal.js"
+import { TierJournal } from "./internal/tier/TierJournal.js"
 import { type TierLimits, TierUpkeep } from "./internal/tier/TierUpkeep.js"
 import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
@@ -41,10 +41,10 @@ export interface TieredEngineOptions {
   /** How often it is looked whether anything is due; 10 s. */
   readonly cleanIntervalMs?: number | undefined
   /**
-   * Whether files that the engine below has set aside still exist. They may be put back, so their objects stay until then. Afterwards every
-   * object that has the mark of one of `writers`, and that this engine does not know, is removed.
+   * Called before each pass. After it has returned true, every object that has the mark of one of `writers`, and that this engine does not know,
+   * is removed. Only an operator can decide that: a copy of the data directory has the same marks, and may still use those objects.
    */
-  readonly hasFilesSetAside?: (() => boolean) | undefined
+  readonly takeSweepRequest?: (() => boolean) | undefined
   /** Absent: objects get no mark, and only those that the engine knows are ever removed. */
   readonly writers?: TierWriters | undefined
 }
@@ -80,10 +80,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     const journal = new TierJournal(yield* inner.open(journalId, { durability: "fsync", cleanup: "compact" }), now)
     // Damage is an ordinary failure, after which a node with replicas rebuilds itself.
     const known = yield* Effect.catchAll(journal.load, (error) => (error._tag === "StorageError" ? error : Effect.die(error)))
-    const hasFilesSetAside = () => live.current.hasFilesSetAside?.() === true
-    let hasOrphans = hasLost(known)
-    known.delete("")
-    if (!hasOrphans && hasFilesSetAside()) hasOrphans = yield* Effect.isSuccess(journal.write([lost(true)]))
+    let isSweepRequested = false
     const { writers } = live.current
     const upkeep = new TierUpkeep(store, journal, () => limitsOf(live.current), now, writers?.current)
     const blocks = new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined)
@@ -127,6 +124,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     /** Says once that the tier is away, and once that it is back. */
     const cleanAll = (which: "due" | "all") =>
       Effect.gen(function* () {
+        if (live.current.takeSweepRequest?.() === true) isSweepRequested = true
         let away: ObjectStoreError | undefined
         for (const shard of [...shards.values()]) {
           // What is wrong with one shard holds up no other, and retention needs no store.
@@ -139,9 +137,9 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         }
         if (away !== undefined) return yield* Effect.fail(away)
         yield* one.withPermits(1)(upkeep.sweep)
-        if (hasOrphans && !hasFilesSetAside()) {
+        if (isSweepRequested) {
           yield* one.withPermits(1)(sweepOrphans(store, journal, writers?.all ?? new Set()))
-          hasOrphans = false
+          isSweepRequested = false
         }
         if (fault !== undefined) yield* Effect.logInfo("the storage tier answers again")
         fault = undefined

@@ -5,6 +5,7 @@ import { StorageError } from "@effectmq/storage/StorageError"
 import type { AppendCallback, ShardOptions } from "@effectmq/storage/Shard"
 import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { takeSweepRequest } from "@effectmq/storage/DamagedFiles"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import { addTierWriter } from "@effectmq/storage/TierWriters"
 import * as Context from "effect/Context"
@@ -81,12 +82,14 @@ const clean = () => run(running.engine.clean)
 const offsets = (from: number, to: number) => Array.from({ length: to - from }, (_, index) => from + index)
 const objects = async () => (await run(memory.list(""))).objects.map(({ key }) => key)
 
-it("removes the objects of files that were set aside once those are gone, and none of another cluster", async () => {
+it("removes the objects of files that were set aside only on request, and none of another cluster", async () => {
   let startCount = 0
-  const startOn = async (witnessDisk: SimulatedDisk, hasFilesSetAside: boolean) => {
+  const startOn = async (witnessDisk: SimulatedDisk) => {
     await running.close()
     const writers = await addTierWriter(witnessDisk, "/witness/tier", String(++startCount).padStart(16, "0"))
-    running = await start(tieredLayer(store(), disk, { hasFilesSetAside: () => hasFilesSetAside, writers }))
+    running = await start(
+      tieredLayer(store(), disk, { takeSweepRequest: () => takeSweepRequest(witnessDisk, "/shards"), writers })
+    )
     await clean()
   }
   const fillTier = async (topic: string) => {
@@ -97,19 +100,31 @@ it("removes the objects of files that were set aside once those are gone, and no
   }
   // The other cluster has the same prefix and topic. Its first objects have no mark, like those of release 0.6.0.
   const unmarked = await fillTier("a")
-  await startOn(new SimulatedDisk(seeded(4)), false)
+  await startOn(new SimulatedDisk(seeded(4)))
   const foreign = await fillTier("a")
 
   const witnessDisk = new SimulatedDisk(seeded(5))
   disk = new SimulatedDisk(seeded(6))
-  await startOn(witnessDisk, false)
+  await startOn(witnessDisk)
   const old = await fillTier("a")
   disk = new SimulatedDisk(seeded(3))
-  await startOn(witnessDisk, true)
+  const create = (path: string) => witnessDisk.close(witnessDisk.open(path, "write"))
+  for (const path of ["/shards", "/shards/damaged"]) witnessDisk.makeDirectory(path)
+  create("/shards/damaged/reason.txt")
+  await startOn(witnessDisk)
   const fresh = await fillTier("b")
   for (const keys of [unmarked, foreign, old, fresh]) expect(keys).not.toEqual([])
-  expect(await objects()).toEqual([...unmarked, ...foreign, ...old, ...fresh].sort())
-  await startOn(witnessDisk, false)
+  const all = [...unmarked, ...foreign, ...old, ...fresh].sort()
+  // This directory could be a copy, whose original still uses the old objects.
+  witnessDisk.unlink("/shards/damaged/reason.txt")
+  await startOn(witnessDisk)
+  expect(await objects()).toEqual(all)
+  for (const path of ["/shards/damaged/reason.txt", "/shards/delete-tier-orphans"]) create(path)
+  await clean()
+  expect(await objects()).toEqual(all)
+  witnessDisk.unlink("/shards/damaged/reason.txt")
+  await clean()
+  expect(witnessDisk.list("/shards")).not.toContain("delete-tier-orphans")
   expect(await objects()).toEqual([...unmarked, ...foreign, ...fresh].sort())
   expect(await readAll(await running.open("b", tiered))).toHaveLength(50)
 })

@@ -5,7 +5,6 @@
  * | --- | --- |
  * | `<shard>@<object>` | `TierObject`, until the object is removed |
  * | `<shard>@` | the start offset that a trim gave the shard, if it is in the middle of an object |
- * | `@` | 1, while the tier may have objects that no record names because the node has set its files aside |
  */
 import * as Schema from "effect/Schema"
 import { SentNumber } from "../CheckedJson.js"

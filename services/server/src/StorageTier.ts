@@ -3,28 +3,17 @@
  */
 import { randomId } from "@effectmq/metadata/Controller"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { hasDamagedFiles } from "@effectmq/storage/DamagedFiles"
+import { takeSweepRequest } from "@effectmq/storage/DamagedFiles"
 import { Disk, type DiskService } from "@effectmq/storage/Disk"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import { addTierWriter, type TierWriters } from "@effectmq/storage/TierWriters"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import * as HdfsStorage from "./HdfsStorage.js"
 import * as Machine from "./Machine.js"
 import * as S3Storage from "./S3Storage.js"
-
-/** A folder that cannot be listed must not cause a sweep, whether by its presence at a start or by its absence later. */
-const watchDamagedFiles = (disk: DiskService, directory: string): (() => boolean) => {
-  let wasThere = false
-  return () =>
-    (wasThere = Either.getOrElse(
-      Either.try(() => hasDamagedFiles(disk, directory)),
-      () => wasThere
-    ))
-}
 
 export const withTier = (
   engine: Layer.Layer<ShardEngine, StorageError>,
@@ -45,7 +34,7 @@ export const withTier = (
   const tiered = (disk: DiskService, writers: TierWriters) =>
     TieredEngine.layer(engine, {
       writers,
-      hasFilesSetAside: watchDamagedFiles(disk, directory),
+      takeSweepRequest: () => takeSweepRequest(disk, directory),
       isUsual: settings["storage.tier.allTopics"],
       objectBytes: settings["storage.tier.objectBytes"],
       afterMs: settings["storage.tier.afterSeconds"] * 1000,

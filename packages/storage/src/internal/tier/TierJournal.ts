@@ -41,12 +41,6 @@ export const start = (shard: string, offset: number): Change => ({
   value: offset === 0 ? undefined : Buffer.from(String(offset))
 })
 
-/** Notes whether the tier may have objects of an earlier journal. The row has the form of a start without a shard, which 0.6.0 ignores. */
-export const lost = (isLost: boolean): Change => start("", Number(isLost))
-
-/** Whether the result of `load` has the row of `lost`. */
-export const hasLost = (known: ReadonlyMap<string, KnownShard>): boolean => known.has("")
-
 export class TierJournal {
   constructor(
     private readonly shard: Shard,

@@ -8,7 +8,7 @@ import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { ObjectStoreService } from "../../ObjectStore.js"
 import { objectKey, segmentFolder } from "../objects/ObjectNames.js"
-import { lost, type TierJournal } from "./TierJournal.js"
+import type { TierJournal } from "./TierJournal.js"
 
 /** Nothing may be uploaded meanwhile. */
 export const sweepOrphans = (store: ObjectStoreService, journal: TierJournal, writerIds: ReadonlySet<string>) =>
@@ -31,8 +31,7 @@ export const sweepOrphans = (store: ObjectStoreService, journal: TierJournal, wr
       count += orphans.length
       after = next
     } while (after !== undefined)
-    yield* journal.write([lost(false)])
-    yield* Effect.annotateLogs(Effect.logInfo("removed the tier's objects of files that were set aside"), { count })
+    yield* Effect.annotateLogs(Effect.logInfo("removed the tier's objects that this node does not use"), { count })
     if (unmarkedCount === 0) return
     const kept = Effect.logWarning(
       "the tier has objects that this node does not use and cannot prove to be its own; they are kept"
