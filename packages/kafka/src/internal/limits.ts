@@ -33,6 +33,8 @@ export const limits = {
   patternInstructionsMax: 20_000,
   /** Of all topics that the members of a consumer or share group subscribe to. */
   groupPartitionsMax: 200_000,
+  /** Topics and partitions in all subscriptions and assignments of a classic group that is converted while it has members. */
+  upgradeElementsMax: 500_000,
   /** Of one run of an assignor. More than a group can have subscribed topics in its memory, so each run gets on. */
   assignorStepsMax: 5_000_000,
   /** Of one group's members, and again of its offsets. */

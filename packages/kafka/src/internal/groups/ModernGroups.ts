@@ -130,7 +130,13 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     }
     // They may be a consumer's offsets, whose metadata a share group would take for its state.
     if (type === "share" && writes > 0) return notStored
-    if (classic.members.size > 0) return upgrade(classic, limits, topics, this.host.uptimeMs())
+    if (classic.members.size > 0) {
+      const work = { elements: 0 }
+      const upgraded = upgrade(classic, limits, topics, this.host.uptimeMs(), work)
+      // A client can repeat a conversion that is refused, so its connection pays for each attempt.
+      indirectWork.units += work.elements
+      return upgraded
+    }
     return ModernGroup.begin(classic.groupId, { type, epoch: firstEpoch, assignmentEpoch: firstEpoch }, limits, topics)
   }
 

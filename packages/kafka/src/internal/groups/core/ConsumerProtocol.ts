@@ -22,18 +22,25 @@ const subscriptionFields = {
 }
 const assignmentFields = { assignedPartitions: topicPartitions, userData: nullable(bytes) }
 
+/** Counts the array elements that several reads have decoded. */
+export interface DecodingWork {
+  elements: number
+}
+
 /** The function gives undefined for bytes that are something else. */
 const readerOf = <F extends Fields>(fields: F) => {
   const struct = new Struct(fields)
-  return (encoded: Buffer): Received<F> | undefined => {
+  return (encoded: Buffer, work?: DecodingWork): Received<F> | undefined => {
+    const reader = new WireReader(encoded)
+    reader.elementsMax = elementsMax
     try {
-      const reader = new WireReader(encoded)
-      reader.elementsMax = elementsMax
       const version = reader.int16()
       return version < 0 ? undefined : (struct.read(reader.begin(Math.min(version, newestVersion), false)) as Received<F>)
     } catch (error) {
       if (error instanceof BytesError) return undefined
       throw error
+    } finally {
+      if (work !== undefined) work.elements += Math.min(reader.elements, elementsMax)
     }
   }
 }

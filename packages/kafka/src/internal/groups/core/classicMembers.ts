@@ -17,7 +17,8 @@ import {
   syncRefused
 } from "../../../groups/core/GroupMessages.js"
 import { isStorable, type StoredGroup } from "../../../groups/core/GroupRecords.js"
-import { encodeAssignment, keysOf, readAssignment, readSubscription } from "./ConsumerProtocol.js"
+import { limits as fixedLimits } from "../../limits.js"
+import { type DecodingWork, encodeAssignment, keysOf, readAssignment, readSubscription } from "./ConsumerProtocol.js"
 import { noHoldings, type Subscription } from "./GroupState.js"
 import { type Refusal, refusal, sortedNames } from "./Heartbeat.js"
 import { ModernGroup } from "./ModernGroup.js"
@@ -30,8 +31,8 @@ type ClassicMember = Pick<
   "clientHost" | "clientId" | "instanceId" | "protocols" | "rebalanceTimeoutMs" | "sessionTimeoutMs"
 >
 
-const parse = (member: ClassicMember, metadata: Buffer) => {
-  const read = readSubscription(metadata)
+const parse = (member: ClassicMember, metadata: Buffer, work?: DecodingWork) => {
+  const read = readSubscription(metadata, work)
   if (read === undefined || ![read.rackId ?? "", ...read.topics].every(isStorable)) return undefined
   const { clientHost, clientId, instanceId, protocols, rebalanceTimeoutMs, sessionTimeoutMs } = member
   const subscription: Subscription = {
@@ -133,12 +134,16 @@ export const leaveClassic = (group: ModernGroup, { instanceId, memberId: given }
   return error
 }
 
-/** The members of a classic group with what they own. One that has not been in a generation yet joins again. */
+/**
+ * The members of a classic group with what they own. One that has not been in a generation yet joins again. The conversion must happen in one
+ * turn, so a group that needs too much decoding is refused.
+ */
 export const upgrade = (
   classic: ClassicGroup,
   limits: { readonly membersPerGroupMax: number },
   topics: GroupTopics,
-  nowMs: number
+  nowMs: number,
+  work: DecodingWork = { elements: 0 }
 ): ModernGroup | Refusal => {
   const cannot = (why: string) => refusal("groupIdNotFound", `the classic group cannot become a consumer group: ${why}`)
   if (classic.protocolType !== protocolType) return cannot(`its protocol type is ${classic.protocolType}`)
@@ -149,9 +154,12 @@ export const upgrade = (
     const { memberId } = member
     const chosen = metadataOf(member, classic.protocolName)
     const first = member.protocols[0]?.metadata ?? noBytes
-    const parsed = readSubscription(first) && parse(member, chosen.length > 0 ? chosen : first)
+    const used = chosen.length > 0 ? chosen : first
+    const parsed = used === first || readSubscription(first, work) ? parse(member, used, work) : undefined
     const assignment =
-      member.assignment.length === 0 ? { assignedPartitions: [], userData: null } : readAssignment(member.assignment)
+      member.assignment.length === 0 ? { assignedPartitions: [], userData: null } : readAssignment(member.assignment, work)
+    if (work.elements > fixedLimits.upgradeElementsMax)
+      return cannot(`its members list more than ${fixedLimits.upgradeElementsMax} topics and partitions; stop some of them first`)
     if (parsed === undefined || assignment === undefined) return cannot(`member ${memberId} does not use the consumer's formats`)
     if ((assignment.userData?.length ?? 0) > 0) return cannot("its assignor sends user data")
     const target = sortedKeys(new Set(keysOf(assignment.assignedPartitions, topics)))
