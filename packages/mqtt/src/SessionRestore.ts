@@ -7,10 +7,11 @@
 import { Message } from "@effectmq/messaging/Message"
 import { findRetained } from "@effectmq/messaging/retained/findRetained"
 import { delayedPrefix } from "@effectmq/messaging/delayed/Delayed"
+import type { ReadCallback } from "@effectmq/messaging/log/MessageLog"
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { parseFilter } from "@effectmq/messaging/core/TopicFilter"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { Delivery, handOutGate, messageGate, notStored, retainedSource } from "./core/Delivery.js"
 import { Session, type SubscribeTarget } from "./core/Session.js"
@@ -84,7 +85,12 @@ export const restoreSessions = (
     for (const write of unwritten) write()
     registry.resumeWills(willsByOrigin)
     registry.begin()
-  })
+  }).pipe(
+    Effect.mapError((cause) => {
+      const message = `the MQTT sessions of tenant ${context.space.tenant} cannot be restored: ${cause.message}`
+      return new StorageError({ reason: cause.reason, message, cause })
+    })
+  )
 
 const makeSession = (context: SessionContext<Session>, clientId: string, loaded: LoadedSession): Session => {
   const { header } = loaded
@@ -129,8 +135,7 @@ const fetchAll = (space: TenantSpace, wanted: ReadonlyArray<Wanted>): Effect.Eff
         : fetchFrom(
             space,
             source,
-            places.sort((a, b) => a.offset - b.offset),
-            0
+            places.sort((a, b) => a.offset - b.offset)
           ),
     { discard: true }
   )
@@ -146,41 +151,19 @@ const fetchRetained = (space: TenantSpace, places: ReadonlyArray<Wanted>): Effec
     { discard: true }
   )
 
-const fetchFrom = (
-  space: TenantSpace,
-  source: number,
-  places: ReadonlyArray<Wanted>,
-  first: number
-): Effect.Effect<void, StorageError> => {
-  const place = places[first]
-  if (place === undefined) return Effect.void
-  // Nothing is dispatched there: it was never durable.
-  if (place.offset >= space.log.dispatched(source)) return Effect.void
-  return Effect.flatMap(
-    Effect.async<number, StorageError>((resume) => {
-      space.log.read(
-        source,
-        place.offset,
-        readBytesMax,
-        () => true,
-        (entries, nextOffset) => {
-          const messagesByOffset = new Map(entries.map(({ offset, message }) => [offset, message]))
-          let index = first
-          for (; index < places.length; index++) {
-            const at = places[index] as Wanted
-            if (at.offset >= nextOffset) break
-            at.message = messagesByOffset.get(at.offset)
-          }
-          resume(Effect.succeed(Math.max(index, first + 1)))
-        },
-        true,
-        // A restore cannot be interrupted, and the group's next activation on this node waits for it.
-        (error) => resume(Effect.fail(error))
-      )
-    }),
-    (next) => fetchFrom(space, source, places, next)
-  )
-}
+/** A failed read is not repeated here: a restore cannot be interrupted, and the group can move to a sound replica only once it has ended. */
+const fetchFrom = (space: TenantSpace, source: number, places: ReadonlyArray<Wanted>): Effect.Effect<void, StorageError> =>
+  Effect.gen(function* () {
+    let next = 0
+    const take: ReadCallback = (entries, nextOffset) => {
+      const messagesByOffset = new Map(entries.map(({ offset, message }) => [offset, message]))
+      do places[next].message = messagesByOffset.get(places[next].offset)
+      while (++next < places.length && places[next].offset < nextOffset)
+    }
+    // An offset that has not been dispatched was never durable.
+    while (next < places.length && places[next].offset < space.log.dispatched(source))
+      yield* space.log.readOnce(source, places[next].offset, readBytesMax, () => true, take)
+  })
 
 const restoreInflight = (
   space: TenantSpace,

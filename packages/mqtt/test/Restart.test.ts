@@ -1,8 +1,10 @@
 /**
  * What a restart makes of messages that were on their way: in flight and replaced meanwhile, delayed, wills.
  */
+import { StorageError } from "@effectmq/storage/StorageError"
+import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, onTestFinished, vi } from "vitest"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
@@ -12,6 +14,20 @@ const publishes = (packets: ReadonlyArray<{ readonly cmd: string }>) =>
   packets.flatMap((packet) =>
     packet.cmd === "publish" ? [packet as never as { payload: Buffer; messageId: number; dup: boolean }] : []
   )
+
+it.each(["corrupt", "io", "not-owner"] as const)("a restore fails if it cannot read a message in flight: %s", async (reason) => {
+  const world = await MqttWorld.make()
+  world.connect("reader", persistent).subscribe("a", { qos: 2 })
+  world.connect("publisher").publish("a", "x", { qos: 2, messageId: 1 })
+  const { read } = ManualShard.prototype
+  const spy = vi.spyOn(ManualShard.prototype, "read").mockImplementation(function (this: ManualShard, ...given) {
+    return this.id.topic === "__mqtt" ? Effect.fail(new StorageError({ reason, message: "a fault" })) : read.apply(this, given)
+  })
+  onTestFinished(() => spy.mockRestore())
+  await expect(world.crash()).rejects.toThrow("the MQTT sessions of tenant default cannot be restored: a fault")
+  spy.mockRestore()
+  expect(publishes((await world.crash()).connect("reader", persistent).take())).toHaveLength(1)
+})
 
 describe("a retained message in flight at QoS 2", () => {
   const begin = async () => {

@@ -135,37 +135,46 @@ export class MessageLog {
 
   /**
    * Reads on behind `from`; where messages were trimmed it goes on at the first there is, and says how many are gone. `isSearched`:
-   * whether the topics are looked for in the index first. A read that fails is tried again, unless `onLost` is given and this node has lost the log.
+   * whether the topics are looked for in the index first.
    */
+  readOnce(
+    source: number,
+    from: number,
+    bytesMax: number,
+    wants: (topic: string) => boolean,
+    callback: ReadCallback,
+    isSearched = true
+  ): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => {
+      const shard = this.shards[source] as Shard
+      const start = Math.max(from, shard.startOffset())
+      const options = isSearched ? { bytesMax, keyFilter: (key: Uint8Array) => wants(keyToTopic(key)) } : { bytesMax }
+      return shard.read(start, options).pipe(
+        Effect.andThen(({ batches, nextOffset }) => {
+          const entries: Array<LogEntry> = []
+          for (const batch of batches) {
+            readMessages(batch, wants, (message, offset) => {
+              if (offset >= start) entries.push({ message, source, offset })
+            })
+          }
+          callback(entries, nextOffset, start - from)
+        }),
+        Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], shard.startOffset(), 0)))
+      )
+    })
+  }
+
+  /** Like `readOnce`, but a read that fails is tried again for as long as it takes. */
   read(
     source: number,
     from: number,
     bytesMax: number,
     wants: (topic: string) => boolean,
     callback: ReadCallback,
-    isSearched = true,
-    onLost?: (error: StorageError) => void
+    isSearched = true
   ): void {
     const shard = this.shards[source] as Shard
-    const start = Math.max(from, shard.startOffset())
-    const options = isSearched ? { bytesMax, keyFilter: (key: Uint8Array) => wants(keyToTopic(key)) } : { bytesMax }
-    const attempt: Effect.Effect<void> = shard.read(start, options).pipe(
-      Effect.flatMap((result) =>
-        Effect.sync(() => {
-          const entries: Array<LogEntry> = []
-          for (const batch of result.batches) {
-            readMessages(batch, wants, (message, offset) => {
-              if (offset >= start) entries.push({ message, source, offset })
-            })
-          }
-          callback(entries, result.nextOffset, start - from)
-        })
-      ),
-      Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], shard.startOffset(), 0))),
-      Effect.catchIf(
-        ({ reason }) => onLost !== undefined && (reason === "not-owner" || reason === "closed"),
-        (error) => Effect.sync(() => onLost?.(error))
-      ),
+    const attempt: Effect.Effect<void> = this.readOnce(source, from, bytesMax, wants, callback, isSearched).pipe(
       Effect.catchAll((error) =>
         Effect.logError("a subscriber's backlog cannot be read; retrying").pipe(
           Effect.annotateLogs({ shard: shard.id.topic, source, from, reason: error.reason, error: error.message }),
