@@ -5,7 +5,7 @@
  *
  * KafkaJS knows no topic ids, so it would continue a topic that was deleted and created again at the old offsets. A session therefore reads
  * the topic's id before it fetches, and marks its commits with that id (see `storedOffsets`). When the id changes, the session ends, and the
- * next one starts from the first record.
+ * next one starts from the first record. Every broker must report the same id before the session reads from it.
  */
 import kafkajs, {
   type Cluster,
@@ -17,6 +17,7 @@ import kafkajs, {
 import type { ClientError } from "../../ClientError.js"
 import type { StartPosition } from "../../Topic.js"
 import { backoffMs, settledWithin } from "../ClientRuntime.js"
+import { confirmBrokers } from "./confirmBrokers.js"
 import { Cursor, type OpenChunk } from "./Cursor.js"
 import { fetchTopicId } from "./fetchTopicId.js"
 import { classifyKafka, type KafkaConnections, KafkaSession } from "./KafkaConnections.js"
@@ -192,8 +193,16 @@ export class GroupMember {
   private async identify(session: KafkaSession<Consumer>): Promise<void> {
     const { from, topic } = this.options
     const topicId = await this.currentTopicId()
+    if (this.session !== session) return
+    const cluster = this.cluster as Cluster
+    confirmBrokers(cluster, async (broker) => {
+      if ((await fetchTopicId(broker, topic)) === topicId) return
+      const error = new Error("the brokers disagree about the id of the topic")
+      this.crashed(session, error)
+      throw error
+    })
     const isFirst = this.topicId === "" && from !== "earliest"
-    const starts = isFirst ? await this.kafka.withAdmin((admin) => startOffsets(admin, topic, from)) : []
+    const starts = isFirst ? await startOffsets(cluster, topic, from) : []
     if (this.session !== session || topicId === this.topicId) return
     this.topicId = topicId
     this.starts = new Map(starts)
@@ -218,7 +227,7 @@ export class GroupMember {
     const positions = new Map(stored)
     const fresh = assigned.filter((partition) => stored.get(partition) === undefined)
     if (fresh.length > 0) {
-      const first = await this.kafka.withAdmin((admin) => startOffsets(admin, topic, { offset: 0 }))
+      const first = await startOffsets(this.cluster as Cluster, topic, { offset: 0 })
       for (const partition of fresh) positions.set(partition, starts.get(partition) ?? first.get(partition) ?? 0)
       const metadata = commitMetadataOf(topicId)
       const offsets = fresh.map((partition) => ({ topic, partition, offset: String(positions.get(partition)), metadata }))
