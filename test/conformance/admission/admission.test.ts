@@ -446,7 +446,8 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     expect(await statusOf("PATCH", "/topics/brief", { mqttFilter: "weather/#" })).toBe(200)
 
     const expiring = { durable: true, arguments: { "x-message-ttl": 0 } }
-    expect(await statusOf("PUT", "/amqp/queues/payroll", expiring)).toBe(403)
+    for (const body of [expiring, { autoDelete: true }, { durable: false }])
+      expect(await statusOf("PUT", "/amqp/queues/payroll", body), JSON.stringify(body)).toBe(403)
     expect(await statusOf("PUT", "/amqp/queues/payroll", { durable: true })).toBe(201)
     expect(await statusOf("PUT", "/amqp/queues/errands", expiring)).toBe(201)
   })

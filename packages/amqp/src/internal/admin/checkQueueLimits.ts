@@ -1,5 +1,6 @@
 /**
  * A queue's arguments can discard messages just as a policy can. So an operator must not declare a queue that a rule denies it with such arguments.
+ * The same holds for a queue that is deleted with its last consumer, or that does not survive a restart.
  */
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { tenant } from "@effectmq/admin/AdminRequest"
@@ -13,9 +14,9 @@ import { discardingKeys } from "./checkPolicyTargets.js"
 /** A caller with a tag is checked as its AMQP client would be instead. Declaring an existing queue changes nothing. */
 export const checkQueueLimits = (host: VirtualHost, definition: QueueDefinition) =>
   Effect.gen(function* () {
-    const { arguments: table, name } = host.withDefaultType(definition)
+    const { arguments: table, autoDelete, durable, name } = host.withDefaultType(definition)
     if ((yield* AdminCaller).tag !== undefined || host.topology.queuesByName.has(name)) return
-    if (!discardingKeys.some((key) => table.has(`x-${key}`))) return
+    if (durable && !autoDelete && !discardingKeys.some((key) => table.has(`x-${key}`))) return
     yield* checkMayDiscard(
       yield* tenant,
       "queue",
