@@ -30,6 +30,8 @@ export interface DefinitionsService {
   defaultQueueType?(tenant: string): string | undefined
   /** Brings this node's metadata up to date, or gives up after a while. */
   readonly catchUp?: Effect.Effect<void>
+  /** Whether other nodes may have changed the definitions without this node's knowledge. */
+  isCutOff?(): boolean
   /** Answers when the changes are durable, and `onChange` has told them. */
   submit(tenant: string, changes: ReadonlyArray<DefinitionChange>): Effect.Effect<void, DefinitionsError>
   /** Called inside the change, also when a tenant is deleted; must be quick and not throw. Returns how to stop that. */

@@ -8,6 +8,7 @@ import { perGroup } from "@effectmq/cluster/ShardGroups"
 import type { DefinitionsService } from "./Definitions.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { isCutOff } from "@effectmq/metadata/catchUp"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -157,6 +158,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
     clusterName: () => clusterNameOf(metadata.image()),
     defaultQueueType: (tenant) => metadata.image().tenantsById.get(tenant)?.defaultQueueType,
     catchUp: Effect.ignore(metadata.sync),
+    isCutOff: () => isCutOff(metadata),
     submit: (tenant, changes) =>
       Effect.gen(function* () {
         const withBinders = isEveryNodeAtLeast(metadata.image(), bindersSince)

@@ -267,6 +267,7 @@ export class VirtualHosts {
       },
       share: (message, publisher) => topics.share(message, publisher),
       whenRouted: whenRouted && binders ? (callback) => binders.whenCurrent(() => whenRouted(callback)) : whenRouted,
+      isCutOff: definitions.isCutOff?.bind(definitions),
       delay: topics.delay.bind(topics),
       topicsLoad: topics.load,
       deadLetter:

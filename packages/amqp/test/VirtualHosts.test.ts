@@ -4,6 +4,7 @@
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import { emptyTable, long, tableOf, text } from "../src/codec/FieldTable.js"
+import { publish } from "../src/connection/publish.js"
 import { Definitions, layerMemory } from "../src/Definitions.js"
 import type { QueueDefinition } from "../src/exchanges/Definitions.js"
 import { MemoryBudget } from "../src/queue/MemoryBudget.js"
@@ -22,7 +23,7 @@ const queueOf = (name: string, given = emptyTable): QueueDefinition => ({
 })
 
 /** Opening a queue takes a second, and finds one message. */
-const make = (queues: ReadonlyArray<QueueDefinition>) => {
+const make = (queues: ReadonlyArray<QueueDefinition>, isCutOff = false) => {
   const { time, turns } = new QueueWorld()
   const definitions = Effect.runSync(Effect.provide(Definitions, layerMemory()))
   for (const queue of queues)
@@ -33,7 +34,7 @@ const make = (queues: ReadonlyArray<QueueDefinition>) => {
     time.endTick()
   }
   const hosts = new VirtualHosts({
-    definitions,
+    definitions: { ...definitions, isCutOff: () => isCutOff },
     defaultTenant: "default",
     run: (effect) => void Effect.runFork(effect),
     random: () => 0,
@@ -114,4 +115,17 @@ describe("dead letters that are sent at least once", () => {
     world.time.endTick()
     expect(world.letters.length).toBe(1100)
   })
+})
+
+it.each([
+  ["is confirmed by a node with a current topology", false, true],
+  ["is refused by a node that is cut off, because its queue may exist elsewhere", true, false]
+])("a message without a route %s", async (_, isCutOff, isConfirmed) => {
+  const host = await Effect.runPromise(make([], isCutOff).hosts.open("default"))
+  const outcomes: Array<boolean> = []
+  const confirms = { next: () => 1, settled: (_: number, isAccepted: boolean) => outcomes.push(isAccepted) }
+  const channel = { host, confirms, rights: { write: () => true }, connection: { context: { counters: {} } } }
+  const head = { exchange: "", routingKey: "work", mandatory: false }
+  publish(channel as never, head as never, messageOf(1, { routingKey: "work" }), { hasHeaders: false } as never)
+  expect(outcomes).toEqual([isConfirmed])
 })

@@ -116,7 +116,7 @@ export class Transaction {
       if (give(channel, exchange, message, hasHeaders, all, 0, trace) > 0) return
       channel.connection.context.counters.unroutable++
       if (mandatory) channel.returned?.(message)
-      all.settled(0, true)
+      all.settled(0, mandatory || channel.host.router.mayDropUnroutable)
     }
     this.inTurns(publishes, one, () =>
       this.inTurns(

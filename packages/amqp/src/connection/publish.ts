@@ -73,7 +73,7 @@ export const publish = (channel: PublishingChannel, head: PublishHead, given: Am
   if (give(channel, exchange, message, hasHeaders, confirms, tag, trace) > 0) return
   counters.unroutable++
   if (head.mandatory) returnMessage(channel, message)
-  confirms?.settled(tag, true)
+  confirms?.settled(tag, head.mandatory || channel.host.router.mayDropUnroutable)
 }
 
 /** basic.nack where the client waits for confirms. Else it hears of it only by the end of its channel, as it does of missing rights. */

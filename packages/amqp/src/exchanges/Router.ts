@@ -36,6 +36,8 @@ export interface RouterPorts {
     deniedKeys?: ReadonlyArray<string>,
     actor?: Binder
   ) => void
+  /** Absent: the topology is always current. */
+  readonly isCutOff?: (() => boolean) | undefined
   /** For messages whose publisher is no longer known. Absent: all is allowed. */
   readonly anybody?: TopicRights | undefined
   /** Absent: messages that the broker passes on are not checked. */
@@ -56,6 +58,14 @@ export class Router {
     private readonly topology: Topology,
     private readonly ports: RouterPorts
   ) {}
+
+  /**
+   * Whether a message without a route may be confirmed and dropped. A node that is cut off may have lost the virtual host to another node, where
+   * the queue or binding for the message has been declared since.
+   */
+  get mayDropUnroutable(): boolean {
+    return this.ports.isCutOff?.() !== true
+  }
 
   /** The route of a message by one key: kept where it is the same for all with that key. */
   route(exchange: Exchange, message: AmqpMessage, routingKey: string): Route {

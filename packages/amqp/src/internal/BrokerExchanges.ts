@@ -68,7 +68,7 @@ const publish = (host: VirtualHost, context: Context, sender: Sender, given: Amq
   trace?.end(undefined)
   if (exchange.name === "") host.queueNamed(message.routingKey, nobody)
   const settled = (_: number, accepted: boolean) => done(accepted ? undefined : unavailable("a queue refused the message"))
-  if (host.router.publish(exchange, message, true, { settled }, 0, rights) === 0) done(undefined)
+  if (host.router.publish(exchange, message, true, { settled }, 0, rights) === 0) settled(0, host.router.mayDropUnroutable)
 }
 
 /** Answers how to cancel. @throws where the queue cannot be consumed */

@@ -9,7 +9,7 @@ import { array, bool, int16, int32, int8, nullable, optional, string } from "../
 import { answerList } from "../internal/answerList.js"
 import { alterTopic } from "../topics/alterTopic.js"
 import { isForeign, withConfigs } from "../topics/topicConfigs.js"
-import { TopicMaker } from "../topics/TopicMaker.js"
+import { afterCatchUp, TopicMaker } from "../topics/TopicMaker.js"
 import { resourceConfigs } from "../internal/admin/resourceConfigs.js"
 import { resource } from "../topics/describeConfigs.js"
 
@@ -49,8 +49,11 @@ export const alterConfigs = apiWith(
       withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs)
     )
     const how = { isWhole: true, validateOnly: request.validateOnly }
-    const each = (wanted: (typeof request.resources)[number]) =>
-      wanted.resourceType === resource.topic ? altered(wanted) : others.alter(wanted, how, call)
-    return answerList(call, table, { field: "responses", rest: {}, items: request.resources, each })
+    const namesTopic = request.resources.some(({ resourceType }) => resourceType === resource.topic)
+    return afterCatchUp(maker, namesTopic, (behind) => {
+      const each = (wanted: (typeof request.resources)[number]) =>
+        wanted.resourceType === resource.topic ? altered(wanted, behind) : others.alter(wanted, how, call)
+      return answerList(call, table, { field: "responses", rest: {}, items: request.resources, each })
+    })
   }
 )

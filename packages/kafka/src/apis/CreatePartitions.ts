@@ -1,6 +1,7 @@
 /**
  * CreatePartitions: gives topics more partitions; there are never fewer.
  */
+import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
@@ -9,7 +10,7 @@ import { array, bool, int16, int32, nullable, optional, string } from "../codec/
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
 import { mayManage, noRightTo } from "../topics/rights.js"
-import { errorCodeOf, partitionsMax, TopicMaker } from "../topics/TopicMaker.js"
+import { afterCatchUp, errorCodeOf, partitionsMax, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
   key: 37,
@@ -47,12 +48,18 @@ export const createPartitions = api(
   Effect.gen(function* () {
     const maker = yield* TopicMaker
 
-    const grow = ({ assignments, count, name }: Wanted, validateOnly: boolean, call: Call): Effect.Effect<Result> => {
+    const grow = (
+      { assignments, count, name }: Wanted,
+      validateOnly: boolean,
+      call: Call,
+      behind: MetadataError | undefined
+    ): Effect.Effect<Result> => {
       const { client } = call
       const answer = (errorCode: number, errorMessage: string | null = null): Result => ({ name, errorCode, errorMessage })
       const refuse = (errorCode: number, message: string | null = null) => Effect.succeed(answer(errorCode, message))
       const topic = client.topics.get(name)
       if (!mayManage(client, "alter", name)) return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("alter"))
+      if (behind !== undefined) return refuse(errorCodeOf(behind), behind.message)
       if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, "unknown topic")
       if (count <= topic.partitions || count > partitionsMax) {
         const message = `topic ${name} has ${topic.partitions} partitions: the count can only grow, up to ${partitionsMax}`
@@ -70,15 +77,17 @@ export const createPartitions = api(
 
     const handler: Handler<typeof table> = ({ topics, validateOnly }, call) => {
       const isRepeated = repeatsIn(topics, ({ name }) => name)
-      return answerList(call, table, {
-        field: "results",
-        rest: {},
-        items: distinct(topics, ({ name }) => name),
-        each: (wanted) =>
-          isRepeated(wanted)
-            ? { name: wanted.name, errorCode: ErrorCode.invalidRequest, errorMessage: "duplicate topic in the request" }
-            : grow(wanted, validateOnly, call)
-      })
+      return afterCatchUp(maker, true, (behind) =>
+        answerList(call, table, {
+          field: "results",
+          rest: {},
+          items: distinct(topics, ({ name }) => name),
+          each: (wanted) =>
+            isRepeated(wanted)
+              ? { name: wanted.name, errorCode: ErrorCode.invalidRequest, errorMessage: "duplicate topic in the request" }
+              : grow(wanted, validateOnly, call, behind)
+        })
+      )
     }
     return handler
   })

@@ -13,7 +13,7 @@ import { distinct, repeatsIn } from "../internal/repeats.js"
 import { showTopicConfigs } from "../topics/describeConfigs.js"
 import { isRefusedByName, mayCreate } from "../topics/rights.js"
 import { fieldsOf, mqttFilterName, withConfigs } from "../topics/topicConfigs.js"
-import { errorCodeOf, partitionsMax, TopicMaker, type TopicWish, topicNameProblem } from "../topics/TopicMaker.js"
+import { afterCatchUp, errorCodeOf, partitionsMax, TopicMaker, type TopicWish, topicNameProblem } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
   key: 19,
@@ -184,7 +184,7 @@ export const createTopics = api(
     const handler: Handler<typeof table> = ({ topics, validateOnly }, call) => {
       const isRepeated = repeatsIn(topics, ({ name }) => name)
       const namesKnownTopic = topics.some(({ name }) => call.client.topics.get(name) !== undefined)
-      return Effect.flatMap((namesKnownTopic && maker.catchUp) || Effect.succeed(undefined), (behind) => {
+      return afterCatchUp(maker, namesKnownTopic, (behind) => {
         const each = (wanted: Wanted) => create(wanted, validateOnly, isRepeated(wanted), call, behind)
         return answerList(call, table, { field: "topics", rest: {}, items: distinct(topics, ({ name }) => name), each })
       })

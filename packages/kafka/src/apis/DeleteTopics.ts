@@ -10,7 +10,7 @@ import { array, between, int16, int32, nullable, nullableSince, optional, since,
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
 import { clusterTarget, isRefusedByName, mayManage, maySee, noRightTo, quietly } from "../topics/rights.js"
-import { errorCodeOf, TopicMaker } from "../topics/TopicMaker.js"
+import { afterCatchUp, errorCodeOf, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
   key: 20,
@@ -79,7 +79,7 @@ export const deleteTopics = api(
       const wanted = [...topicNames.map((name) => ({ name, topicId: zeroUuid })), ...topics]
       const keyOf = ({ name, topicId }: (typeof wanted)[number]) => name ?? topicId
       const isRepeated = repeatsIn(wanted, keyOf)
-      return Effect.flatMap(maker.catchUp ?? Effect.succeed(undefined), (behind) =>
+      return afterCatchUp(maker, true, (behind) =>
         answerList(call, table, {
           field: "responses",
           rest: {},

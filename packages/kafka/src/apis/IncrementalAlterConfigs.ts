@@ -11,7 +11,7 @@ import { answerList } from "../internal/answerList.js"
 import { alterTopic, changedText } from "../topics/alterTopic.js"
 import { resource } from "../topics/describeConfigs.js"
 import { withConfigs } from "../topics/topicConfigs.js"
-import { TopicMaker } from "../topics/TopicMaker.js"
+import { afterCatchUp, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
   key: 44,
@@ -54,14 +54,17 @@ export const incrementalAlterConfigs = apiWith(
       }
       return withConfigs(before, changes)
     })
-    return answerList(call, table, {
-      field: "responses",
-      rest: {},
-      items: request.resources,
-      each: (wanted) =>
-        wanted.resourceType === resource.topic
-          ? altered(wanted)
-          : others.alter(wanted, { isWhole: false, validateOnly: request.validateOnly }, call)
-    })
+    const namesTopic = request.resources.some(({ resourceType }) => resourceType === resource.topic)
+    return afterCatchUp(maker, namesTopic, (behind) =>
+      answerList(call, table, {
+        field: "responses",
+        rest: {},
+        items: request.resources,
+        each: (wanted) =>
+          wanted.resourceType === resource.topic
+            ? altered(wanted, behind)
+            : others.alter(wanted, { isWhole: false, validateOnly: request.validateOnly }, call)
+      })
+    )
   }
 )

@@ -3,13 +3,14 @@
  */
 import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
+import { catchUp } from "@effectmq/metadata/catchUp"
 import { decide } from "@effectmq/metadata/core/decide"
 import { groupsOf, usualCopiesOf } from "@effectmq/metadata/core/Groups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { InvalidField, type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import { InvalidField, type MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { engineProblemOf } from "@effectmq/storage/TopicShard"
@@ -52,10 +53,7 @@ export interface TopicMakerService {
     wish?: PartitionsWish
   ): Effect.Effect<void, MetadataError>
   delete(topic: Topic): Effect.Effect<void, MetadataError>
-  /**
-   * Brings this node's topics up to date, and returns the error if that is not possible. A client relies on the answers "it exists" and "it does
-   * not exist" as it does on a change, so they must not come from outdated metadata.
-   */
+  /** Brings this node's topics up to date, and returns the error if that is not possible. */
   readonly catchUp?: Effect.Effect<MetadataError | undefined>
 }
 
@@ -70,7 +68,12 @@ export const topicNameProblem = (name: string): string | undefined =>
     ? undefined
     : "invalid topic name: use 1 to 249 letters, digits, dots, underscores or hyphens; ., .. and internal names are reserved"
 
-const outOfDate = new MetadataUnavailable({ reason: "no-leader", message: "this node's metadata may be out of date" })
+/** Runs `answer` once this node's topics are up to date, or with the error that has prevented that. */
+export const afterCatchUp = <A>(
+  maker: TopicMakerService,
+  isNeeded: boolean,
+  answer: (behind: MetadataError | undefined) => Effect.Effect<A>
+): Effect.Effect<A> => (isNeeded && maker.catchUp !== undefined ? Effect.flatMap(maker.catchUp, answer) : answer(undefined))
 
 /** Without the fields that are undefined. */
 const defined = <A extends object>(fields: A): { [K in keyof A]: Exclude<A[K], undefined> } =>
@@ -131,13 +134,7 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
           const made = { ...defined({ ...fields, ...storage, owners, partitions }), ...placed }
           yield* submit({ _tag: "CreateTopic", ...(yield* stamp), tenant, name, ...made }, wish)
         }),
-      catchUp: Effect.suspend(() => {
-        if (metadata.image().nodesById.size < 2) return Effect.succeed(undefined)
-        return Effect.match(metadata.isStale() ? Effect.fail(outOfDate) : metadata.sync, {
-          onFailure: (error) => error,
-          onSuccess: () => undefined
-        })
-      }),
+      catchUp: Effect.match(catchUp(metadata), { onFailure: (error) => error, onSuccess: () => undefined }),
       configure: (topic, configs) =>
         Effect.gen(function* () {
           const { name, tenant } = topic

@@ -2,6 +2,7 @@
  * Changes the configs of a topic as a whole, for the APIs that do so in their own ways.
  */
 import type { Live } from "@effectmq/schemas/config/Live"
+import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -33,7 +34,7 @@ export const alterTopic =
     change: (wanted: Wanted, before: Texts) => Texts | string
   ) => {
     const isRepeated = repeatsIn(resources, ({ resourceName, resourceType }) => `${resourceType}/${resourceName}`)
-    return (wanted: Wanted): Effect.Effect<Altered> => {
+    return (wanted: Wanted, behind?: MetadataError): Effect.Effect<Altered> => {
       const answer = (errorCode: number, errorMessage: string | null = null): Altered => ({ ...wanted, errorCode, errorMessage })
       const refuse = (errorCode: number, message: string | null) => Effect.succeed(answer(errorCode, message))
       if (!mayManage(client, "alter-configs", wanted.resourceName))
@@ -41,6 +42,8 @@ export const alterTopic =
       if (isRepeated(wanted) || wanted.configs.some(repeatsIn(wanted.configs, ({ name }) => name))) {
         return refuse(ErrorCode.invalidRequest, "duplicate resource or config in the request")
       }
+      // All configs are written again, so an outdated topic would bring back an earlier retention.
+      if (behind !== undefined) return refuse(errorCodeOf(behind), behind.message)
       const topic = client.topics.get(wanted.resourceName)
       if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, `there is no topic ${wanted.resourceName}`)
       const changed = change(wanted, textsOf(topic, options.current))

@@ -3,7 +3,7 @@
  */
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import type { Metadata } from "@effectmq/metadata/Metadata"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as Meters from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
@@ -38,6 +38,8 @@ export interface WorldOptions {
   readonly engines?: ReadonlyArray<Layer.Layer<ShardEngine>>
   /** The release that this node registers with. */
   readonly version?: string
+  /** Changes what the server sees of the metadata. */
+  readonly metadata?: (real: MetadataService) => MetadataService
   readonly onLog?: (message: string) => void
   readonly onAudit?: (entry: TrailEntry) => void
 }
@@ -76,6 +78,12 @@ const layerOf = (options: WorldOptions) =>
     listeners: [{ kind: "tcp", host: "127.0.0.1", port: 9092 }],
     kafka: { ...(options.engines === undefined ? {} : { engine: "memory" }), ...options.kafka }
   }).pipe(
+    Layer.provide(
+      Layer.effect(
+        Metadata,
+        Effect.map(Metadata, (real) => options.metadata?.(real) ?? real)
+      )
+    ),
     Layer.provideMerge(
       Layer.mergeAll(
         authenticator(options),

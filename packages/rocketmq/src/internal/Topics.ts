@@ -3,6 +3,7 @@
  */
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
+import { catchUp } from "@effectmq/metadata/catchUp"
 import { type ControllerService, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -143,6 +144,11 @@ export class Topics {
       const created = topicOf(this.metadata.image(), tenant, stored)
       return created ?? (yield* Effect.fail(new Refusal("noTopic", `topic ${stored} was deleted`)))
     }).pipe(Effect.mapError(refusalOf))
+  }
+
+  /** For a request whose answer says that a topic exists. */
+  get catchUp(): Effect.Effect<void, Refusal> {
+    return Effect.mapError(catchUp(this.metadata), refusalOf)
   }
 
   grow({ name, tenant }: Topic, partitions: number) {

@@ -75,6 +75,7 @@ export const putTopic: Handler = (request) =>
     const { broker, client } = request
     const name = storedName(request.text("topic"))
     const partitions = request.integer("writeQueueNums")
+    yield* broker.topics.catchUp
     const known = broker.topics.find(client.tenant, name)
     if (known !== undefined && known.partitions !== partitions) broker.clients.checkManages(client, "alter", name)
     else if (!broker.clients.isManager(client) && !mayCreate(client, name, { isExplicit: true }))
