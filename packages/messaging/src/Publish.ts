@@ -27,6 +27,8 @@ export interface Acknowledger {
   deliverLater?(token: number, deliver: () => void): void
   /** Told before, where an exchange or a stream behind `amq.topic` does not accept the payload, or where a retained message is over a limit of its owner. */
   refused?(token: number, reason: string, isOverLimit?: boolean): void
+  /** Told before the failure of a QoS 2 publish that some places have stored. A retry with the same origin skips those places. */
+  storedInPart?(token: number): void
 }
 
 export class PendingPublish implements LogEntry {
@@ -39,8 +41,8 @@ export class PendingPublish implements LogEntry {
   fed: ReadonlyArray<SharedGroup> | undefined = undefined
   /** The other shard groups that get it by way of the log. undefined outside a cluster. */
   destinations: Destinations | undefined = undefined
-  /** Called before the publisher is told of an error. */
-  onFailed: (() => void) | undefined = undefined
+  /** Called before the publisher is told of an error. Returns whether some places have stored the message. */
+  onFailed: (() => boolean) | undefined = undefined
 
   constructor(
     readonly message: Message,
@@ -61,7 +63,7 @@ export class PendingPublish implements LogEntry {
     const { acknowledger } = this
     // The entry may be kept for long, its publisher need not.
     this.acknowledger = undefined
-    if (this.error !== undefined) this.onFailed?.()
+    if (this.error !== undefined && this.onFailed?.() === true) acknowledger?.storedInPart?.(this.token)
     this.onFailed = undefined
     acknowledger?.acknowledged(this.token, this.error, this.matched, this.source, this.offset)
   }

@@ -74,3 +74,32 @@ it("another message under the same identifier is stored everywhere", () => {
   fail("second", undefined)
   expect([publish(4, "other"), storedCounts()]).toEqual([["pubrec"], [2, 1]])
 })
+
+const publishAgain = (to: MqttWorld, topic: string) =>
+  to
+    .connect("p", persistent)
+    .publish(topic, "x", { qos: 2, messageId: 1, dup: true })
+    .map(({ cmd }) => cmd)
+
+it("a client that has missed the refusal reaches each destination once", () => {
+  fail("second", refusal)
+  expect(publish(5)).toEqual(["pubrec"])
+  fail("second", undefined)
+  expect([publishAgain(world, "in/a"), storedCounts()]).toEqual([["pubrec"], [1, 1]])
+})
+
+it("a restart recognizes the retry of a refused message that was stored nowhere", async () => {
+  world.connect("durable", persistent).subscribe("plain", { qos: 2 })
+  const loggedCount = (of: MqttWorld) => of.shard("__mqtt/0").committedOffset() + of.shard("__mqtt/1").committedOffset()
+  fail("__mqtt", refusal)
+  const publisher = world.connect("p", persistent)
+  publisher.publish("plain", "x", { qos: 2, messageId: 1 })
+  fail("__mqtt", undefined)
+  world.save()
+  // The client misses both answers. The session's progress is not stored again before the crash.
+  fail("__sessions", refusal)
+  publisher.publish("plain", "x", { qos: 2, messageId: 1, dup: true })
+  expect(loggedCount(world)).toBe(1)
+  const again = await world.crash()
+  expect([publishAgain(again, "plain"), loggedCount(again)]).toEqual([["pubrec"], 1])
+})

@@ -165,7 +165,7 @@ describe("InboundQos2", () => {
     ["begins a new use when another payload is sent again", 8, true, 2]
   ])("%s", (_, checksum, isDuplicate, use) => {
     const inbound = new InboundQos2()
-    inbound.begin(5, 7)
+    inbound.begin(5, 7).isStoredInPart = true
     inbound.fail(5)
     expect(inbound.size).toBe(0)
     expect(inbound.begin(5, checksum, isDuplicate).use).toBe(use)

@@ -93,6 +93,7 @@ export class PublishWrites {
       if (publish.source >= 0) places.add("log")
       if (places.size > 0) failed.set(retryKeyOf(message), places)
       if (failed.size > failedPublishesMax) failed.delete(failed.keys().next().value as string)
+      return places.size > 0
     }
     return places
   }

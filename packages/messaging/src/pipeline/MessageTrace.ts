@@ -83,10 +83,15 @@ export class PublishTrace {
       inner?.acknowledged(token, error, matched, source, offset)
     }
     const later = inner?.deliverLater?.bind(inner)
+    const traced: Acknowledger = {
+      isWill: inner?.isWill === true,
+      acknowledged,
+      refused: (...refusal) => inner?.refused?.(...refusal),
+      storedInPart: (token) => inner?.storedInPart?.(token),
+      ...(later && { deliverLater: later })
+    }
     this.routing()
-    const result = route(
-      qos === 0 ? inner : { isWill: inner?.isWill === true, acknowledged, ...(later && { deliverLater: later }) }
-    )
+    const result = route(qos === 0 ? inner : traced)
     // Nobody waits for QoS 0.
     if (qos === 0) this.end()
     else this.routed()

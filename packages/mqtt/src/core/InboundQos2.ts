@@ -27,6 +27,8 @@ export interface InboundUse extends StoredUse {
    * `unknown`: one of the attempts may have been stored.
    */
   failure?: "not-stored" | "unknown" | undefined
+  /** An attempt has failed, but some places have stored it. */
+  isStoredInPart?: boolean | undefined
   /** True from a failure until the client sends the PUBLISH again. */
   awaitsRetry?: boolean | undefined
   /** Lets live subscribers have the message, or not. */
@@ -43,7 +45,7 @@ export class InboundQos2 {
   /** `nextUse` of the progress this was restored from: what later uses are judged by while the log is folded in. */
   private restoredNext = 1
   private next = 1
-  /** Uses that were answered with a failure, although some places may have stored their message. */
+  /** Uses that were answered with a failure, although some places have stored their message. */
   private failedUsesByPacketId: Map<number, Pick<InboundUse, "use" | "checksum">> | undefined
   /** Messages that live subscribers are to get, in the order in which they came. */
   private readonly deliveries = new WaitingOrder<() => void>((deliver) => deliver())
@@ -68,9 +70,11 @@ export class InboundQos2 {
   begin(packetId: number, checksum = 0, isDuplicate = false): InboundUse {
     const failed = isDuplicate ? this.failedUsesByPacketId?.get(packetId) : undefined
     this.failedUsesByPacketId?.delete(packetId)
+    const isStoredInPart = failed?.checksum === checksum
     const use: InboundUse = {
       packetId,
-      use: failed?.checksum === checksum ? failed.use : this.next++,
+      use: isStoredInPart ? failed.use : this.next++,
+      isStoredInPart,
       checksum,
       received: false,
       settled: false
@@ -90,11 +94,15 @@ export class InboundQos2 {
     return this.usesByPacketId.delete(packetId)
   }
 
-  /** The client is told of a failure, which frees the identifier. */
+  /**
+   * The client is told of a failure, which frees the identifier. A use that no place has stored is forgotten, so that its retry gets a new number.
+   * A restart could take the old number for a released one.
+   */
   fail(packetId: number): void {
     const use = this.usesByPacketId.get(packetId)
     if (use === undefined) return
     this.release(packetId)
+    if (use.isStoredInPart !== true) return
     const failed = (this.failedUsesByPacketId ??= new Map()).set(packetId, { use: use.use, checksum: use.checksum })
     if (failed.size > failedUsesMax) failed.delete(failed.keys().next().value as number)
   }

@@ -122,6 +122,11 @@ export class PublishAnswers implements Acknowledger, AckSender {
     if (this.publisher.problemInformation === true) this.explain(token, reason)
   }
 
+  storedInPart(token: number): void {
+    const use = this.publisher.owner?.inbound.get(this.queue.packetId(token))
+    if (use !== undefined) use.isStoredInPart = true
+  }
+
   deliverLater(token: number, deliver: () => void): void {
     this.publisher.owner?.inbound.deliverLater(this.queue.packetId(token), deliver)
   }
