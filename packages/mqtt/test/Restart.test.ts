@@ -1,6 +1,7 @@
 /**
  * What a restart makes of messages that were on their way: in flight and replaced meanwhile, delayed, wills.
  */
+import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
@@ -20,7 +21,7 @@ it.each(["corrupt", "io", "not-owner"] as const)("a restore fails if it cannot r
   world.connect("reader", persistent).subscribe("a", { qos: 2 })
   world.connect("publisher").publish("a", "x", { qos: 2, messageId: 1 })
   const { read } = ManualShard.prototype
-  const spy = vi.spyOn(ManualShard.prototype, "read").mockImplementation(function (this: ManualShard, ...given) {
+  const spy = vi.spyOn(ManualShard.prototype as Shard, "read").mockImplementation(function (this: ManualShard, ...given) {
     return this.id.topic === "__mqtt" ? Effect.fail(new StorageError({ reason, message: "a fault" })) : read.apply(this, given)
   })
   onTestFinished(() => spy.mockRestore())

@@ -57,9 +57,23 @@ it("a node that is cut off delivers only just after a write that was committed, 
   pass(500)
   publish(2)
   expect(consumer.ids).toEqual([1])
-  node.writes.shift()?.(new StorageError({ reason: "full", message: "the disk is full" }))
+  node.writes.shift()?.(new StorageError({ reason: "full", message: "the disk is full", isDeviceFault: true }))
   pass(0)
   expect(consumer.ids).toEqual([1, 2])
+})
+
+it.each([
+  ["full", "too many bytes wait for a quorum of replicas"],
+  ["fenced", "another node has taken the shard over"]
+] as const)("a refusal that is not of its own disk allows no delivery: %s", (reason, message) => {
+  const { consumer, node, pass, publish, queue } = make()
+  queue.consume(consumer, plainConsume)
+  node.isCutOff = true
+  pass(500)
+  publish(1)
+  node.writes.shift()?.(new StorageError({ reason, message }))
+  pass(800)
+  expect([consumer.ids, node.writes.length]).toEqual([[], 1])
 })
 
 it("a late answer to a write allows no delivery, but a group that is only slow still delivers", () => {

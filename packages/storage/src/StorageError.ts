@@ -39,6 +39,11 @@ export class StorageError extends Data.TaggedError("StorageError")<{
    * client must not be told "not stored" when this is set.
    */
   readonly isOutcomeUnknown?: boolean | undefined
+  /**
+   * True if the disk or memory that stores the shard takes no more writes. The reasons `full` and `fenced` have other causes too: too many
+   * writes may be waiting for another node, or another node may have taken the shard over.
+   */
+  readonly isDeviceFault?: boolean | undefined
 }> {}
 
 /** The same failure, for a write that was already under way. */
@@ -49,7 +54,8 @@ export const withUnknownOutcome = (error: StorageError): StorageError =>
         reason: error.reason,
         message: `${error.message}; the outcome of this write is unknown`,
         cause: error,
-        isOutcomeUnknown: true
+        isOutcomeUnknown: true,
+        isDeviceFault: error.isDeviceFault
       })
 
 /** The requested offset was trimmed, or is beyond the committed offset. */

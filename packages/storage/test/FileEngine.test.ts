@@ -137,7 +137,7 @@ describe("a disk without space", () => {
       expect(answer).toBe("stored")
       stored++
     }
-    expect(engine.fenced()).toMatchObject({ reason: "full" })
+    expect(engine.fenced()).toMatchObject({ reason: "full", isDeviceFault: true })
     expect(shard.endOffset()).toBe(stored)
     await tick()
     expect(await answered(append(shard, [{ key: "k", value }]))).toBe("full")
@@ -177,7 +177,7 @@ describe("a failed sync", () => {
     disk.failAt(disk.calls + 1, { kind: "error", code: "EIO" })
     for (const name of ["2", "3"]) attempts.push(append(shard, [{ key: "k", value: name }]))
     expect(await Promise.all(attempts.map(answered))).toEqual(["fenced", "fenced", "fenced"])
-    expect(engine.fenced()).toMatchObject({ reason: "fenced" })
+    expect(engine.fenced()).toMatchObject({ reason: "fenced", isDeviceFault: true })
     await tick()
     expect(await answered(append(shard, [{ key: "k", value }]))).toBe("fenced")
     expect(await answered(run(shard.trim(1)))).toBe("fenced")

@@ -27,7 +27,7 @@ it("refuses at its bound what retention does not make room for", async () => {
       (error) => error
     )
     if (refused === undefined) continue
-    expect(refused).toMatchObject({ reason: "full" })
+    expect(refused).toMatchObject({ reason: "full", isDeviceFault: true })
     break
   }
   expect(kept.sizeBytes() + cut.sizeBytes()).toBeLessThanOrEqual(20_000)

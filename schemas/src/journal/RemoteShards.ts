@@ -17,7 +17,9 @@ export const Failure = Schema.Struct({
   reason: Schema.String,
   message: Schema.String,
   /** The write may turn out to be stored. Version 0.6.0 does not send this. */
-  isOutcomeUnknown: Schema.optional(Schema.Boolean)
+  isOutcomeUnknown: Schema.optional(Schema.Boolean),
+  /** The primary's disk takes no more writes. Version 0.6.0 does not send this. */
+  isDeviceFault: Schema.optional(Schema.Boolean)
 })
 export type Failure = typeof Failure.Type
 

@@ -14,12 +14,12 @@ export const asStorageError = (cause: unknown): StorageError =>
   cause instanceof StorageError ? cause : new StorageError({ reason: "io", message: String(cause), cause })
 
 export const toFailure = (cause: unknown): Failure => {
-  const { isOutcomeUnknown, message, reason } = asStorageError(cause)
-  return { reason, message, isOutcomeUnknown }
+  const { isDeviceFault, isOutcomeUnknown, message, reason } = asStorageError(cause)
+  return { reason, message, isOutcomeUnknown, isDeviceFault }
 }
 
-export const fromFailure = ({ isOutcomeUnknown, message, reason }: Failure): StorageError =>
-  new StorageError({ reason: reason as StorageErrorReason, message, isOutcomeUnknown })
+export const fromFailure = ({ isDeviceFault, isOutcomeUnknown, message, reason }: Failure): StorageError =>
+  new StorageError({ reason: reason as StorageErrorReason, message, isOutcomeUnknown, isDeviceFault })
 
 export const keyOf = (engine: string, id: ShardId): string => `${engine}/${shardIdToString(id)}`
 

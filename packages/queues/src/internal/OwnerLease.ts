@@ -26,9 +26,6 @@ const tickMs = 250
 const doubtMs = 1000
 const leaseMs = 250
 
-/** Consumers must be able to empty a disk that takes no writes. */
-const isOwnDiskFault = ({ reason }: StorageError): boolean => reason === "full" || reason === "fenced"
-
 export class OwnerLease {
   private readonly waiters = new Set<LeaseWaiter>()
   private tickedAtMs = 0
@@ -56,7 +53,8 @@ export class OwnerLease {
     this.isWriting = true
     this.parts.write((error) => {
       this.isWriting = false
-      if (error !== undefined && !isOwnDiskFault(error)) return
+      // Consumers must be able to empty a disk that takes no writes.
+      if (error !== undefined && error.isDeviceFault !== true) return
       // A pause or a partition may have held the answer back during a failover. One repetition is enough, so that a slow group still delivers.
       if (error === undefined && !isRepeat && this.uptimeMs() - beganAtMs > doubtMs) return this.write(true)
       this.sureUntilMs = this.uptimeMs() + leaseMs

@@ -58,7 +58,7 @@ export class MemoryShard extends BaseShard implements Shard {
     if (host.shortage(id.tenant, sizeBytes) === undefined) return undefined
     host.makeRoom()
     const message = host.shortage(id.tenant, sizeBytes)
-    return message === undefined ? undefined : new StorageError({ reason: "full", message })
+    return message === undefined ? undefined : new StorageError({ reason: "full", message, isDeviceFault: true })
   }
 
   protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {

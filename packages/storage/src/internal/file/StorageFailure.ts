@@ -11,7 +11,7 @@ export const toStorageError = (action: string, cause: unknown): StorageError => 
   if (cause instanceof StorageError) return cause
   if (!(cause instanceof DiskError)) throw cause
   const message = cause.code === "ELOCKED" ? cause.message : `${action}: ${cause.message}`
-  return new StorageError({ reason: reasonByCode[cause.code], message, cause })
+  return new StorageError({ reason: reasonByCode[cause.code], message, cause, isDeviceFault: cause.code === "ENOSPC" })
 }
 
 /** The same for reads, which can also fail for the offset. */

@@ -322,14 +322,14 @@ export class WriteAheadLog<E extends WalEntry> {
 
   #full(group: ReadonlyArray<E>, cause: unknown): void {
     const why = cause instanceof Error ? `: ${cause.message}` : ""
-    this.#refuse(group, new StorageError({ reason: "full", message: `${this.files.needs}${why}`, cause }))
+    this.#refuse(group, new StorageError({ reason: "full", message: `${this.files.needs}${why}`, cause, isDeviceFault: true }))
   }
 
   #fence(group: ReadonlyArray<E>, cause: unknown): void {
     if (this.error?.reason === "fenced" || this.error?.reason === "closed") return
     const why = cause instanceof Error ? ` (${cause.message})` : ""
     const message = `a write or sync of the log failed${why}; it rejects writes until the node is restarted`
-    this.#refuse(group, new StorageError({ reason: "fenced", message, cause }))
+    this.#refuse(group, new StorageError({ reason: "fenced", message, cause, isDeviceFault: true }))
   }
 
   #refuse(group: ReadonlyArray<E>, error: StorageError): void {

@@ -397,7 +397,7 @@ export class RocksLog implements RocksHost {
   /** A database that could not write may have done so in part: only a new start tells. */
   #fence(cause: Error, group: Group): void {
     const message = `RocksDB rejects writes; fix the cause and restart the node: ${cause.message}`
-    this.#end(new StorageError({ reason: "fenced", message, cause }), group)
+    this.#end(new StorageError({ reason: "fenced", message, cause, isDeviceFault: true }), group)
   }
 
   #end(error: StorageError, group: Group): void {
