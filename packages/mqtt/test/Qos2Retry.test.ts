@@ -96,6 +96,7 @@ it("a restart recognizes the retry of a refused message that was stored nowhere"
   publisher.publish("plain", "x", { qos: 2, messageId: 1 })
   fail("__mqtt", undefined)
   world.save()
+  world.settle()
   // The client misses both answers. The session's progress is not stored again before the crash.
   fail("__sessions", refusal)
   publisher.publish("plain", "x", { qos: 2, messageId: 1, dup: true })
