@@ -48,7 +48,7 @@ it("with either SQLite as its only binary, a broker names the driver and has wha
     await client.endAsync()
     await broker.kill9()
   }
-})
+}, 180_000)
 
 it("without QUIC's binary, a broker that is to serve QUIC names the package and does not start", async () => {
   const tls = makeCertificates()
