@@ -233,6 +233,15 @@ describe("a change of the membership", () => {
     }
   })
 
+  it("that Raft refuses because the learner is silent can be tried again, unlike one that is invalid", async () => {
+    const refusal = (message: string) => () => new RaftUnavailable({ reason: "invalid", message, leaderId: 1 })
+    const silent = memberWith({ followers: [{ ...learner(1_000), silentMs: 2_000 }] }, refusal("node 4 has not caught up yet"))
+    expect(await changed(silent, promote, { waitMsMax: 5_000 })).toMatchObject({ error: { reason: "timeout" }, asked: 1 })
+    const voters = Array.from({ length: 100 }, (_, at) => 11 + at)
+    const full = memberWith({ followers: [learner(1_000)], membership: { ...leading.membership, voters } }, refusal("too many"))
+    expect(await changed(full, promote, { waitMsMax: 5_000 })).toMatchObject({ error: { _tag: "InvalidMembership" }, asked: 1 })
+  })
+
   it("that waits for a learner ends where this node leads no more, or that is no learner any more", async () => {
     const outcomeWhen = async (now: Partial<RaftStatus>) => {
       const member = memberWith({ followers: [learner(0)] })

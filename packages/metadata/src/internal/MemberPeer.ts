@@ -2,6 +2,7 @@
  * What a member of the Raft group answers to the other nodes.
  */
 import type { ClusterStatus, NodeReport } from "@effectmq/schemas/admin/Cluster"
+import { planChange } from "@effectmq/raft/core/MembershipChange"
 import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
 import { InvalidField, InvalidMembership, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
@@ -294,9 +295,13 @@ export const make = ({ raft, machine, nodeLiveness, report, status }: MemberPeer
           reason: "timeout",
           message: `node ${nodeId} has not caught up in time, it is a learner`
         })
+        // Raft also refuses a valid promotion while the learner is silent. That is temporary, so the caller must try again.
+        const promoted = Effect.mapError(changed, (error) =>
+          error._tag === "InvalidMembership" && "next" in planChange(raft.status().membership, change) ? late : error
+        )
         return Effect.zipRight(
           Effect.timeoutFail(caughtUp(nodeId), { duration: Math.min(waitMsMost, waitMsMax), onTimeout: () => late }),
-          changed
+          promoted
         )
       }),
 
