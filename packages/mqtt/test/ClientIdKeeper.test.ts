@@ -16,6 +16,7 @@ const keeping = () => {
   const silent: Array<number> = []
   const keeper = new ClientIdKeeper({
     alive: () => [...alive].map((nodeId) => ({ nodeId, address: "" })),
+    isAnyOffline: () => alive.size < 3,
     ask: ({ nodeId }, word: ClaimWord, done) => {
       if (!reached.has(nodeId)) return done(undefined)
       asked.push(`${nodeId} ${word.is}`)
@@ -41,6 +42,24 @@ it("names the node with the session that was used last, and drops older ones", (
   expect(asked.filter((text) => text.endsWith("drop"))).toEqual(["2 drop"])
   want(1, { clientId: "clean", isClean: true })
   expect(granted.at(-1)?.home).toBe(1)
+})
+
+it("is uncertain that a session does not exist if a group was offline when the claim began, even if it is back by now", () => {
+  const { alive, granted, reached, seen, time, want } = keeping()
+  alive.delete(3)
+  reached.delete(2)
+  want(1)
+  alive.add(3)
+  reached.add(2)
+  time.advance(100)
+  expect(granted).toMatchObject([{ home: 1, isUncertain: true }])
+
+  alive.delete(3)
+  want(1, { clientId: "clean", isClean: true })
+  expect(granted.at(-1)).toMatchObject({ home: 1, isUncertain: false })
+  seen.set(2, 50)
+  want(1, { clientId: "found" })
+  expect(granted.at(-1)).toMatchObject({ home: 2, isUncertain: false })
 })
 
 it("gives an id to one after the other, also where the first never says that it is done", () => {

@@ -19,7 +19,7 @@ const Claim = Rpc.make("claim", {
     number: Schema.Int,
     /** The group that has the client's session, or shall have it. */
     home: Schema.Int,
-    /** A group did not say what it has: sessions are to be compared. */
+    /** A group that may have a session was not heard, so no new session may take its place, and sessions are compared later. */
     isUncertain: Schema.Boolean
   })
 })

@@ -99,6 +99,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     const open = new OpenQuestions(time)
     const keeper: ClientIdKeeper = new ClientIdKeeper({
       alive: () => (isOver ? [] : nodes.alive()),
+      isAnyOffline: () => nodes.lost().length > 0,
       ask: (target, word, done) => {
         if (target.nodeId === own) return ask(target, word, done)
         const answered = (answer: unknown) => {
@@ -241,9 +242,10 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         if (isOver) return done(undefined, () => {})
         if (answer !== undefined) {
           const { home, isUncertain } = answer as Granted
-          if (isUncertain) for (const nodeId of known) compareLater(nodeId)
           const mayBeElsewhere =
             home === own && !isClean && !hasSession() && (isUncertain || wasAnyLost || nodes.lost().length > 0)
+          // A client that is admitted all the same may now have two sessions.
+          if (isUncertain && !mayBeElsewhere) for (const nodeId of known) compareLater(nodeId)
           done(mayBeElsewhere ? undefined : home, () => settle(answer))
         } else if (uptimeMs() < untilMs) {
           time.after(againMs, () => claim(word, isPersistent, untilMs, done))

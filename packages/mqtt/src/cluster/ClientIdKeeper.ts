@@ -5,6 +5,7 @@
  * Invariants
  * - A claim is granted once every online group that may have the id has said what it has, and has ended what must not go on. A group that
  *   neither answers nor goes offline within `silentMsMax` is passed over, and its sessions are compared when it is back.
+ * - A grant is uncertain if no group has the wanted session while a group is offline. The claimant's metadata may not show that outage.
  * - A claim that is not settled ends after `claimMsMax`.
  */
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
@@ -12,6 +13,8 @@ import type { Claim, ClaimWord, Find, Found, Granted, Look } from "./ClaimWords.
 
 export interface KeeperParts {
   alive(): ReadonlyArray<NodeTarget>
+  /** Whether a group that may have sessions is offline, and therefore missing from `alive`. */
+  isAnyOffline?(): boolean
   ask(target: NodeTarget, word: ClaimWord, done: (answer: unknown) => void): void
   uptimeMs(): number
   /** Returns how to stop it. */
@@ -84,6 +87,7 @@ export class ClientIdKeeper {
     const { clientId, isClean, tenant } = claim
     const seen = new Map<number, number>()
     const nodes = this.parts.alive().filter(({ nodeId }) => mayHave(nodeId))
+    const wasAnyOffline = this.parts.isAnyOffline?.() === true
     let left = nodes.length
     const decide = () => {
       let home = from
@@ -93,7 +97,8 @@ export class ClientIdKeeper {
         if (isOlder) this.parts.ask(target, { is: "drop", tenant, clientId }, () => {})
       }
       held.stopWaiting = this.parts.after(claimMsMax, () => this.settled(number))
-      answer({ number, home, isUncertain: seen.size < nodes.length })
+      const mayBeOffline = wasAnyOffline && !isClean && (seen.get(home) ?? 0) === 0
+      answer({ number, home, isUncertain: seen.size < nodes.length || mayBeOffline })
     }
     const untilMs = this.parts.uptimeMs() + silentMsMax
     for (const target of nodes) {
