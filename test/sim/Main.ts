@@ -94,7 +94,10 @@ const lead = async (): Promise<void> => {
     ...(isOne ? process.execArgv : []),
     "--single-threaded",
     "--min-semi-space-size=128",
-    "--max-semi-space-size=128"
+    "--max-semi-space-size=128",
+    // Simulated disks and restarted nodes would otherwise cause many full collections, which also discard the code that starts a node.
+    "--initial-old-space-size=1000",
+    "--no-flush-bytecode"
   ]
   const start = () => fork(fileURLToPath(import.meta.url), ["worker"], { execArgv })
 

@@ -249,7 +249,8 @@ export class Nemesis {
     run.nodes.splice(run.nodes.indexOf(node), 1)
     await lasts()
     this.isRemoving = true
-    await run.until("the other faults end", () => (this.troubled.size > 1 ? this.troubles() : []))
+    const longestMs = Math.max(...run.scenario.faults.map(({ durationMs }) => durationMs))
+    await run.until("the other faults end", () => (this.troubled.size > 1 ? this.troubles() : []), longestMs)
     await removeNode(run, node.nodeId)
     this.isRemoving = false
     run.nodes.push(new ClusterNode(nodeId, node.roles, run))

@@ -76,8 +76,8 @@ export class Run implements NodeSurroundings {
     this.counts[what] = (this.counts[what] ?? 0) + 1
   }
 
-  async until(what: string, obstacles: () => ReadonlyArray<string>): Promise<void> {
-    const untilMs = this.world.nowMs + patienceMs
+  async until(what: string, obstacles: () => ReadonlyArray<string>, extraMs = 0): Promise<void> {
+    const untilMs = this.world.nowMs + patienceMs + extraMs
     for (let left = obstacles(); left.length > 0; left = obstacles()) {
       if (this.world.nowMs > untilMs) this.violation(`not in time: ${what}: ${left.slice(0, 8).join("; ")}`)
       await this.world.sleep(100)
