@@ -9,6 +9,7 @@ import { Amqp10Error, asAmqp10Error } from "./codec/Amqp10Error.js"
 import { type Composite, composite, compositeOf } from "./codec/Composite.js"
 import type { DispositionFields } from "./codec/Transfer.js"
 import type { Value } from "./codec/Value.js"
+import { DeliveryTable } from "./DeliveryTable.js"
 import { type OpenTransaction, type Sender, type Sent, transactionKey, type Unsettled } from "./OpenTransaction.js"
 import type { Peer } from "./Peer.js"
 
@@ -38,7 +39,7 @@ const outcomeValue = (outcome: Composite): Value => {
 }
 
 export class SentDeliveries {
-  private readonly sentById = new Map<number, Sent>()
+  private readonly sentById = new DeliveryTable<Sent & { readonly deliveryId: number }>()
 
   constructor(
     private readonly peer: Peer,
@@ -50,16 +51,16 @@ export class SentDeliveries {
   }
 
   add(deliveryId: number, delivery: Delivery, sender: Sender): void {
-    this.sentById.set(deliveryId, { delivery, sender })
+    this.sentById.add({ deliveryId, delivery, sender })
     sender.unsettledCount++
     this.peer.unsettledCount++
   }
 
   takeAllOf(sender: Sender): ReadonlyArray<Sent> {
-    const taken: Array<Sent> = []
-    if (sender.unsettledCount === 0) return taken
-    work.units += this.sentById.size >> 3
-    for (const [deliveryId, sent] of this.sentById) if (sent.sender === sender) taken.push(this.take(deliveryId, sent))
+    if (sender.unsettledCount === 0) return []
+    work.units += this.sentById.capacity >> 3
+    const taken = this.sentById.all((sent) => sent.sender === sender)
+    for (const { deliveryId } of taken) this.take(deliveryId)
     return taken
   }
 
@@ -76,14 +77,14 @@ export class SentDeliveries {
     const span = (last - first) >>> 0
     const told = settled || outcome === undefined ? undefined : outcomeValue(outcome)
     const queues = told === undefined || transaction !== undefined ? undefined : new Set<Queue>()
-    const ids = span < sentById.size ? undefined : [...sentById.keys()].filter((id) => (id - first) >>> 0 <= span)
-    const count = ids?.length ?? span + 1
-    work.units += workUnits.settle * count + (ids === undefined ? 0 : sentById.size >> 3)
+    const found = span < sentById.size ? undefined : sentById.all(({ deliveryId }) => (deliveryId - first) >>> 0 <= span)
+    const count = found?.length ?? span + 1
+    work.units += workUnits.settle * count + (found === undefined ? 0 : sentById.capacity >> 3)
     for (let index = 0; index < count; index++) {
-      const deliveryId = ids?.[index] ?? (first + index) >>> 0
-      const sent = sentById.get(deliveryId)
+      const deliveryId = found?.[index]?.deliveryId ?? (first + index) >>> 0
+      const sent = this.take(deliveryId)
       if (sent === undefined) continue
-      const { delivery, sender } = this.take(deliveryId, sent)
+      const { delivery, sender } = sent
       const settling = how ?? sender.defaultSettling
       this.peer.context.counters.acknowledged++
       sender.traces?.settled(deliveryId, false, settling === "ack" ? "ack" : "nack")
@@ -95,8 +96,9 @@ export class SentDeliveries {
     if (queues !== undefined && queues.size > 0) this.settleWhenStored(queues, { first, last, state: told })
   }
 
-  private take(deliveryId: number, sent: Sent): Sent {
-    this.sentById.delete(deliveryId)
+  private take(deliveryId: number): Sent | undefined {
+    const sent = this.sentById.take(deliveryId)
+    if (sent === undefined) return undefined
     sent.sender.unsettledCount--
     this.peer.unsettledCount--
     return sent
