@@ -1,7 +1,7 @@
 /**
  * Records that were sent are kept, and the log tells of those that are refused or cannot be read.
  */
-import { batchLayout, sealBatch, setMaxTimestamp } from "@effectmq/schemas/record/RecordBatch"
+import { batchLayout, batchMaxTimestampMs, sealBatch, setMaxTimestamp } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -47,6 +47,17 @@ describe("a batch without its greatest timestamp, as Sarama sends it", () => {
     expect(await produce(batchAt(nowMs - 20, nowMs, nowMs - 10))).toBe(0)
     await world.clean()
     expect([await offsetAt(-2), await offsetAt(nowMs - 5), await offsetAt(nowMs + 1)]).toEqual([0, 1, -1])
+  })
+
+  it("gets the exact time of its newest record, whatever the size of the timestamp's delta", async () => {
+    const baseMs = Date.now() - 2 ** 21
+    const shard = await world.shard("t")
+    for (const deltaMs of [6, 13, 20].flatMap((bits) => [2 ** bits - 1, 2 ** bits, -(2 ** bits), -(2 ** bits) - 1])) {
+      const offset = shard.endOffset()
+      expect(await produce(batchAt(baseMs, baseMs + deltaMs))).toBe(0)
+      const { batches } = await world.run(shard.read(offset, { bytesMax: 1 }))
+      expect(batchMaxTimestampMs(batches[0])).toBe(baseMs + Math.max(deltaMs, 0))
+    }
   })
 
   it("is kept from its arrival if its records have no time either", async () => {

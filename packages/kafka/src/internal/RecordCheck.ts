@@ -122,8 +122,16 @@ export class RecordCheck {
     return size
   }
 
-  /** Beyond the end a byte is undefined, which fails both comparisons. */
   private varint(): number {
+    return this.number(5, 2 ** 31 - 1) | 0
+  }
+
+  private varlong(): number {
+    return this.number(10, Number.MAX_SAFE_INTEGER - 1)
+  }
+
+  /** Numbers of up to three bytes are read without a loop. Beyond the end a byte is undefined, which fails every comparison. */
+  private number(sizeMax: number, magnitudeMax: number): number {
     const { at, bytes } = this
     const first = bytes[at]
     if (first < 0x80) {
@@ -131,16 +139,15 @@ export class RecordCheck {
       return (first >>> 1) ^ -(first & 1)
     }
     const second = bytes[at + 1]
-    if (!(second < 0x80)) return this.longNumber(5, 2 ** 31 - 1) | 0
-    this.at = at + 2
-    return (((first & 0x7f) >>> 1) | (second << 6)) ^ -(first & 1)
-  }
-
-  private varlong(): number {
-    const first = this.bytes[this.at]
-    if (!(first < 0x80)) return this.longNumber(10, Number.MAX_SAFE_INTEGER - 1)
-    this.at++
-    return (first >>> 1) ^ -(first & 1)
+    const low = ((first & 0x7f) >>> 1) | ((second & 0x7f) << 6)
+    if (second < 0x80) {
+      this.at = at + 2
+      return low ^ -(first & 1)
+    }
+    const third = bytes[at + 2]
+    if (!(third < 0x80)) return this.longNumber(sizeMax, magnitudeMax)
+    this.at = at + 3
+    return (low | (third << 13)) ^ -(first & 1)
   }
 
   private longNumber(sizeMax: number, magnitudeMax: number): number {
