@@ -121,8 +121,7 @@ export class Replica {
   leave(writer: ReplicaWriter): void {
     if (this.writer !== writer) return
     this.writer = undefined
-    // Retention may be all that frees a full disk.
-    if (this.fault === undefined) this.isCurrent = false
+    this.loseTouch()
     this.rounds.wake()
   }
 
@@ -144,11 +143,13 @@ export class Replica {
     this.rounds.wake()
   }
 
+  /** `index` is -1 while the owner reaches no majority. The other replicas may then have another owner, and other options. */
   commit(index: number, floor: number): void {
     this.committed = Math.max(this.committed, index)
     this.floor = floor
     this.firstCommit ??= index > 0 ? index : undefined
-    this.isCurrent ||= this.isWhole && this.applied >= (this.firstCommit ?? Number.POSITIVE_INFINITY)
+    if (index < 0) this.loseTouch()
+    else this.isCurrent ||= this.isWhole && this.applied >= (this.firstCommit ?? Number.POSITIVE_INFINITY)
     this.forget()
     this.rounds.wake()
   }
@@ -241,7 +242,7 @@ export class Replica {
       if (this.state.lineage >= 0 && !this.isWhole)
         this.options.warn("the group continues from an incomplete replica: it may lack records")
       const entries = this.tail.slice(this.applied, this.synced, Number.POSITIVE_INFINITY)
-      for (const { bytes } of entries) await this.shards.apply([bytes])
+      for (const { bytes } of entries) await this.shards.apply([bytes], this.tail)
       await this.removeStore()
     })
   }
@@ -297,6 +298,11 @@ export class Replica {
   private withoutWriter<A>(task: () => Promise<A>): Promise<A> {
     this.evict()
     return this.exclusively(undefined, task)
+  }
+
+  private loseTouch(): void {
+    // Retention may be all that frees a full disk.
+    if (this.fault === undefined) this.isCurrent = false
   }
 
   private evict(): void {
@@ -387,7 +393,8 @@ export class Replica {
     const entries = this.tail.slice(this.applied, Math.min(this.committed, this.synced), roundBytesMax)
     const last = entries.at(-1)
     if (last === undefined) return undefined
-    return this.shards.apply(entries.map(({ bytes }) => bytes)).then(
+    const encoded = entries.map(({ bytes }) => bytes)
+    return this.shards.apply(encoded, this.tail).then(
       () => {
         this.unsavedBytes += this.tail.bytesBetween(this.applied, last.index)
         this.applied = last.index

@@ -1,7 +1,7 @@
 /**
  * The newest entries of a journal, in memory: those after `base`, without gaps.
  */
-import { entryEpoch, entryIndex } from "@effectmq/schemas/journal/JournalEntry"
+import { entryEpoch, entryIndex, entryOperations } from "@effectmq/schemas/journal/JournalEntry"
 import type { EpochStarts, LogEnd } from "@effectmq/schemas/journal/JournalMessage"
 import { epochAt } from "./Quorum.js"
 
@@ -52,6 +52,13 @@ export class EntryTail {
     const entries: Array<TailEntry> = []
     for (let index = from; index < to && this.bytesBetween(from, index) < bytesMax; ) entries.push(this.at(++index) as TailEntry)
     return entries
+  }
+
+  /** Whether the entry at `from`, or a later one, removes the shard. */
+  removes(key: string, from: number): boolean {
+    return this.slice(from - 1, this.last, Number.POSITIVE_INFINITY).some(({ bytes }) =>
+      entryOperations(bytes).some((operation) => operation.kind === "remove" && operation.key === key)
+    )
   }
 
   push(bytes: Buffer, nextOffset = -1): void {

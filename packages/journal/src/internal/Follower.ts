@@ -33,6 +33,8 @@ const awayMsMax = 1_500
 const lagMsMax = 3_000
 /** A replica of 0.6.0 does its periodic work only when it gets a commit, so it gets an unchanged one after so many ticks. */
 const repeatCommitTicks = 4
+/** The group is not served during a handover, so the owner waits only so many ticks for a successor that sends nothing. */
+const handoverSilentTicksMax = 20
 const contradiction =
   "it has acknowledged records that the other replicas have lost, so its copy is left as it is. " +
   "Stop it and save its data directory, then delete `shards` there"
@@ -61,6 +63,8 @@ export class Follower {
   private commit: { readonly index: number; readonly floor: number } | undefined
   private repeatsCommits = false
   private ticks = 0
+  /** Ticks since its last message; undefined unless the volatile shards are being sent. */
+  private handoverSilentTicks: number | undefined
   private mark = { index: 0, atMs: performance.now() }
 
   constructor(
@@ -80,6 +84,8 @@ export class Follower {
 
   /** Called a few times a second. */
   tick(): void {
+    if (this.handoverSilentTicks !== undefined && ++this.handoverSilentTicks > handoverSilentTicksMax)
+      this.link?.close("the replica does not answer during a handover")
     const isRepeatDue = !this.repeatsCommits && ++this.ticks % repeatCommitTicks === 0
     // A replica of 0.6.0 reports that it can own the group again only in answer to a commit.
     if (isRepeatDue || !this.canOwn) this.commit = undefined
@@ -111,7 +117,12 @@ export class Follower {
     await volatile.adopt()
     const shards = volatile.states()
     if (this.link === undefined || this.sent === undefined) throw new Error("the replica is not connected")
-    await this.copy(this.link, volatile, { is: "volatile", shards })
+    this.handoverSilentTicks = 0
+    try {
+      await this.copy(this.link, volatile, { is: "volatile", shards })
+    } finally {
+      this.handoverSilentTicks = undefined
+    }
   }
 
   close(): void {
@@ -220,6 +231,7 @@ export class Follower {
   }
 
   private received(message: ReplicaMessage): void {
+    if (this.handoverSilentTicks !== undefined) this.handoverSilentTicks = 0
     if (message.is === "superseded") return this.parts.superseded()
     if (message.is !== "synced") return this.answer?.(message)
     this.needsAfter = message.index

@@ -14,6 +14,7 @@ import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
+import type { EntryTail } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
 
@@ -145,8 +146,8 @@ export class ShardSet {
     await writes.settled()
   }
 
-  /** Index 0 is a piece of a copy, for the shards as they are now. */
-  async apply(entries: ReadonlyArray<Buffer>): Promise<void> {
+  /** Index 0 is a piece of a copy, for the shards as they are now. Other entries come with the `tail` that contains them. */
+  async apply(entries: ReadonlyArray<Buffer>, tail?: EntryTail): Promise<void> {
     const writes = new Writes()
     try {
       for (const entry of entries) {
@@ -158,7 +159,12 @@ export class ShardSet {
           if (held !== undefined && held.born > index) continue
           if (kind !== "append") await this.change(writes, index, operation, held)
           else if (held !== undefined && batchEndOffset(payload) > held.shard.endOffset()) {
-            if (batchBaseOffset(payload) !== held.shard.endOffset()) throw new ShardDamaged(key)
+            if (batchBaseOffset(payload) !== held.shard.endOffset()) {
+              // If a removed shard's entries are applied again, one that only changed its options recreates it empty. That is not damage.
+              if (held.shard.endOffset() > 0 || tail?.removes(key, index) !== true) throw new ShardDamaged(key)
+              await this.change(writes, index, { ...operation, kind: "remove" }, held)
+              continue
+            }
             if (this.store !== undefined) setDestination(payload, this.store.destinationOf(key))
             if (!writes.append(held.shard, payload)) return
           }
