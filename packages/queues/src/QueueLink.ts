@@ -108,7 +108,11 @@ export class QueueLink implements SessionOwner {
   }
 
   notice(notice: Extract<QueueNotice, { readonly handle: number }>, message: QueueMessage | undefined): void {
-    this.queuesByHandle.get(notice.handle)?.notice(notice, message)
+    const queue = this.queuesByHandle.get(notice.handle)
+    if (queue !== undefined) queue.notice(notice, message)
+    // The queue was deleted while the letter was in flight. A publisher may be waiting for the answer.
+    else if (notice.is === "letter")
+      this.session?.wire.control({ is: "letter-routed", letter: notice.letter, isAccepted: false, hasFailed: true, reached: [] })
   }
 
   closed(): void {

@@ -162,10 +162,15 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   get(noAck: boolean, callback: GetCallback): void {
     this.ask("get", true, (answer, message) => {
-      const { session } = this
+      const { session } = this.link
       if (answer?.delivery === undefined || session === undefined) return callback(undefined, false, undefined, 0)
       const { deliveryCount, failures, id } = answer.delivery
       const delivery = new LinkedDelivery(session, id, deliveryCount, failures, -1)
+      if (this.end !== undefined) {
+        // The link outlives this proxy, so the queue would hold the message for as long as the link lasts.
+        this.release(delivery, false)
+        return callback(undefined, false, undefined, 0)
+      }
       if (noAck) this.ack(delivery)
       callback(message, deliveryCount > 0, noAck ? undefined : delivery, answer.count ?? 0)
     })

@@ -64,8 +64,10 @@ class StreamReader implements Subscription {
     public nextOffset: number | undefined
   ) {}
 
+  /** At most the committed offset, because a failover gives later offsets to other messages. */
   get position(): number | undefined {
-    return this.ready.at(0)?.offset ?? this.nextOffset
+    const offset = this.ready.at(0)?.offset ?? this.nextOffset
+    return offset === undefined ? undefined : Math.min(offset, this.stream.committedOffset())
   }
 
   whenDrained(callback: () => void): void {
@@ -149,6 +151,10 @@ export class StreamQueue implements Queue, TurnTaker {
     return { ready, unacknowledged, consumers: this.readers.size, readyBytes: this.shard.sizeBytes() }
   }
 
+  committedOffset(): number {
+    return this.shard.committedOffset()
+  }
+
   /** The filter whose MQTT messages come in here: who reads the stream must be allowed to subscribe to it. */
   mqttFilter(): string | undefined {
     return this.more.topic?.mqttFilter()
@@ -193,6 +199,9 @@ export class StreamQueue implements Queue, TurnTaker {
     pressure?.add(length)
     this.shard.append(batch, (error) => {
       pressure?.remove(length)
+      // The next messages get the offsets of the refused ones, and a consumer that began after those must not skip them.
+      if (error !== undefined)
+        for (const reader of this.readers) reader.nextOffset &&= Math.min(reader.nextOffset, this.committedOffset())
       tell(error === undefined)
     })
   }

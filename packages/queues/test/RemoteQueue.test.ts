@@ -391,3 +391,27 @@ it.each([
   await world.settle()
   expect(arrived).toEqual(expected)
 })
+
+it("gives back the message of a get that was in flight when its proxy closed", async () => {
+  const world = new LinkedWorld()
+  world.remote().publish(messageOf(1), undefined, 0)
+  await world.settle()
+  const other = world.mirrored()
+  other.whenCurrent(() => {})
+  await world.settle()
+  const answers: Array<boolean> = []
+  other.get(false, (message) => void answers.push(message !== undefined))
+  other.close("closed")
+  await world.settle()
+  expect([answers, world.server.queue("one")?.counts()]).toMatchObject([[false], { ready: 1, unacknowledged: 0 }])
+})
+
+it("answers a publish whose dead letter was in flight when the queue was deleted", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote({ overflow: "reject-publish-dlx", lengthMax: 0, deadLetterExchange: "dead" })
+  await world.settle()
+  queue.publish(messageOf(1), world, 1)
+  queue.remove()
+  await world.settle()
+  expect([world.letters, world.refused]).toEqual([[], [1]])
+})

@@ -53,3 +53,21 @@ it("looks for a time again when the disk has failed, and does not begin at the s
   const shard = Object.assign(new ManualShard(), { offsetForTimestamp: () => answers.shift() })
   expect(read([batchOf(0), batchOf(1)], { at: "time", timeMs: 1 }, shard)).toEqual([1])
 })
+
+it("a consumer that begins after uncommitted messages gets those that take their offsets", () => {
+  const world = new QueueWorld()
+  const shard = new ManualShard()
+  const declaration = { name: "s", kind: "stream", durable: true, autoDelete: false, settings: plainSettings } as const
+  const stream = new StreamQueue(plainFormats, declaration, shard, world.turns, Effect.runSync, Effect.void)
+  const consumer = new TestConsumer()
+  stream.publish(messageOf(1), world, 1)
+  world.time.endTick()
+  // A consumer in another shard group resumes at this position after a failover.
+  const { position } = stream.consume(consumer, plainConsume)
+  shard.fail()
+  stream.publish(messageOf(2), world, 2)
+  world.time.endTick()
+  shard.commit()
+  for (let tick = 0; tick < 3; tick++) world.time.endTick()
+  expect([position, world.accepted, consumer.ids]).toEqual([0, [2], [2]])
+})
