@@ -5,8 +5,9 @@ import { expect, it } from "vitest"
 import { framedMessage } from "../src/AmqpMessage.js"
 import { writeProperties } from "../src/codec/ContentHeader.js"
 import { type Field, text } from "../src/codec/FieldTable.js"
-import { passMessage } from "../src/internal/passMessage.js"
+import { passDeadLetter, passMessage } from "../src/internal/passMessage.js"
 import { work } from "../src/internal/Work.js"
+import { noProgress } from "../src/queue/Progress.js"
 
 const keys = Array.from({ length: 100 }, (_, at) => text(`key${at}`))
 
@@ -37,4 +38,15 @@ it("an interceptor that only looks for a header is not asked again for the keys 
 it("each key in CC is charged for the size of the properties", () => {
   const all: Interceptor = { name: "all", intercept: () => undefined }
   expect(pass([all], ",".repeat(100_000)) - pass([all], "")).toBeGreaterThan(1000 * keys.length)
+})
+
+it("a dead letter that is diverted and not stored counts as failed, so that its queue tries it again", async () => {
+  const refusal = { code: "invalid", reason: "no match", divert: () => Promise.reject(new Error("offline")) }
+  const pipeline = { isActive: true, pass: () => ({ refusal }) }
+  const facts = { persistent: true, priority: -1, expirationMs: -1, publishedAtMs: 0 }
+  const message = framedMessage("", "key", writeProperties({}), Buffer.from("x"), facts)
+  const letter = { message, routingKeys: ["key"], progress: noProgress(), isAtMostOnce: true, mayEnter: () => true }
+  const route = passDeadLetter(pipeline as never, "t", String, () => {})
+  const isAccepted = await new Promise((resolve) => route(letter, { settled: (_, is) => resolve(is) }, 0))
+  expect([isAccepted, letter.progress.hasFailed]).toEqual([false, true])
 })

@@ -123,7 +123,14 @@ export const passDeadLetter =
     const guard = { rewritten, reach, mayUseKey: () => true, bodyBytesMax: Math.max(given.message.bodySize, letterBytesMax) }
     const moreKeys = given.routingKeys.slice(1)
     const { message, refusal, trace } = passMessage(pipeline, given.message, from, guard, moreKeys)
-    if (refusal?.divert !== undefined) return divert(refusal.divert, publisher, tag)
+    if (refusal?.divert !== undefined) {
+      const settled = (_: number, isStored: boolean): void => {
+        // Without this, an at-most-once letter would be dropped as one that has no route.
+        if (!isStored && given.progress !== undefined) given.progress.hasFailed = true
+        publisher?.settled(tag, isStored)
+      }
+      return divert(refusal.divert, { settled }, tag)
+    }
     if (refusal !== undefined) return publisher?.settled(tag, false)
     const letter = { ...given, message, routingKeys: [message.routingKey, ...moreKeys] }
     if (trace === undefined) return route(letter, publisher, tag)

@@ -2,7 +2,7 @@
  * The deliveries of a session that wait for the client's outcome, and what each outcome does to its message [AMQP-1.0 3.4].
  */
 import { type Settling, settle } from "../../connection/Transaction.js"
-import type { Delivery, Queue } from "../../queue/Queue.js"
+import type { Delivery } from "../../queue/Queue.js"
 import { countsRequeue } from "../returnCounts.js"
 import { work, workUnits } from "../Work.js"
 import { Amqp10Error, asAmqp10Error } from "./codec/Amqp10Error.js"
@@ -76,7 +76,7 @@ export class SentDeliveries {
     const { sentById } = this
     const span = (last - first) >>> 0
     const told = settled || outcome === undefined ? undefined : outcomeValue(outcome)
-    const queues = told === undefined || transaction !== undefined ? undefined : new Set<Queue>()
+    const awaited: Array<Sent> | undefined = told === undefined || transaction !== undefined ? undefined : []
     const found = span < sentById.size ? undefined : sentById.all(({ deliveryId }) => (deliveryId - first) >>> 0 <= span)
     const count = found?.length ?? span + 1
     work.units += workUnits.settle * count + (found === undefined ? 0 : sentById.capacity >> 3)
@@ -88,12 +88,12 @@ export class SentDeliveries {
       const settling = how ?? sender.defaultSettling
       this.peer.context.counters.acknowledged++
       sender.traces?.settled(deliveryId, false, settling === "ack" ? "ack" : "nack")
-      queues?.add(sender.queue)
+      awaited?.push(sent)
       if (transaction !== undefined) this.enlist(transaction, sent, settling, told && this.unsettled(deliveryId, sent, told))
       else if (settling === "requeue") sender.queue.release(delivery, false, countsRequeue(this.peer, sender.queue))
       else settle(sender.queue, delivery, settling)
     }
-    if (queues !== undefined && queues.size > 0) this.settleWhenStored(queues, { first, last, state: told })
+    if (awaited !== undefined && awaited.length > 0) this.settleWhenStored(awaited, { first, last, state: told })
   }
 
   private take(deliveryId: number): Sent | undefined {
@@ -125,9 +125,11 @@ export class SentDeliveries {
   }
 
   /** A receiver that settles second forgets the delivery when the broker has settled it, so that waits until a restart would know. */
-  private settleWhenStored(queues: ReadonlySet<Queue>, range: { first: number; last: number; state: Value | undefined }): void {
+  private settleWhenStored(sent: ReadonlyArray<Sent>, range: { first: number; last: number; state: Value | undefined }): void {
+    const queues = new Set(sent.map(({ sender }) => sender.queue))
     let open = queues.size
-    let isStored = true
+    // The outcome of a delivery from before a failover does not reach its queue.
+    let isStored = !sent.some(({ delivery }) => delivery.isLost === true)
     for (const queue of queues) {
       queue.whenSettled((isDurable) => {
         isStored &&= isDurable
