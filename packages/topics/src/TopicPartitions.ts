@@ -16,6 +16,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchLayout, batchRecordCount, sealBatch } from "@effectmq/schemas/record/RecordBatch"
 import { fetchSince, partitionChannel, type PartitionRefused, PartitionRpcs } from "@effectmq/schemas/rpc/PartitionRpcs"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { keep } from "@effectmq/storage/LentBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError, type StorageErrorReason, withUnknownOutcome } from "@effectmq/storage/StorageError"
@@ -155,6 +156,8 @@ const make = Effect.gen(function* () {
     let attempt = 0
     let end = { offset: 0, atMs: Number.NEGATIVE_INFINITY }
     return (batches) => {
+      // A local shard gives the memory of a stored batch back for reuse. If a later batch fails, all of them are sent again.
+      if (batches.length > 1) keep(batches)
       for (const batch of batches) {
         const bytes = Buffer.from(batch.buffer, batch.byteOffset, batch.length)
         bytes.writeBigInt64BE(BigInt(producerId), batchLayout.producerId)

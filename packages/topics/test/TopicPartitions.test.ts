@@ -6,6 +6,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { giveBack, lend } from "@effectmq/storage/LentBatch"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
@@ -59,5 +60,36 @@ it.live.each([
       )
     })
     expect([answer, shard.endOffset()]).toEqual([outcome, 1])
+  }).pipe(Effect.provide(services))
+)
+
+it.live("an append that is repeated after a failover does not read memory that the first attempt has given back", () =>
+  Effect.gen(function* () {
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t", engine: "memory" })
+    const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
+    const engine = yield* (yield* ShardEngines.ShardEngines).engine("memory")
+    const shard = yield* engine.open({ tenant: "default", topic: "t", partition: 0 }, shardOptionsOf(topic))
+    const append = shard.append.bind(shard)
+    // The owner commits the first batch, and loses the shard group before the second.
+    vi.spyOn(shard, "append")
+      .mockImplementationOnce((batch, done) => {
+        const offset = append(Buffer.from(batch), done)
+        giveBack(batch)
+        return offset
+      })
+      .mockImplementationOnce((_, done) => {
+        queueMicrotask(() => done(new StorageError({ reason: "not-owner", message: "a new epoch" }), -1))
+        return -1
+      })
+
+    const appender = (yield* TopicPartitions.TopicPartitions).appender(topic, 0)
+    const answers = ["first", "second"].map((value) => {
+      const builder = new RecordBatchBuilder()
+      builder.append(1, "key", Buffer.from(value))
+      const batch = builder.finish()
+      lend(batch, () => batch.fill(0))
+      return new Promise((resolve) => appender.append(batch, (error, offset) => resolve(error?.message ?? offset)))
+    })
+    expect([yield* Effect.promise(() => Promise.all(answers)), shard.endOffset()]).toEqual([[0, 1], 2])
   }).pipe(Effect.provide(services))
 )
