@@ -6,6 +6,7 @@ import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
@@ -42,4 +43,49 @@ it.scopedLive("a due record is dropped only if its owner lacks the right in curr
     yield* Effect.promise(() => expect.poll(() => [...held.delayed.list()].length, { timeout: 30_000 }).toBe(0))
     expect(appended).toEqual(["new"])
   }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
+)
+
+it.scopedLive("in a cluster, due records are appended in order, and only after their shard has committed a write", () =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const controller = yield* Controller
+    yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t" })
+    for (const nodeId of [2, 3]) {
+      const node = { nodeId, name: `node-${nodeId}`, version: "0.6.1", addresses: [], roles: ["meta"] } as const
+      yield* controller.submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
+    }
+    const topic = topicOf(metadata.image(), "default", "t") as Topic
+    const appended: Array<string> = []
+    const appendOne = (_: Topic, __: number, { value }: LogRecord) => Effect.sync(() => void appended.push(String(value)))
+    const run = yield* FiberSet.makeRuntime<never>()
+    const ports = {
+      metadata,
+      writers: { appendOne } as unknown as PartitionWriters,
+      run,
+      rules: { heldBytesMax: () => 1_000_000 }
+    }
+    const until = (isMet: () => boolean) => Effect.promise(() => expect.poll(isMet, { timeout: 30_000, interval: 5 }).toBe(true))
+
+    const stored = new ManualShard()
+    const earlier = yield* HeldRecords.open("default", stored, ports)
+    earlier.delayed.stop()
+    const holds = ["first", "second"].map((id, dueMs) => {
+      const record = packRecord({ timestampMs: 1, key: undefined, value: Buffer.from(id), headers: [] })
+      return Effect.runFork(earlier.hold({ ...placeOf(topic, 0), id, record, dueMs, user: "" }))
+    })
+    yield* until(() => {
+      stored.commit()
+      return holds.every((fiber) => fiber.unsafePoll() !== null)
+    })
+
+    const shard = stored.afterCrash(0)
+    yield* HeldRecords.open("default", shard, ports)
+    yield* until(() => shard.waiting > 0)
+    expect(appended).toEqual([])
+    yield* until(() => {
+      shard.commit()
+      return appended.length === 2
+    })
+    expect(appended).toEqual(["first", "second"])
+  }).pipe(Effect.provide(MetadataStore.layerMemory()))
 )

@@ -1,7 +1,10 @@
 /**
  * Records that wait outside their partition, in a `Delayed` of their own: until they are due, or until their producer resolves them.
  *
- * Invariant: a record is removed here only after its partition has it. A crash between the two appends it twice.
+ * Invariants
+ * - A record is removed here only after its partition has it. A crash or a failover between the two appends it twice.
+ * - In a cluster, a due record is appended only after this shard has committed a write. A former owner cannot achieve that. It would otherwise
+ *   append the records that the new owner has delivered or recalled.
  */
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -75,6 +78,8 @@ export class HeldRecords {
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
+  /** Due records that share the barrier which is being written. */
+  private readonly barrierWaiters: Array<(outcome: Effect.Effect<void, ConsumerRefused>) => void> = []
 
   private constructor(
     private readonly tenant: string,
@@ -185,11 +190,24 @@ export class HeldRecords {
     const again = ({ message }: { readonly message: string }) => done(new StorageError({ reason: "io", message }))
     if (this.leaving.has(id)) return again({ message: "it is being resolved" })
     if (!this.checks.delete(id)) {
-      return this.ports.run(Effect.match(this.leave(id, this.append(message)), { onFailure: again, onSuccess: () => done() }))
+      const appended = Effect.zipRight(this.confirmOwnership(), this.append(message))
+      return this.ports.run(Effect.match(this.leave(id, appended), { onFailure: again, onSuccess: () => done() }))
     }
     const line = Effect.logWarning("a transactional message is rolled back: no producer has resolved it")
     this.ports.run(Effect.annotateLogs(line, { tenant: this.tenant, topic: targetOf(message).topic }))
     done()
+  }
+
+  private confirmOwnership(): Effect.Effect<void, ConsumerRefused> {
+    if (this.ports.metadata.image().nodesById.size < 2) return Effect.void
+    return Effect.async((resume) => {
+      if (this.barrierWaiters.push(resume) > 1) return
+      this.delayed.writeBarrier((error) => {
+        // A full disk does not hold up the records, whose partitions may be on other nodes.
+        const outcome = error === undefined || error.isDeviceFault === true ? Effect.void : Effect.fail(unavailable(error))
+        for (const waiter of this.barrierWaiters.splice(0)) waiter(outcome)
+      })
+    })
   }
 
   /** The record of a deleted topic is dropped, and so is one whose owner has lost the right to the topic. */
