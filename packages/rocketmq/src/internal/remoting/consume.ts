@@ -7,6 +7,7 @@ import { filterTurn, recordOf, turnBytesMax } from "@effectmq/topics/LogRecord"
 import { RecordRun, runBytes } from "../../consumers/RecordRuns.js"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
 import type { Outgoing } from "../codec/Command.js"
 import { DeliveryWriter } from "../codec/DeliveryWriter.js"
 import { locatorOf } from "../codec/WireMessage.js"
@@ -143,6 +144,12 @@ export const commitOffset: Handler = (request) => {
   )
 }
 
+/**
+ * Java clients of release 4 take any error in answer to an offset query for "no offset", and start at the end of the queue. After a timeout they
+ * ask again. So the broker keeps trying for longer than the 5 s for which they wait.
+ */
+const beyondClientTimeout = Schedule.intersect(Schedule.spaced(500), Schedule.recurUpTo(30_000))
+
 export const groupOffset: Handler = (request) =>
   Effect.gen(function* () {
     const { consumers, rules } = request.broker
@@ -152,7 +159,7 @@ export const groupOffset: Handler = (request) =>
     const mayBeginAtZero = request.optional("setZeroIfNotFound") !== "false"
     if (mayBeginAtZero && rules.firstOffset(yield* consumers.Read({ ...place, ...endsOnly })) === 0) return withOffset(0)
     return { code: responseCode.notFound, remark: "the group has no offset in this queue" }
-  })
+  }).pipe(Effect.retry(beyondClientTimeout))
 
 export const queueEnd =
   (end: "startOffset" | "endOffset"): Handler =>
