@@ -82,7 +82,20 @@ export const ConfigureTopic = command("ConfigureTopic", {
   replicas: Schema.optional(Schema.Int),
   /** Both of the partitions that come with this command. */
   assignment: Schema.optional(Schema.Array(Schema.Array(Schema.Int))),
-  owners: Schema.optional(Schema.Array(Schema.Int))
+  owners: Schema.optional(Schema.Array(Schema.Int)),
+  /** The state that the change was computed from. If the topic differs, the refusal is an `InvalidField` for this field. Release 0.6.0 ignores it. */
+  expected: Schema.optional(
+    Schema.Struct({
+      topicId: Schema.Int,
+      engine: EngineName,
+      retentionMs: Schema.optional(Schema.Int),
+      retentionBytes: Schema.optional(Schema.Int),
+      cleanup: TopicCleanup,
+      durability: TopicDurability,
+      mqttFilter: Schema.optional(Schema.String),
+      settings: Schema.optional(Schema.Array(TopicSetting))
+    })
+  )
 })
 /**
  * Places partitions that are in no shard group: those of `partitions` in the group `nodeId`, which holds records of them, or without it all that are

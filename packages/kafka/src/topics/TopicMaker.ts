@@ -43,7 +43,7 @@ export interface TopicWish extends PartitionsWish {
 
 export interface TopicMakerService {
   create(tenant: string, name: string, wish?: TopicWish): Effect.Effect<void, MetadataError>
-  /** All configs of a topic anew. */
+  /** Replaces all configs of a topic. Fails if they are no longer those of `topic`: see `isConflict`. */
   configure(topic: Topic, configs: ReadonlyMap<string, string>): Effect.Effect<void, MetadataError>
   /** `owners`: of those that are new. */
   addPartitions(
@@ -75,9 +75,15 @@ export const afterCatchUp = <A>(
   answer: (behind: MetadataError | undefined) => Effect.Effect<A>
 ): Effect.Effect<A> => (isNeeded && maker.catchUp !== undefined ? Effect.flatMap(maker.catchUp, answer) : answer(undefined))
 
+/** Whether `configure` has failed because another request had changed the topic first. */
+export const isConflict = (error: MetadataError): boolean => error._tag === "InvalidField" && error.field === "expected"
+
 /** Without the fields that are undefined. */
 const defined = <A extends object>(fields: A): { [K in keyof A]: Exclude<A[K], undefined> } =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never
+
+const expectationOf = ({ cleanup, durability, engine, mqttFilter, retentionBytes, retentionMs, settings, topicId }: Topic) =>
+  defined({ topicId, engine, retentionMs, retentionBytes, cleanup, durability, mqttFilter, settings })
 
 export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broker | ShardEngines.ShardEngines> = Layer.effect(
   TopicMaker,
@@ -149,7 +155,8 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
           yield* checked({ engine, replicas: replicas ?? topic.replicas }, fields)
           const changed = { cleanup, durability, mqttFilter, retentionBytes, retentionMs, settings }
           const moved = defined({ engine: engine === topic.engine ? undefined : engine, replicas })
-          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...moved, ...changed }, {})
+          const expected = expectationOf(topic)
+          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...moved, ...changed, expected }, {})
         }),
       addPartitions: ({ name, tenant }, partitions, owners, wish = {}) =>
         Effect.gen(function* () {
@@ -183,6 +190,7 @@ export const errorCodeOf = (error: MetadataError): number => {
 }
 
 const codeByField: Readonly<Record<string, number>> = {
+  expected: ErrorCode.requestTimedOut,
   name: ErrorCode.invalidTopic,
   partitions: ErrorCode.invalidPartitions,
   replicas: ErrorCode.invalidReplicationFactor,

@@ -11,7 +11,7 @@ import type { KafkaOptions } from "../KafkaOptions.js"
 import { configType, wordsOf } from "./ConfigDefinition.js"
 import { mayManage, noRightTo } from "./rights.js"
 import { definitionOf, textsOf } from "./topicConfigs.js"
-import { errorCodeOf, type TopicMakerService } from "./TopicMaker.js"
+import { afterCatchUp, errorCodeOf, isConflict, type TopicMakerService } from "./TopicMaker.js"
 
 interface Resource {
   readonly resourceType: number
@@ -25,6 +25,9 @@ interface Altered extends Resource {
 
 type Texts = ReadonlyMap<string, string>
 
+/** Of the requests that change one topic at the same time, at least one succeeds with each attempt. */
+const attemptsMax = 100
+
 /** `change` is given the configs that are set, and gives the new ones, or what is wrong with the wish. */
 export const alterTopic =
   (maker: TopicMakerService, options: Live<KafkaOptions>) =>
@@ -34,7 +37,7 @@ export const alterTopic =
     change: (wanted: Wanted, before: Texts) => Texts | string
   ) => {
     const isRepeated = repeatsIn(resources, ({ resourceName, resourceType }) => `${resourceType}/${resourceName}`)
-    return (wanted: Wanted, behind?: MetadataError): Effect.Effect<Altered> => {
+    const attempt = (wanted: Wanted, behind: MetadataError | undefined, count: number): Effect.Effect<Altered> => {
       const answer = (errorCode: number, errorMessage: string | null = null): Altered => ({ ...wanted, errorCode, errorMessage })
       const refuse = (errorCode: number, message: string | null) => Effect.succeed(answer(errorCode, message))
       if (!mayManage(client, "alter-configs", wanted.resourceName))
@@ -58,11 +61,15 @@ export const alterTopic =
         )
       }
       if (validateOnly) return refuse(ErrorCode.none, null)
-      return Effect.match(maker.configure(topic, changed), {
-        onSuccess: () => answer(ErrorCode.none),
-        onFailure: (error) => answer(errorCodeOf(error), error.message)
+      return Effect.matchEffect(maker.configure(topic, changed), {
+        onSuccess: () => Effect.succeed(answer(ErrorCode.none)),
+        onFailure: (error) =>
+          isConflict(error) && count < attemptsMax
+            ? afterCatchUp(maker, true, (failure) => attempt(wanted, failure, count + 1))
+            : refuse(errorCodeOf(error), error.message)
       })
     }
+    return (wanted: Wanted, behind?: MetadataError): Effect.Effect<Altered> => attempt(wanted, behind, 1)
   }
 
 /** The protocol's numbers for what is done to a single config. */

@@ -4,6 +4,7 @@
 import { groupOf } from "./Groups.js"
 import { firstEpochOf } from "./Placement.js"
 import {
+  InvalidField,
   InvalidTopic,
   type MetadataRefusal,
   TopicExists,
@@ -122,10 +123,24 @@ const movedTo = (engine: string | undefined, topic: Topic) =>
           .slice(0, limits.formerEnginesMax)
       }
 
+const expectedFields = ["topicId", "engine", "retentionMs", "retentionBytes", "cleanup", "durability", "mqttFilter"] as const
+
+const isAsExpected = (topic: Topic, { expected }: CommandOf<"ConfigureTopic">): boolean => {
+  if (expected === undefined) return true
+  const [actual, wanted] = [topic.settings ?? [], expected.settings ?? []]
+  return (
+    expectedFields.every((field) => topic[field] === expected[field]) &&
+    actual.length === wanted.length &&
+    actual.every(({ key, value }, index) => wanted[index].key === key && wanted[index].value === value)
+  )
+}
+
 export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   const { tenant, name } = command
   const topic = topicOf(image, tenant, name)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))
+  if (!isAsExpected(topic, command))
+    return refuse(new InvalidField({ field: "expected", value: name, reason: "the topic was changed concurrently" }))
   const config = defined({
     partitions: command.partitions ?? topic.partitions,
     retentionMs: patched(command.retentionMs, topic.retentionMs),
