@@ -28,7 +28,7 @@ import { topicIdOf, topicUuid, uuidPrefixOf } from "./topicUuid.js"
 /** What the broker keeps for itself lies in topics with such names: nobody reads or writes there by Kafka. */
 export const isOwn = isReservedTopic
 
-const moved = new StorageError({ reason: "not-owner", message: "the partition has moved to another node" })
+const moved = new StorageError({ reason: "not-owner", message: "the partition has moved to another node, or was deleted" })
 
 export class TenantTopics {
   private readonly partitionsByTopic = new Map<string, Array<Partition | undefined>>()
@@ -106,18 +106,21 @@ export class TenantTopics {
     return Effect.flatMap(first.producers(this.tenant), (store) => store.giveProducerId)
   })
 
-  /** Closes the partitions whose shard group has left this node, or that have left their group. */
+  /** Closes the partitions whose topic was deleted, whose shard group has left this node, or that have left their group. */
   closeDeparted(): void {
     for (const [name, partitions] of this.partitionsByTopic) {
       for (const partition of partitions) {
-        if (
-          partition === undefined ||
-          this.groupOf(this.get(name) ?? partition.topic, partition.index) === this.groupByPartition.get(partition)
-        )
-          continue
+        if (partition === undefined) continue
+        const topic = this.latest(partition.topic)
+        const group = this.groupByPartition.get(partition) as PartitionGroup
+        if (this.groupOf(topic ?? partition.topic, partition.index) === group) {
+          if (topic !== undefined) continue
+          group.producersByTenant.get(this.tenant)?.forget(name)
+        }
         partitions[partition.index] = undefined
         partition.close()
       }
+      if (partitions.every((partition) => partition === undefined)) this.partitionsByTopic.delete(name)
     }
   }
 
@@ -200,15 +203,24 @@ export class TenantTopics {
     return ofPartition(this.groups, this.metadata.image(), topic, index)
   }
 
-  private openNow(topic: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {
+  /** The topic as it is now; undefined if it was deleted, even if another topic has its name. */
+  private latest({ name, topicId }: Topic): Topic | undefined {
+    const topic = this.get(name)
+    return topic?.topicId === topicId ? topic : undefined
+  }
+
+  private openNow(given: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {
     return Effect.gen(this, function* () {
-      const group = this.groupOf(topic, index)
-      if (group === undefined) return yield* Effect.fail(moved)
+      // The caller may have waited for its turn, and opening a shard sets its retention.
+      const topic = this.latest(given)
+      const group = topic && this.groupOf(topic, index)
+      if (topic === undefined || group === undefined) return yield* Effect.fail(moved)
       const engine = yield* group.engines.engine(topic.engine)
       const shard = yield* openPartitionIn(engine, topic, index)
       const store = yield* group.producers(this.tenant)
       const producers = yield* store.table(topic.topicId, shard, engine.isShared, engine.name === "memory")
-      if (this.groupOf(topic, index) !== group) return yield* Effect.fail(moved)
+      const latest = this.latest(topic)
+      if (latest === undefined || this.groupOf(latest, index) !== group) return yield* Effect.fail(moved)
       const partition = new Partition(topic, index, shard, producers, batchEpochOf(this.leaderEpoch(topic, index), engine))
       partition.leaderEpoch = this.leaderEpoch(topic, index)
       this.groupByPartition.set(partition, group)
@@ -222,18 +234,12 @@ export class TenantTopics {
   private whenChanged(): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
       this.closeDeparted()
-      for (const [name, partitions] of this.partitionsByTopic) {
-        const topic = this.get(name)
+      for (const partitions of this.partitionsByTopic.values()) {
         for (const partition of partitions) {
           if (partition === undefined) continue
+          const topic = this.latest(partition.topic)
+          if (topic === undefined || partition.topic === topic) continue
           const group = this.groupByPartition.get(partition) as PartitionGroup
-          if (partition.topic === topic) continue
-          if (topic === undefined || topic.topicId !== partition.topic.topicId) {
-            partition.close()
-            this.partitionsByTopic.delete(name)
-            group.producersByTenant.get(this.tenant)?.forget(name)
-            continue
-          }
           partition.topic = topic
           const engine = yield* group.engines.engine(topic.engine)
           partition.leaderEpoch = this.leaderEpoch(topic, partition.index)

@@ -72,6 +72,8 @@ const make = (options: TopicsOptions) =>
     const stopFollowing = metadata.onChange((delta) => {
       const { after, before } = delta
       if (before.topicsByName === after.topicsByName && before.nodesById === after.nodesById) return
+      // The rest waits behind partitions that are being opened. Records for a new topic must not reach its predecessor meanwhile.
+      for (const topics of topicsByTenant.values()) topics.closeDeparted()
       if (isMoving || sharesPartitions(after)) for (const topic of delta.topics.removed.values()) runFork(forgotten(topic))
       for (const topics of topicsByTenant.values()) {
         const follow = Effect.catchAll(topics.changed, (error) =>
