@@ -276,9 +276,12 @@ export class GroupCoordinator {
     const records = commits.map(
       ({ committed, partition, topic }) => [offsetKey(groupId, topic, partition), encodeOffset(committed)] as const
     )
+    const topicIds = commits.map(({ topic }) => this.topics.get(topic)?.topicId)
     this.write(group, records, (error) => {
+      // `forgetTopics` does not see a commit that is being written. The next start removes its record.
+      const current = commits.filter(({ topic }, index) => this.topics.get(topic)?.topicId === topicIds[index])
       if (error === undefined)
-        for (const { committed, partition, topic } of commits) group.offsets.set(topic, partition, committed)
+        for (const { committed, partition, topic } of current) group.offsets.set(topic, partition, committed)
       this.memory.countOffsets(group)
       done(error)
     })

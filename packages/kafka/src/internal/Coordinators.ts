@@ -1,17 +1,20 @@
 /**
  * The consumer groups of one tenant on this node. Each is in the coordinator of the shard group that has its slot.
  */
+import { StorageError } from "@effectmq/storage/StorageError"
 import { type Answer, joinRefused, syncRefused } from "../groups/core/GroupMessages.js"
 import type { Group, GroupCoordinator } from "../groups/GroupCoordinator.js"
+import type { Written } from "./CoordinatorLog.js"
 
 /** The part of one shard group. */
 export interface HostedCoordinator {
   readonly coordinator: GroupCoordinator
-  /** Refusals for the members that wait in a rebalance, to be sent if the shard group leaves. */
+  /** Refusals for the requests that wait for a rebalance or a write, to be sent if the shard group leaves: a closed coordinator answers nobody. */
   readonly waiting: Set<() => void>
 }
 
 const gone = "coordinatorNotAvailable"
+const moved = new StorageError({ reason: "not-owner", message: "the group has moved to another node", isOutcomeUnknown: true })
 
 const awaited = <Result>({ waiting }: HostedCoordinator, answer: Answer<Result>, refusal: NoInfer<Result>): Answer<Result> => {
   const once: Answer<Result> = (result) => {
@@ -20,6 +23,19 @@ const awaited = <Result>({ waiting }: HostedCoordinator, answer: Answer<Result>,
   const refuse = () => once(refusal)
   waiting.add(refuse)
   return once
+}
+
+/** Begins a write that may be refused at once. In that case `done` is not called. */
+const writing = <Problem>(
+  host: HostedCoordinator,
+  done: Written,
+  write: (done: Written) => Problem | undefined
+): Problem | undefined => {
+  let problem: Problem | undefined
+  const written = awaited<StorageError | undefined>(host, (error) => problem === undefined && done(error), moved)
+  problem = write(written)
+  if (problem !== undefined) written(undefined)
+  return problem
 }
 
 export class Coordinators {
@@ -67,27 +83,40 @@ export class Coordinators {
 
   readonly abandon: GroupCoordinator["abandon"] = (id, memberId) => this.of(id)?.abandon(id, memberId)
 
-  readonly whenWritten: GroupCoordinator["whenWritten"] = (id, callback) =>
-    this.has(id) ? this.of(id)?.whenWritten(id, callback) : callback()
+  readonly whenWritten: GroupCoordinator["whenWritten"] = (id, callback) => {
+    const host = this.hostOf(id)
+    return host === undefined ? callback() : host.coordinator.whenWritten(id, awaited<void>(host, callback, undefined))
+  }
 
-  readonly commit: GroupCoordinator["commit"] = (id, ...rest) => (this.has(id) ? this.of(id)?.commit(id, ...rest) : gone)
+  readonly commit: GroupCoordinator["commit"] = (id, request, commits, done) => {
+    const host = this.hostOf(id)
+    return host === undefined ? gone : writing(host, done, (written) => host.coordinator.commit(id, request, commits, written))
+  }
 
   readonly commitProblem: GroupCoordinator["commitProblem"] = (id, ...rest) =>
     this.has(id) ? this.of(id)?.commitProblem(id, ...rest) : gone
 
   /** Of a group that was looked up in this turn. */
-  readonly storeOffsets: GroupCoordinator["storeOffsets"] = (id, ...rest) => this.of(id)?.storeOffsets(id, ...rest)
+  readonly storeOffsets: GroupCoordinator["storeOffsets"] = (id, commits, done) => {
+    const host = this.hostOf(id)
+    return host === undefined ? done(moved) : host.coordinator.storeOffsets(id, commits, awaited(host, done, moved))
+  }
 
   readonly hasRoomFor: GroupCoordinator["hasRoomFor"] = (group, commits) =>
     this.of(group.classic.groupId)?.hasRoomFor(group, commits) === true
 
   readonly beginShareGroup: GroupCoordinator["beginShareGroup"] = (id) => this.of(id)?.beginShareGroup(id)
 
-  readonly remove: GroupCoordinator["remove"] = (id, done) => (this.has(id) ? this.of(id)?.remove(id, done) : "groupIdNotFound")
+  readonly remove: GroupCoordinator["remove"] = (id, done) => {
+    const host = this.hostOf(id)
+    return host === undefined ? "groupIdNotFound" : writing(host, done, (written) => host.coordinator.remove(id, written))
+  }
 
   /** Of a group that was looked up in this turn. */
-  readonly removeOffsets: GroupCoordinator["removeOffsets"] = (group, places, done) =>
-    this.of(group.classic.groupId)?.removeOffsets(group, places, done)
+  readonly removeOffsets: GroupCoordinator["removeOffsets"] = (group, places, done) => {
+    const host = this.hostOf(group.classic.groupId)
+    return host === undefined ? done(moved) : host.coordinator.removeOffsets(group, places, awaited(host, done, moved))
+  }
 
   private of(groupId: string): GroupCoordinator | undefined {
     return this.hostOf(groupId)?.coordinator

@@ -35,10 +35,9 @@ export const activatePartitions = (active: ActiveGroup, engineName: EngineName) 
           { tenant, topic: "__producers", partition: 0 },
           { durability: "fsync", cleanup: "compact" }
         )
-        // Records in a shared store outlive this disk: a node that begins anew must not give the ids of their producers again.
-        const skipped = engines.all.some(({ isShared }) => isShared)
-          ? yield* Random.nextIntBetween(0, producerIdsPerGroup / 4)
-          : 0
+        // A shard group that has lost its data must not give the ids again that a shared store or another group's partitions remember.
+        const mayBeginAnew = active.epoch > 0 || engines.all.some(({ isShared }) => isShared)
+        const skipped = mayBeginAnew ? yield* Random.nextIntBetween(0, producerIdsPerGroup / 4) : 0
         const store = yield* ProducerStore.open(shard, systemTime, {
           firstProducerId: (active.groupId % 2 ** 20) * producerIdsPerGroup + skipped
         })
