@@ -1,5 +1,7 @@
 /**
  * Appends records to partitions, wherever they are: one batch for each partition and tick. The records of one call stay together.
+ *
+ * Invariant: the appends to a partition are stored in the order of their calls, also if the topic changes between them.
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -21,6 +23,8 @@ export type Appended = (error: StorageError | undefined, offset: number) => void
 interface Append {
   readonly records: ReadonlyArray<LogRecord>
   readonly done: Appended
+  /** Opens the partition for later appends, which use another writer. */
+  openNext: (() => void) | undefined
 }
 
 /** The appends that wait while the partition opens, then its writer. */
@@ -30,9 +34,13 @@ const encode = (builder: RecordBatchBuilder, { records }: Append): void => {
   for (const { headers, key, timestampMs, value } of records) builder.append(timestampMs, key, value, headers)
 }
 
+const keyOf = ({ topicId }: Topic, partition: number): number => topicId * 2 ** 20 + partition
+
 export class PartitionWriters {
   /** A topic that changes is another object, and is opened anew. */
   private readonly slotsByTopic = new WeakMap<Topic, Array<Slot | undefined>>()
+  /** The newest append to each partition, until it has finished. */
+  private readonly newestByPartition = new Map<number, Append>()
 
   constructor(
     private readonly openShard: (topic: Topic, partition: number) => Effect.Effect<Shard, StorageError>,
@@ -43,11 +51,19 @@ export class PartitionWriters {
   append(topic: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended): void {
     const slots = this.slotsByTopic.get(topic) ?? []
     const slot = slots[partition]
-    if (slot instanceof ShardWriter) slot.append({ records, done })
-    else if (slot !== undefined) slot.push({ records, done })
+    const append: Append = { records, done, openNext: undefined }
+    const key = keyOf(topic, partition)
+    const previous = this.newestByPartition.get(key)
+    this.newestByPartition.set(key, append)
+    if (slot instanceof ShardWriter) slot.append(append)
+    else if (slot !== undefined) slot.push(append)
     else {
+      const waiting = [append]
+      slots[partition] = waiting
       this.slotsByTopic.set(topic, slots)
-      this.open(topic, partition, slots, [{ records, done }])
+      // The former writer may be repeating its appends, as it does while the partition moves.
+      if (previous === undefined) this.open(topic, partition, slots, waiting)
+      else previous.openNext = () => this.open(topic, partition, slots, waiting)
     }
   }
 
@@ -58,13 +74,15 @@ export class PartitionWriters {
   }
 
   private open(topic: Topic, partition: number, slots: Array<Slot | undefined>, waiting: Array<Append>): void {
-    slots[partition] = waiting
+    const key = keyOf(topic, partition)
     const finish = (appends: ReadonlyArray<Append>, baseOffset: number, error: StorageError | undefined) => {
       if (error !== undefined && !Array.isArray(slots[partition])) slots[partition] = undefined
       let offset = baseOffset
-      for (const { done, records } of appends) {
-        done(error, offset)
-        offset += records.length
+      for (const append of appends) {
+        if (this.newestByPartition.get(key) === append) this.newestByPartition.delete(key)
+        append.done(error, offset)
+        append.openNext?.()
+        offset += append.records.length
       }
     }
     this.run(
