@@ -215,7 +215,7 @@ const fetchFromOwner = (space: TenantSpace, session: Session, stored: StoredDeli
   const delivery = new Delivery(standIn, qos, stored.retain, stored.subscriptionIds, undefined, retainedSource, offset)
   Object.assign(delivery, { packetId: stored.packetId, state: "gated", awaits: messageGate, dup: true })
   const found = ([message]: ReadonlyArray<Message>) => {
-    delivery.message = message?.publishedAtMs === offset ? message : undefined
+    session.outbound.restoreMessage(delivery, message?.publishedAtMs === offset ? message : undefined)
     session.outbound.opened(delivery, messageGate)
   }
   later.push(() => findRetained(space, topic, 1, found))

@@ -1,6 +1,8 @@
 /**
  * What a restart makes of messages that were on their way: in flight and replaced meanwhile, delayed, wills.
  */
+import { Message } from "@effectmq/messaging/Message"
+import type { SpacePeers } from "@effectmq/messaging/SpacePeers"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
@@ -47,6 +49,29 @@ describe("a retained message in flight at QoS 2", () => {
     const back = again.connect("reader", persistent)
     const resent = publishes(back.take()).map(({ payload, messageId, dup }) => [payload.toString(), messageId, dup])
     expect(resent[0]).toEqual(["old", 1, true])
+  })
+
+  /** Restarts in a cluster, where the topic's owner has this message. */
+  const restartWithOwner = async (message: Message | undefined) => {
+    const world = await begin()
+    await Effect.runPromise(world.shard("__retained/0").trim(1))
+    const find = () => ({ done: message === undefined, wait: () => false, next: () => ({ message }) })
+    return world.crash(0, { retained: { find }, setWill: () => {}, clientCame: () => {} } as unknown as SpacePeers)
+  }
+
+  it("counts with its own size once its owner has sent it", async () => {
+    const payload = Buffer.alloc(1000)
+    const again = await restartWithOwner(new Message("r", payload, 0, 1000, 2, true, undefined, 0, 0, "", undefined))
+    const back = again.connect("reader", persistent)
+    const resent = publishes(back.take())
+    expect(resent[0]).toMatchObject({ payload, messageId: 1, dup: true })
+    for (const { messageId } of resent) for (const cmd of ["pubrec", "pubcomp"] as const) back.ask({ cmd, messageId })
+    expect(again.tenant.registry.get("reader")?.context.waiting.bytes).toBe(0)
+  })
+
+  it("is released if its owner has said that it is gone before the client returns", async () => {
+    const again = await restartWithOwner(undefined)
+    expect(again.connect("reader", persistent).take()[0]).toMatchObject({ cmd: "pubrel", messageId: 1 })
   })
 
   it("is released where it is gone, so that its identifier can be used again", async () => {

@@ -38,6 +38,12 @@ export class Inflight extends PacketTable<Delivery> {
     this.add(delivery.sizeBytes)
   }
 
+  replaceMessage(delivery: Delivery, message: Delivery["message"]): void {
+    if (this.get(delivery.packetId) !== delivery) return
+    this.add((message?.sizeBytes ?? 0) - delivery.sizeBytes)
+    delivery.message = message
+  }
+
   land(delivery: Delivery): void {
     if (this.delete(delivery.packetId)) this.add(-delivery.sizeBytes)
   }

@@ -392,7 +392,7 @@ export class Outbound implements SlicedWork {
         this.session.whenDurable(delivery)
       } else if (delivery.state === "gated" && delivery.awaits !== 0) {
         if ((delivery.awaits & progressGate) !== 0) this.session.whenDurable(delivery)
-      } else if (delivery.message === undefined) {
+      } else if (delivery.message === undefined && delivery.qos === 1) {
         this.complete(delivery)
       } else {
         delivery.state = "unsent"
@@ -481,6 +481,11 @@ export class Outbound implements SlicedWork {
       this.inflight.restore(delivery)
       delivery.compact()
     }
+  }
+
+  /** A restored delivery gets its message in place of a stand-in; undefined if the message is gone. */
+  restoreMessage(delivery: Delivery, message: Message | undefined): void {
+    this.inflight?.replaceMessage(delivery, message?.compact())
   }
 
   /** The lowest offset of the log that this client still needs. */

@@ -8,7 +8,7 @@ import { MessageLog } from "@effectmq/messaging/log/MessageLog"
 import { Retained } from "@effectmq/messaging/retained/Retained"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { Streams } from "@effectmq/messaging/bound/Streams"
-import { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { type SpacePeers, TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { LineBudget } from "@effectmq/network/core/LineBudget"
 import type { Permissions, Subject } from "@effectmq/security/Authorizer"
 import type { RightsChange, RightsLoss } from "@effectmq/security/Rights"
@@ -109,11 +109,11 @@ export class MqttWorld {
     }
   }
 
-  /** The process dies: only what was committed, and `extra` more batches of each shard, is left. */
-  async crash(extra = 0): Promise<MqttWorld> {
+  /** The process dies: only what was committed, and `extra` more batches of each shard, is left. With `peers` it restarts in a cluster. */
+  async crash(extra = 0, peers?: SpacePeers): Promise<MqttWorld> {
     const shards = new Map([...this.shardsByTopic].map(([topic, shard]) => [topic, shard.afterCrash(extra)]))
     const world = new MqttWorld(shards, this.given, this.time.nowMs() + 1000)
-    await world.open()
+    await world.open(peers)
     return world
   }
 
@@ -131,7 +131,7 @@ export class MqttWorld {
     return this.shardsByTopic.values()
   }
 
-  private async open(): Promise<void> {
+  private async open(peers?: SpacePeers): Promise<void> {
     const { time } = this
     const sources = this.given.sources ?? 2
     const logShards = Array.from({ length: sources }, (_, index) => this.shard(`__mqtt/${index}`))
@@ -171,6 +171,7 @@ export class MqttWorld {
       },
       () => 0.5
     )
+    space.peers = peers
     const store = await Effect.runPromise(
       Effect.provide(
         SessionStore.SessionStore,
