@@ -1,10 +1,12 @@
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
+import { StreamPositions } from "../src/bound/StreamPositions.js"
 import { Streams } from "../src/bound/Streams.js"
 import { RouteTable } from "../src/core/RouteTable.js"
 import { Message } from "../src/Message.js"
@@ -37,4 +39,22 @@ it("a QoS 2 append to another node is neither given up nor overtaken, however of
   expect([local, ...appenders.map(({ shard }) => shard)].map((shard) => shard.endOffset())).toEqual([0, 5, 0, 0])
   appenders[0]?.shard.commit()
   expect(appenders[0]?.needsOutcome?.()).toBe(false)
+})
+
+it("an added partition is followed from its start, also in a group that does not have the first partition", async () => {
+  const [added, time] = [new ManualShard(), new ManualTime()]
+  const engine = { open: () => Effect.succeed(added) } as unknown as ShardEngineService
+  const engines = { all: [engine], engine: () => Effect.succeed(engine) }
+  const positions = await Effect.runPromise(StreamPositions.open(new ManualShard(), time))
+  const elsewhere = { has: (_: Topic, index: number) => index === 1, appender: () => new ManualShard() }
+  const streams = new Streams("default", engines, new RouteTable(1), time, { positions, run: Effect.runFork }, elsewhere)
+  const follow = (partitions: number) =>
+    Effect.runPromise(streams.follow({ topicsByName: new Map([["t", { ...topic, partitions }]]) } as unknown as Image))
+  await follow(1)
+  const builder = new RecordBatchBuilder()
+  builder.append(0, "t/a", Buffer.from("produced before the partition is bound"))
+  added.append(builder.finish(), () => {})
+  added.commit()
+  await follow(2)
+  expect([added.committedOffset(), positions.get(topic.topicId, 1)]).toEqual([1, 0])
 })

@@ -377,7 +377,8 @@ export class Streams {
       partitions[index] = partition
       // The node that has it gives subscribers what others append.
       if (isRemote) continue
-      const position = positions?.get(topicId, index) ?? replayFrom ?? (wasBound ? 0 : shard.committedOffset())
+      const isAdded = before !== undefined && known === undefined
+      const position = positions?.get(topicId, index) ?? replayFrom ?? (wasBound || isAdded ? 0 : shard.committedOffset())
       positions?.set(topicId, index, Math.max(position, replayFrom ?? 0))
       this.followPartition(topic, partition, index)
     }
