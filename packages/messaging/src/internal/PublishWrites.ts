@@ -84,9 +84,9 @@ export class PublishWrites {
 
   /** The places that have stored an earlier attempt of the publish. The caller adds to them, and they are kept if this attempt fails too. */
   private placesOf(publish: PendingPublish): Set<Place> {
-    const { message, route } = publish
+    const { message } = publish
     const failed = this.placesByFailedPublish
-    if (message.qos < 2 || route.isReceived) return new Set()
+    if (message.qos < 2) return new Set()
     const places = (failed.size === 0 ? undefined : failed.get(retryKeyOf(message))) ?? new Set()
     if (places.size > 0) failed.delete(retryKeyOf(message))
     publish.onFailed = () => {

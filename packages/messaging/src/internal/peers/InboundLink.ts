@@ -24,6 +24,8 @@ const retryMs = 1000
 
 export class InboundLink implements NodeLinkHandler {
   private tenants: Array<TenantWord> = []
+  /** The logs that the other group has named on this link. */
+  private readonly logsByTenant = new Map<string, string>()
   private offsets: ReadonlyArray<number> | undefined
   /** Routes and wills that wait for the link, in order. */
   private readonly outbox = new Fifo<Buffer | Iterator<PeerWord>>()
@@ -135,7 +137,9 @@ export class InboundLink implements NodeLinkHandler {
     const { inbox } = this.group
     const moved: Array<readonly [string, number, number]> = []
     this.toldLogChanges = inbox.logChanges
-    for (const [tenant, , positions] of inbox.positions()) {
+    for (const [tenant, log, positions] of inbox.positions()) {
+      // The other group would apply the position to its current log, or miss it because it has not opened the tenant yet.
+      if (this.logsByTenant.get(tenant) !== log) continue
       const told = this.toldByTenant.get(tenant)
       positions.forEach((position, source) => {
         if (position !== (told?.[source] ?? 0)) moved.push([tenant, source, position])
@@ -157,15 +161,14 @@ export class InboundLink implements NodeLinkHandler {
         if (this.isLegacy && !group.isConfirming) peers.callerSynced(group)
         return peers.confirmed()
       case "hello":
-        this.tenants = [...word.tenants]
+        this.tenants = []
         this.isLegacy = word.router === undefined
         this.feed = peers.feedFor(group, word.router ?? word.start)
         group.inbox.begin(word.start)
-        for (const tenant of word.tenants) group.inbox.named(tenant)
+        for (const tenant of word.tenants) this.named(tenant)
         return peers.isRestored ? this.welcome() : this.say({ is: "starting", start: peers.start })
       case "tenant":
-        this.tenants.push(word.tenant)
-        return group.inbox.named(word.tenant)
+        return this.named(word.tenant)
       case "synced":
         return peers.callerSynced(group)
       case "copied":
@@ -173,6 +176,12 @@ export class InboundLink implements NodeLinkHandler {
       default:
         return
     }
+  }
+
+  private named(tenant: TenantWord): void {
+    this.tenants.push(tenant)
+    this.logsByTenant.set(tenant.name, tenant.log)
+    this.group.inbox.named(tenant)
   }
 
   private onMessages(frame: Buffer): void {

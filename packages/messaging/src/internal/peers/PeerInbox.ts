@@ -18,9 +18,14 @@ class Numbers extends Watermark implements Acknowledger {
   hasFailed = false
   /** Messages of QoS 2 that are here, behind the first that is missing. */
   readonly known = new Set<number>()
+  /** Messages of QoS 2 that are being stored. Their writes go on through a rewind. */
+  readonly storing = new Set<number>()
+  /** The highest number before a rewind. Clean sessions have had the messages up to it. */
+  deliveredUpTo = -1
   /** For messages of QoS 2. */
   readonly once: Acknowledger = {
     acknowledged: (number, error) => {
+      this.storing.delete(number)
       this.acknowledged(number, error)
       if (error === undefined && number > this.value) this.known.add(number)
     }
@@ -166,6 +171,7 @@ export class PeerInbox {
       for (const numbers of sources) {
         if (numbers?.hasFailed !== true) continue
         numbers.hasFailed = false
+        numbers.deliveredUpTo = Math.max(numbers.deliveredUpTo, numbers.newest)
         numbers.rewind()
       }
     }
@@ -201,19 +207,23 @@ export class PeerInbox {
     offsets: ReadonlyArray<number> | undefined
   ): number {
     const numbers = this.numbersOf(space.tenant, log, source)
-    const { known } = numbers
+    const { known, storing } = numbers
     const firstEnd = this.firstEndsByTenant.get(space.tenant)?.ends[source] ?? 0
     let index = 0
     readMessages(batch, undefined, (message, number) => {
       const offset = offsets === undefined ? number : (offsets[index++] as number)
-      if (offset <= numbers.newest) return
+      // After a failure, later messages come again behind the failed one, and must not overtake it.
+      if (offset <= numbers.newest || numbers.hasFailed) return
       if (known.size > 0 && known.has(offset)) {
         numbers.pass(offset)
         return
       }
       numbers.begin(offset)
+      if (storing.has(offset)) return
+      if (message.qos === 2) storing.add(offset)
+      const isStoredOnly = offset < firstEnd || offset <= numbers.deliveredUpTo
       const taken = message.qos === 2 ? message.with({ origin: originOf(this.groupId, log, source, offset) }) : unnamed(message)
-      space.receive(taken, message.qos === 2 ? numbers.once : numbers, offset, offset < firstEnd)
+      space.receive(taken, message.qos === 2 ? numbers.once : numbers, offset, isStoredOnly)
     })
     this.markLog()
     return batchRecordCount(batch)
