@@ -27,7 +27,7 @@ describe("several processes", () => {
   }
 
   beforeAll(async () => {
-    const settings = { "cluster.rpc.port": await freePort(), "kafka.tcp.port": 0, "log.level": "warn" }
+    const settings = { "cluster.rpc.port": await freePort(), "kafka.tcp.port": 0, "log.level": "warn", "mqtt.warmUp": true }
     broker = await BrokerProcess.prepare({ dataDir, settings, startArguments: ["--processes", "3"] })
     await broker.start()
     // The first process may listen a moment before the others, and get all clients. A backup needs them all.
@@ -53,6 +53,10 @@ describe("several processes", () => {
     }
     expect(sessions).toHaveLength(6)
     expect(/^effectmq_mqtt_sessions(\{[^}]*\})? (\d+)$/m.exec(await ask("/metrics"))?.[2]).toBe("6")
+  })
+
+  it("each warm up with a temporary broker of their own", () => {
+    expect(broker.output).not.toContain("could not be warmed up")
   })
 
   it("are each a Kafka broker that leads partitions", async () => {
