@@ -29,7 +29,7 @@ const simplified = (text) =>
       "declare const $1_base: Data.TaggedError<$2>;"
     )
 
-/** The top-level declarations of a module, each with its name and comment. */
+/** The top-level declarations of a module, and of the internal files whose exports it passes on, each with its name and comment. */
 const declarationsOf = (path) => {
   const text = simplified(readFileSync(join(root, fileOf(path, "dist", ".d.ts")), "utf8"))
   const pattern =
@@ -46,9 +46,13 @@ const declarationsOf = (path) => {
       .get(name)
       .replace(/^const \w+: |;$/g, "")
       .replace(/^Context\.TagClass<\w+, "[^"]+", /, "Context.Tag<")
-  return all
+  const own = all
     .filter(({ name }) => !bases.has(name))
     .map((one) => ({ ...one, code: one.code.replace(/(?<=extends )\w+_base/, baseType).replace(/(Error<"\w+")></, "$1, ") }))
+  const fromInternal = Array.from(text.matchAll(/^export \{(.*)\} from "\.\/(internal\/\w+)\.js";$/gm), ([, names, file]) =>
+    declarationsOf(join(path, "..", file)).map((one) => ({ ...one, isExported: names.split(/\W+/).includes(one.name) }))
+  )
+  return [...own, ...fromInternal.flat()]
 }
 
 /** The supported exports, and the private types and the option types that they name. */

@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
-import * as Presets from "../Presets.js"
+import * as Presets from "./protocolPresets.js"
 
 const host = "127.0.0.1"
 const topic = "warm/up"

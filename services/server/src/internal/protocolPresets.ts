@@ -1,0 +1,170 @@
+import { join } from "node:path"
+import * as NodeState from "@effectmq/admin/NodeState"
+import type { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
+import * as Protocols from "@effectmq/admin/Protocols"
+import * as ServerSettings from "@effectmq/admin/ServerSettings"
+import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
+import type { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
+import type { InvalidRewriteRule } from "@effectmq/messaging/core/TopicRewrite"
+import * as Messaging from "@effectmq/messaging/Messaging"
+import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
+import type { Controller } from "@effectmq/metadata/Controller"
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import type { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
+import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
+import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
+import * as Network from "@effectmq/network/Network"
+import type { RaftNode } from "@effectmq/raft/RaftNode"
+import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
+import type { ConfigError } from "@effectmq/schemas/config/ConfigError"
+import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { version } from "@effectmq/schemas/Version"
+import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
+import { AuthenticationFailed, Authenticator, badCredentials, type Credentials } from "@effectmq/security/Authenticator"
+import type { Authorizer } from "@effectmq/security/Authorizer"
+import * as Bans from "@effectmq/security/Bans"
+import * as FlappingDetector from "@effectmq/security/FlappingDetector"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
+import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Scope } from "effect/Scope"
+import { withPublisher } from "./withPublisher.js"
+import { messagingOptions } from "../MessagingSettings.js"
+import * as Server from "../Server.js"
+import type { BaseServices, MessagingServices } from "../ServerTypes.js"
+
+export const resolveGiven = (content: Partial<Settings>, environment: Readonly<Record<string, string | undefined>> = {}) =>
+  resolve({ file: { path: "the settings in code", content }, environment })
+
+const withSettings = <A, E, R>(make: (settings: ServerSettings.ServerSettingsService) => Layer.Layer<A, E, R>) =>
+  Layer.unwrapEffect(Effect.map(ServerSettings.ServerSettings, make))
+
+type StartOf<P extends Protocols.AnyProtocol> = ReturnType<P["start"]>
+
+export type ProtocolsError<P extends Protocols.AnyProtocol> =
+  | OpenBeyondLoopback
+  | InvalidRewriteRule
+  | Effect.Effect.Error<StartOf<P>>
+
+export type ProtocolsNeeds<P extends Protocols.AnyProtocol> =
+  | Exclude<BaseServices, Controller | ClusterControl | MetricsExporter>
+  | Authenticator
+  | Authorizer
+  | Exclude<
+      Effect.Effect.Context<StartOf<P>>,
+      Scope | Messaging.Messaging | BrokerPublisher | Network.Network | ConnectionLimits.ConnectionLimits
+    >
+
+/** These protocols, connected to each other, on one node. It needs an `Authenticator`, access control, `minimal` or its parts, and `inMemory` or `onDisk`. */
+export const protocols = <List extends ReadonlyArray<Protocols.AnyProtocol>>(
+  ...list: List
+): Layer.Layer<
+  MessagingServices | Protocols.ServicesOf<List[number]>,
+  ProtocolsError<List[number]>,
+  ProtocolsNeeds<List[number]>
+> =>
+  withSettings(
+    ({ live }) =>
+      withPublisher(Protocols.layer<List[number]>(list), Messaging.layer(live.map(messagingOptions))).pipe(
+        Layer.provide([ShardLifecycle.layer(live.current["node.id"]), Network.layer]),
+        Layer.provideMerge(ConnectionLimits.layer(live.map(Server.connectionLimits(list))))
+      )
+    // The compiler cannot simplify nested exclusions from a type parameter.
+  ) as Layer.Layer<MessagingServices | Protocols.ServicesOf<List[number]>, ProtocolsError<List[number]>, never>
+
+/** The listeners of the protocols, with the ports that they are bound to. */
+export const listeners = Effect.map(NodeState.NodeState, (state) => [...state.listeners])
+
+/** Keys of parts that only `server` has. */
+type ServerKey = `mqtt.flapping.${string}` | "mqtt.tenantInUsername" | "mqtt.warmUp" | `amqp.${"http" | "prometheus"}${string}`
+
+type ProtocolKey =
+  | Exclude<Extract<keyof Settings, `${"mqtt" | "kafka" | "amqp"}.${string}`>, ServerKey>
+  | `limits.${"connectionsMax" | "connectionsPerAddressMax" | "memoryBytesMax"}`
+  | `storage.${"memory.bytesMax" | "segmentBytes" | "wal.syncIntervalMs"}`
+
+/** The settings that have an effect with `protocols`. Any other is a compile error. */
+export type ProtocolSettings = Partial<Pick<Settings, ProtocolKey>>
+
+const base = (settings: Partial<Settings>) =>
+  Layer.mergeAll(
+    PrometheusMeters.layer(),
+    NodeState.layer,
+    Layer.unwrapEffect(Effect.map(resolveGiven(settings), ServerSettings.layer))
+  )
+
+const memoryOptions = (settings: Settings) => ({ bytesMax: settings["storage.memory.bytesMax"] })
+
+/** Messages, sessions, queues and metadata in memory. */
+export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServices, ConfigError | StorageError> =>
+  withSettings(({ live }) =>
+    Layer.merge(ShardEngines.layer({ memory: live.map(memoryOptions) }), MetadataStore.layerMemory())
+  ).pipe(
+    Layer.provideMerge(
+      base({ "storage.engine": "memory", "mqtt.log.engine": "memory", "kafka.topic.engine": "memory", ...settings })
+    )
+  )
+
+/** Like `inMemory`, but stores everything in files below `directory`, which it locks. */
+export const onDisk = (
+  directory: string,
+  settings: ProtocolSettings = {}
+): Layer.Layer<BaseServices | RaftNode, ConfigError | StorageError | MetadataStore.MetadataStartError> =>
+  withSettings(({ live }) => {
+    const { "node.id": nodeId, "node.name": name, "node.roles": roles } = live.current
+    const file = live.map((now) => ({
+      directory: join(directory, "shards"),
+      syncIntervalMs: now["storage.wal.syncIntervalMs"],
+      segmentBytes: now["storage.segmentBytes"]
+    }))
+    return Layer.merge(
+      ShardEngines.layer({ memory: live.map(memoryOptions), file }),
+      MetadataStore.layer({ node: { nodeId, name, version, addresses: [], roles } })
+    ).pipe(
+      Layer.provide(SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") })),
+      Layer.provide(DirectoryLock.layer(directory))
+    )
+  }).pipe(Layer.provideMerge(base({ ...settings, "data.dir": directory })))
+
+/** Turns off access control and bans, so an authenticated client may do everything. */
+export const allowAll: Layer.Layer<Authorizer | Bans.Bans | FlappingDetector.FlappingDetector> = Layer.mergeAll(
+  AclAuthorizer.layerAllowAll,
+  Bans.layerNone,
+  FlappingDetector.layerOff
+)
+
+/** One tenant, and no quotas, alarms or audit log. To use some of these, provide them above it. */
+export const minimal: Layer.Layer<OptionalParts.OptionalParts> = OptionalParts.layerNone
+
+export interface PasswordOptions {
+  /** Clients name their tenant themselves, so with this `check` must look at `credentials.tenant`. Default: only the default tenant. */
+  readonly checksTenant?: boolean
+}
+
+/** Authenticates by user name and password. While `check` throws or rejects, clients are refused as "unavailable". */
+export const passwords = (
+  check: (user: string, password: string, credentials: Credentials) => boolean | Promise<boolean>,
+  { checksTenant = false }: PasswordOptions = {}
+): Layer.Layer<Authenticator> =>
+  Layer.succeed(Authenticator, {
+    authenticate: (credentials) => {
+      const { password, tenant, username: user } = credentials
+      if (user === undefined || password === undefined) return Effect.fail(badCredentials())
+      if (tenant !== defaultTenant && !checksTenant) return Effect.fail(badCredentials())
+      return Effect.tryPromise({
+        try: async () => check(user, Buffer.from(password).toString(), credentials),
+        catch: (cause) =>
+          new AuthenticationFailed({ reason: "unavailable", message: "the password check failed", detail: String(cause) })
+      }).pipe(
+        Effect.flatMap((isRight) =>
+          isRight === true ? Effect.succeed({ tenant, user, superuser: false }) : Effect.fail(badCredentials())
+        )
+      )
+    },
+    exchange: (method) => Effect.fail(new AuthenticationFailed({ reason: "bad-method", message: `${method} is not supported` })),
+    open: () => false
+  })
