@@ -246,7 +246,11 @@ export class VirtualWorld implements Surroundings {
         const isLastOfRound = ++turns % (turnsAtOnce + 1) === 0
         if (this.skipsTurn) {
           this.skipsTurn = false
-          return void real.setImmediate(turn)
+          // The previous task's process is still supervised. Unless the world is held, its sandbox would adopt the next turn as its own work.
+          this.holds++
+          real.setImmediate(turn)
+          this.holds--
+          return
         }
         try {
           running?.supervisor?.leave()

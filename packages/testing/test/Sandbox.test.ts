@@ -25,8 +25,8 @@ import { VirtualWorld } from "../src/VirtualWorld.js"
 
 const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)]
 
-/** Runs one job for ten simulated seconds. */
-const simulate = async (main: Main | ((world: VirtualWorld) => unknown)) => {
+/** Runs one job, by default for ten simulated seconds. */
+const simulate = async (main: Main | ((world: VirtualWorld) => unknown), seconds = 10) => {
   const world = new VirtualWorld({ seed: 1 })
   const violations: Array<string> = []
   const violation = (text: string) => void violations.push(text)
@@ -44,7 +44,7 @@ const simulate = async (main: Main | ((world: VirtualWorld) => unknown)) => {
     sandbox.install()
     sandbox.confine(job)
     job.start()
-    await world.sleep(9_999)
+    await world.sleep(seconds * 1000 - 1)
   })
   return {
     violations,
@@ -124,6 +124,11 @@ describe("a process", () => {
     expect([isDone, violations]).toEqual([false, []])
     expect(lines.map((line) => line.replace(/^\S+ /, ""))).toEqual(Array(10).fill(`job: exits because ${reason}`))
     expect(listeners()).toEqual(before)
+  })
+
+  it("may crash any number of times without stopping the simulation", async () => {
+    const crash = thenWait(() => process.nextTick(boom))
+    expect((await simulate(crash, 300)).lines).toHaveLength(300)
   })
 
   it("fails the run by a failed assertion", async () => {
