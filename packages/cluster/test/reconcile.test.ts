@@ -51,6 +51,14 @@ it("leaves a draining node its replicas where nobody else can take them", () => 
   expect(groupOf(image, 1)?.replicas).toHaveLength(3)
 })
 
+it("gives a draining node a new replica where a group would otherwise have too few", () => {
+  const image = clusterOf(3, { isDraining: true }, {}, {})
+  expect(groupsOf(image).map(({ replicas }) => replicas.length)).toEqual(groupsOf(image).map(() => 3))
+  const short = changed(groupOf(image, 2) ?? implicitGroup(2), { replicas: [2, 3], inSync: [2, 3], target: [2, 3] })
+  const groupsById = new Map(image.groupsById).set("2", short)
+  expect(reconcile({ ...image, groupsById })).toMatchObject([{ groupId: 2, target: [2, 3, 1] }])
+})
+
 it("lets a new group begin with a majority of its replicas once it has waited long for the rest", () => {
   const group = changed(implicitGroup(1), { isNew: true, copies: 3, target: [1, 2, 3] })
   const upTo = (last: number) => (nodeId: number) => ({

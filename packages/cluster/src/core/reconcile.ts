@@ -2,7 +2,15 @@
  * What the metadata leader changes about shard groups: it creates them, replaces lost owners and primaries, and says where both are to be.
  * It never changes `replicas` of a group that has data: the primary does, once the new ones have them.
  */
-import { canServe, isAlive, isOffline, newGroup, nextEpoch, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
+import {
+  canServe,
+  isAlive,
+  isOffline,
+  newGroup,
+  nextEpoch,
+  preferredOwnerOf,
+  storageNodesOf
+} from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { cheapest, Layout, withPreferred } from "./Layout.js"
@@ -65,7 +73,10 @@ const retarget = (layout: Layout, group: ShardGroup, givenUp: ReadonlySet<number
       layout.storedOn(nodeId).length
     ])
     // A replica on a lost or draining node is better than none.
-    const next = spare ?? replicas.find((nodeId) => isRegistered(nodeId) && isFree(nodeId))
+    const next =
+      spare ??
+      replicas.find((nodeId) => isRegistered(nodeId) && isFree(nodeId)) ??
+      storageNodesOf(image).find((nodeId) => layout.isDraining(nodeId) && isAlive(image, nodeId) && isFree(nodeId))
     if (next === undefined) break
     target.push(next)
   }
