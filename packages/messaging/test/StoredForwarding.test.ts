@@ -3,6 +3,7 @@
  */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
+import { PeerStore } from "../src/internal/peers/PeerStore.js"
 import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
@@ -93,4 +94,17 @@ it("are kept for a group that was lost while this one was down, also for its sha
     worker = cluster.subscriber(2, "worker", true).subscribe("jobs/#", { group: "g" })
   })
   await eventually(() => expect([session.received, worker?.received]).toEqual([["kept"], ["shared"]]))
+})
+
+it("and QoS 2 messages arrive although a power loss has cut the sender's log below the receiver's position", async () => {
+  for (const text of ["a", "b"]) await cluster.send(1, "s/1", text, { qos: 2 })
+  // Only the name of the log survives.
+  const names = [(cluster.space(1).peers as TenantPeers)["store"].log]
+  const { open } = PeerStore
+  vi.spyOn(PeerStore, "open").mockImplementationOnce((shard, time, newName) => open(shard, time, () => names.pop() ?? newName()))
+  await cluster.wipe(1)
+  await cluster.start(1)
+  for (const text of ["c", "d", "e"]) await cluster.send(1, "s/1", text, { qos: 2 })
+  await eventually(() => expect(session.received).toContain("e"))
+  expect(session.received).toEqual(["a", "b", "c", "d", "e"])
 })

@@ -69,6 +69,8 @@ export const PeerWord = orLaterKinds(
       failed: optional(Int),
       /** Tenant, name of the log, positions. */
       logs: Schema.Array(Schema.Tuple(Text, Text, Offsets)),
+      /** As `logs`, with one past the highest offsets that have arrived, if messages have arrived beyond the positions. */
+      reached: optional(Schema.Array(Schema.Tuple(Text, Text, Offsets))),
       /** The host's own tenants. */
       tenants: optional(Schema.Array(TenantWord)),
       /** The number of the host's latest route change. Only one link of each process carries the routes. Release 0.6.0 sends them on every link, and omits this. */

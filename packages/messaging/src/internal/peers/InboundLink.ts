@@ -65,6 +65,7 @@ export class InboundLink implements NodeLinkHandler {
     this.toldLive = inbox.liveValue
     this.toldFailed = inbox.lastFailed
     for (const { wills } of peers.tenants()) for (const word of wills.handBack(groupId)) this.say(word)
+    const reached = [...inbox.reached()]
     this.say({
       is: "welcome",
       start: peers.start,
@@ -73,6 +74,7 @@ export class InboundLink implements NodeLinkHandler {
       logs: [...inbox.positions()],
       tenants: peers.tenantWords,
       routes: peers.routeNumber,
+      ...(reached.length > 0 ? { reached } : {}),
       ...(wasLost ? { wasLost, areWillsPublished } : {})
     })
     for (const { wills } of peers.tenants()) this.sendAll(wills.whole(groupId))

@@ -10,7 +10,7 @@ import type { RouteReport } from "./Router.js"
 type Welcome = Extract<PeerWord, { readonly is: "welcome" }>
 
 export class OutboundLink implements NodeLinkHandler {
-  private welcome: Welcome | undefined
+  welcome: Welcome | undefined
   /** Present if this link carries the other group's routes. */
   private report: RouteReport | undefined
   private isSynced = false
@@ -96,16 +96,14 @@ export class OutboundLink implements NodeLinkHandler {
 
   private welcomed(word: Welcome): void {
     const { group, peers } = this
-    const positionsOf = (tenant: string) => {
-      const log = peers.logOf(tenant)
-      return word.logs.find((one) => one[0] === tenant && one[1] === log)?.[2]
-    }
+    if (!peers.acceptWelcome(group, word)) return
     this.welcome = word
     if (word.wasLost === true) peers.outage.noticed(word.areWillsPublished === true)
     for (const tenant of peers.tenants()) {
       tenant.wills.forget(group.groupId)
       tenant.copyRetained(group, word.tenants ?? [])
     }
+    const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(word)
     group.welcomed(this.link, word, positionsOf)
     this.checkSynced()
   }

@@ -90,7 +90,7 @@ export class PeerGroup {
   /** Identifies its activation. */
   private start: string | undefined
   /** Where it says that it stands in this group's logs. */
-  private positionsOf: (tenant: string) => ReadonlyArray<number> | undefined = () => undefined
+  positionsOf: (tenant: string) => ReadonlyArray<number> | undefined = () => undefined
   private readonly marked = new Set<TenantMessages>()
 
   constructor(

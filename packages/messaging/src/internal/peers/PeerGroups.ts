@@ -13,6 +13,7 @@ import type { Acknowledger } from "../../Publish.js"
 import type { RetainedOwners } from "../../SpacePeers.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import { type KnownGroup, willKeepersAmong } from "./KnownGroup.js"
+import type { LogPositions } from "./LogName.js"
 import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./PeerInbox.js"
@@ -37,6 +38,7 @@ export interface PeerGroupsParts extends GateParts {
 /** A link that this group has opened to another. */
 export interface OutgoingLink {
   readonly group: PeerGroup
+  readonly welcome: LogPositions | undefined
   tell(tenant: TenantWord): void
   checkSynced(): void
   close(reason: string): void
@@ -117,6 +119,10 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   group(groupId: number): PeerGroup | undefined {
     return this.groupsById.get(groupId)
+  }
+
+  tenant(name: string): TenantPeers | undefined {
+    return this.tenantsByName.get(name)
   }
 
   tenants(): IterableIterator<TenantPeers> {
@@ -239,7 +245,8 @@ export class PeerGroups implements TenantHost, RouterMember {
     const tenant = new TenantPeers(space, this.tenantWords.push(word) - 1, this, this.router.table(space.tenant), store, found)
     space.peers = tenant
     this.tenantsByName.set(space.tenant, tenant)
-    for (const link of this.outbound) link.tell(word)
+    for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
+    for (const link of this.outbound) link.tell(this.tenantWords[tenant.index] as TenantWord)
     for (const group of this.groupsById.values()) {
       tenant.add(group)
       if (group.link !== undefined) tenant.copyRetained(group, [])?.begin()
@@ -248,6 +255,20 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.openingByName.delete(space.tenant)
     for (const use of waiting ?? []) use(tenant)
     return tenant
+  }
+
+  /** Returns false if the welcome has made a log change its name. All links are then closed, because they have announced the former name. */
+  acceptWelcome(group: PeerGroup, welcome: LogPositions): boolean {
+    const renamed = [...this.tenants()].filter((tenant) => this.renameIfLost(tenant, group, welcome))
+    if (renamed.length > 0) for (const link of this.outbound) link.close("a log has a new name")
+    return renamed.length === 0
+  }
+
+  private renameIfLost({ index, logName, space }: TenantPeers, { groupId }: PeerGroup, welcome: LogPositions): boolean {
+    if (!logName.renameIfLost(groupId, welcome)) return false
+    this.tenantWords[index] = { name: space.tenant, log: logName.current }
+    this.parts.warn("the MQTT log has lost messages that were not synced", { tenant: space.tenant, readByGroup: groupId })
+    return true
   }
 
   isOpen(name: string): boolean {

@@ -38,6 +38,13 @@ class Numbers extends Watermark implements Acknowledger {
     super(last)
   }
 
+  /** The highest number that would be taken for a duplicate. */
+  get highest(): number {
+    let highest = this.newest
+    for (const number of this.known) highest = Math.max(highest, number)
+    return highest
+  }
+
   acknowledged(number: number, error: StorageError | undefined): void {
     if (error !== undefined) this.hasFailed = true
     else this.end(number)
@@ -148,6 +155,14 @@ export class PeerInbox {
   *positions(): Generator<readonly [tenant: string, log: string, positions: ReadonlyArray<number>]> {
     for (const [tenant, { log, sources }] of this.logsByTenant) {
       yield [tenant, log, Array.from(sources, (numbers) => (numbers === undefined ? 0 : numbers.value + 1))]
+    }
+  }
+
+  /** One past the highest offsets that have arrived, for the logs in which that is beyond `positions`. */
+  *reached(): Generator<readonly [tenant: string, log: string, ends: ReadonlyArray<number>]> {
+    for (const [tenant, { log, sources }] of this.logsByTenant) {
+      const ends = Array.from(sources, (numbers) => (numbers === undefined ? 0 : numbers.highest + 1))
+      if (sources.some(({ value }, source) => ends[source] !== value + 1)) yield [tenant, log, ends]
     }
   }
 

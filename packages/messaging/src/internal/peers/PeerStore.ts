@@ -19,7 +19,11 @@ export class PeerStore {
   private readonly table: StateTable<unknown>
   private readonly found = new Map<string, unknown>()
 
-  private constructor(shard: Shard, time: Time) {
+  private constructor(
+    shard: Shard,
+    time: Time,
+    private readonly newName: () => string
+  ) {
     this.table = new StateTable(shard, time, jsonCodec(peerStateSchema), this.found)
   }
 
@@ -30,7 +34,7 @@ export class PeerStore {
     history?: string
   ): Effect.Effect<PeerStore, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const store = new PeerStore(shard, time)
+      const store = new PeerStore(shard, time, newName)
       yield* store.table.replay()
       // A restored log may be shorter than what the others have read. Under a new name they count anew.
       const isRestored = (store.found.get("history") ?? history) !== history
@@ -42,6 +46,12 @@ export class PeerStore {
 
   get log(): string {
     return this.found.get("log") as string
+  }
+
+  /** Gives the log a new name, under which the other groups count its offsets anew. */
+  rename(): void {
+    this.table.set("log", this.newName())
+    this.flush()
   }
 
   /** Stored subscriptions: group, filter and since when. */

@@ -20,6 +20,7 @@ import type { KeptWill, RetainedOwners, SpacePeers } from "../../SpacePeers.js"
 import type { LogEntry, OpenPublish } from "../../Subscriber.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import { Forwarder } from "./Forwarder.js"
+import { LogName } from "./LogName.js"
 import { OfflineFilters } from "./OfflineFilters.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./PeerInbox.js"
@@ -54,6 +55,7 @@ const preparedMax = 32_768
 export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   readonly own: OwnRoutes
   readonly wills: PeerWills
+  readonly logName: LogName
   readonly groupId: number
   private readonly offline: OfflineFilters
   private readonly forwarders = new Map<number, Forwarder>()
@@ -72,6 +74,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     private readonly found: ReadonlyArray<PeerOrigin>
   ) {
     this.groupId = peers.groupId
+    this.logName = new LogName(space.tenant, store, space.log.ends())
     this.own = new OwnRoutes(() => peers.markRoutes(this))
     this.wills = new PeerWills(
       space,
@@ -96,7 +99,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const forwarder = new Forwarder(group, tenant, this.index, log, position)
     this.forwarders.set(groupId, forwarder)
     group.forwarders.set(this.index, forwarder)
-    if (group.takesLogged) forwarder.attach()
+    if (group.takesLogged) forwarder.attach(group.positionsOf(tenant))
     const heard = this.store.heard(groupId)
     const found = this.found.filter((origin) => origin.groupId === groupId)
     const name = found.at(-1)?.log ?? heard?.log

@@ -1,0 +1,48 @@
+/**
+ * The name under which other groups count the offsets of a tenant's log.
+ *
+ * A log that is not synced can lose its tail in a power loss, and then gives the same offsets to other messages. A group that has read the
+ * lost tail would drop those as duplicates. Its first welcome reveals that, and the log gets a new name before anything is sent to it.
+ */
+import type { PeerWord } from "./PeerMessages.js"
+import type { PeerStore } from "./PeerStore.js"
+
+export type LogPositions = Pick<Extract<PeerWord, { readonly is: "welcome" }>, "logs" | "reached">
+
+export class LogName {
+  /** Groups that have welcomed this activation. From then on, their positions may be beyond `openedEnds`. */
+  private readonly checked = new Set<number>()
+  private former: string | undefined
+
+  constructor(
+    private readonly tenant: string,
+    private readonly store: Pick<PeerStore, "log" | "rename">,
+    /** Where the log ended when this activation opened it. */
+    private readonly openedEnds: ReadonlyArray<number>
+  ) {}
+
+  get current(): string {
+    return this.store.log
+  }
+
+  /** Renames the log if the group has read offsets that the log has lost. Returns whether it did. */
+  renameIfLost(groupId: number, { logs, reached = [] }: LogPositions): boolean {
+    if (this.checked.has(groupId)) return false
+    this.checked.add(groupId)
+    const ends = this.find(reached, this.current) ?? this.find(logs, this.current) ?? []
+    if (ends.every((end, source) => end <= (this.openedEnds[source] ?? end))) return false
+    this.former = this.current
+    this.store.rename()
+    return true
+  }
+
+  /** Where a group stands. A position under the former name is valid for the part of the log that has survived. */
+  positionsIn({ logs }: LogPositions): ReadonlyArray<number> | undefined {
+    const survived = (position: number, source: number) => Math.min(position, this.openedEnds[source] ?? 0)
+    return this.find(logs, this.current) ?? this.find(logs, this.former)?.map(survived)
+  }
+
+  private find(logs: LogPositions["logs"], name: string | undefined): ReadonlyArray<number> | undefined {
+    return logs.find(([tenant, log]) => tenant === this.tenant && log === name)?.[2]
+  }
+}
