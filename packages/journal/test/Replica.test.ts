@@ -84,3 +84,16 @@ it.each([
     })
   ).pipe(Effect.provide(MemoryEngine.layer()), run)
 )
+
+it("does not begin a journal before the other engines have synced their shards", () =>
+  Effect.flatMap(ShardEngine, (engine) =>
+    Effect.promise(async () => {
+      const wasWhole: Array<boolean> = []
+      const sync = Effect.sync(() => void wasWhole.push(replica.isWhole))
+      const engines = [engine, { ...engine, name: "rocksdb", list: Effect.succeed([]), sync }]
+      const replica: Replica = new Replica({ engines, logEngine: engine, volatileEngines: [], run, warn: expect.fail })
+      await replica.found(1)
+      expect([wasWhole, replica.isWhole]).toEqual([[false], true])
+      await replica.close()
+    })
+  ).pipe(Effect.provide(MemoryEngine.layer()), run))

@@ -150,6 +150,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       list: Effect.sync(() => [...log.shardsByName.values()].map((shard) => shard.id)),
       remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: failed("removing a shard") }),
       clean: cleaned("all"),
+      sync: Effect.tryPromise({ try: () => log.settled(), catch: failed("syncing") }),
       fenced: () => log.error,
       rewrite: rewriteAll,
       backup: dump(log.database),

@@ -45,6 +45,8 @@ export interface ShardEngineService {
   tierFault?(): string | undefined
   /** Runs retention and compaction now (they also run by themselves). */
   readonly clean: Effect.Effect<void, StorageError>
+  /** Makes all earlier appends durable, whatever their durability. A journal calls it on the engines that do not store its log. */
+  readonly sync?: Effect.Effect<void, StorageError>
   /** Returns the reason why the engine rejects writes, or undefined while it accepts them. */
   fenced(): StorageError | undefined
   /**

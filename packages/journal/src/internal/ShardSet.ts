@@ -72,6 +72,8 @@ export class ShardSet {
     this.held.clear()
     for (const key of await this.storedKeys())
       this.held.set(key, { born: 0, options: keepAll, shard: await this.open(key, keepAll) })
+    // The shards may have been written without syncs, and the checkpoint that vouches for them syncs only the store's engine.
+    for (const { name, sync } of this.engines) if (sync !== undefined && name !== this.storeEngine) await this.run(sync)
     await this.catalogueAll()
   }
 

@@ -53,6 +53,7 @@ export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): La
         remove: (id) => Effect.suspend(() => opened?.remove(id) ?? unavailable ?? Effect.void),
         clean: Effect.suspend(() => opened?.clean ?? Effect.void),
         rewrite: (rewrite) => Effect.suspend(() => opened?.rewrite?.(rewrite) ?? unavailable ?? Effect.succeed({})),
+        sync: Effect.suspend(() => opened?.sync ?? Effect.void),
         fenced: () => opened?.fenced(),
         backup: Effect.suspend(() => opened?.backup ?? unavailable ?? Effect.succeed(Stream.empty)),
         scrub: Stream.suspend(() => opened?.scrub ?? Stream.empty),

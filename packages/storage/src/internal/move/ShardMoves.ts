@@ -63,7 +63,7 @@ export class ShardMoves {
 
   /** The engine, with shards that can be moved. */
   movable(engine: ShardEngineService): ShardEngineService {
-    const { backup, damage, definitions, fenced, hasTier, isShared, repair, tierFault, unsupported } = engine
+    const { backup, damage, definitions, fenced, hasTier, isShared, repair, sync, tierFault, unsupported } = engine
     return {
       name: engine.name,
       batchBytesMax: engine.batchBytesMax,
@@ -77,6 +77,7 @@ export class ShardMoves {
       ...(tierFault === undefined ? {} : { tierFault: tierFault.bind(engine) }),
       ...(damage === undefined ? {} : { damage: damage.bind(engine) }),
       ...(repair === undefined ? {} : { repair: repair.bind(engine) }),
+      ...(sync === undefined ? {} : { sync }),
       ...(backup === undefined ? {} : { backup }),
       ...(definitions === undefined ? {} : { definitions }),
       ...(unsupported === undefined ? {} : { unsupported: unsupported.bind(engine) })
