@@ -172,8 +172,15 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     }
     const compareWith = (target: NodeTarget, tenant: string, sessions: ReadonlyArray<readonly [string, number]>): void =>
       ask(target, { is: "compare", tenant, sessions }, (answer) => {
-        if (answer === undefined) compareLater(target.nodeId)
-        else for (const clientId of (answer as Compared).older) parts.registry(tenant)?.leave(clientId, true)
+        if (answer === undefined) return compareLater(target.nodeId)
+        const older = new Set((answer as Compared).older)
+        const registry = parts.registry(tenant)
+        for (const [clientId, seenAtMs] of sessions) {
+          if (!older.has(clientId)) continue
+          // The answer says nothing about a session that has been used or replaced since the question.
+          if (registry?.seenAtMs(clientId) === seenAtMs) registry.leave(clientId, true)
+          else compareLater(target.nodeId)
+        }
       })
     const compareOne = (tenant: string, clientId: string): void => {
       const seenAtMs = parts.registry(tenant)?.seenAtMs(clientId) ?? 0

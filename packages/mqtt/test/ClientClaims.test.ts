@@ -1,0 +1,58 @@
+/** Two groups compare their sessions of one client, which may connect while the answer is on its way. */
+import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
+import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { expect, it } from "vitest"
+import * as ClientClaims from "../src/cluster/ClientClaims.js"
+import type { SessionRegistry } from "../src/SessionRegistry.js"
+
+it.each([
+  { reconnects: false, droppedIn: 1 },
+  { reconnects: true, droppedIn: 2 }
+])("keeps the session that was used last (the client reconnects meanwhile: $reconnects)", ({ droppedIn, reconnects }) =>
+  Effect.gen(function* () {
+    const links = new MemoryNodes()
+    const time = new ManualTime()
+    const targets = [1, 2].map((nodeId) => ({ nodeId, address: `node-${nodeId}:1` }))
+    const seenAtMsByGroup = new Map([
+      [1, 100],
+      [2, 200]
+    ])
+    const dropped: Array<number> = []
+    for (const groupId of [2, 1]) {
+      const registry = {
+        values: () => [],
+        seen: () => (groupId === 1 ? [["device", seenAtMsByGroup.get(1)]] : []),
+        seenAtMs: () => {
+          if (groupId === 2 && reconnects) seenAtMsByGroup.set(1, 300)
+          return seenAtMsByGroup.get(groupId)
+        },
+        leave: () => dropped.push(groupId)
+      } as unknown as SessionRegistry
+      const nodes: BrokerNodes = {
+        transport: Context.get(yield* Layer.build(links.layer(groupId)), NodeTransport),
+        alive: () => targets,
+        lost: () => [],
+        keeperOf: () => targets[0],
+        onChange: () => () => {}
+      }
+      yield* ClientClaims.make({
+        nodes,
+        time,
+        registries: () => [["default", registry]],
+        registry: () => registry,
+        log: () => {}
+      })
+    }
+    const advanced = () => {
+      time.advance(500)
+      return dropped.length
+    }
+    yield* Effect.promise(() => expect.poll(advanced, { timeout: 20_000 }).toBeGreaterThan(0))
+    expect(dropped[0]).toBe(droppedIn)
+  }).pipe(Effect.scoped, Effect.runPromise)
+)
