@@ -34,98 +34,115 @@ const hourMs = 3_600_000
 const until = (holds: () => boolean) => Effect.promise(() => expect.poll(holds, { timeout: 20_000 }).toBe(true))
 
 /** Group 1 has the topic, with a record of two hours ago and a new one. Its move to group 2 has copied them, and waits for `seals`. */
-const moving = Effect.gen(function* () {
-  let image = emptyImage
-  const listeners = new Set<(delta: Delta) => void>()
-  const record = (events: ReadonlyArray<MetadataEvent>) => {
-    const before = image
-    for (const event of events) image = apply(image, event, image.version + 1)
-    for (const listener of listeners) listener(deltaOf(before, image))
-  }
-  const decided = (command: object) => {
-    const stamped = { atMs: 1, commandId: `c${image.version}`, tenant: "default", name: "t", ...command }
-    return Either.map(decide(image, stamped as MetadataCommand), ({ events }) => record(events))
-  }
-  const submit = (command: object) => Either.getOrThrowWith(decided(command), (error) => error)
-  const topic = () => topicOf(image, "default", "t") as Topic
-  for (const nodeId of [1, 2]) {
-    record([
-      { _tag: "NodeRegistered", nodeId, name: "n", version: "0.6.0", addresses: [], roles: ["broker"], registeredAtMs: 0 },
-      { _tag: "NodeLocated", nodeId, host: `host-${nodeId}`, groups: 1, isDraining: false },
-      { _tag: "GroupPut", ...changed(implicitGroup(nodeId), { copies: 1 }) }
-    ])
-  }
-  submit({ _tag: "CreateTenant", quota: {} })
-  submit({ _tag: "CreateTopic", engine: "memory", partitions: 1, replicas: 1, assignment: [[1]], retentionMs: hourMs })
-
-  const seals = yield* Effect.makeLatch()
-  let hasCopied = false
-  const controller = {
-    submit: (command: MetadataCommand) => {
-      const isSeal = command._tag === "AdvanceMove" && command.step === "seal"
-      hasCopied ||= isSeal
-      return Effect.flatMap(isSeal ? seals.await : Effect.void, () => decided(command))
+const movingWith = (config: object) =>
+  Effect.gen(function* () {
+    let image = emptyImage
+    const listeners = new Set<(delta: Delta) => void>()
+    const record = (events: ReadonlyArray<MetadataEvent>) => {
+      const before = image
+      for (const event of events) image = apply(image, event, image.version + 1)
+      for (const listener of listeners) listener(deltaOf(before, image))
     }
-  } as ControllerService
-  const metadata: MetadataService = {
-    image: () => image,
-    sync: Effect.sync(() => image),
-    isStale: () => false,
-    fault: () => undefined,
-    changes: Stream.never,
-    onChange: (listener) => {
-      listeners.add(listener)
-      return () => void listeners.delete(listener)
+    const decided = (command: object) => {
+      const stamped = { atMs: 1, commandId: `c${image.version}`, tenant: "default", name: "t", ...command }
+      return Either.map(decide(image, stamped as MetadataCommand), ({ events }) => record(events))
     }
-  }
-  const acceptors = new Map<number, NodeLinkAcceptor>()
-  const loadedFor: Array<Topic> = []
-  const state: PartitionState = {
-    save: () => Effect.succeed(Uint8Array.of(1)),
-    load: (of, _, bytes) => Effect.sync(() => void (bytes && loadedFor.push(of)))
-  }
-  const activate = (groupId: number) =>
-    Effect.gen(function* () {
-      const engines = Context.get(yield* Layer.build(Layer.fresh(ShardEngines.layer({}))), ShardEngines.ShardEngines)
-      const memory = yield* engines.engine("memory")
-      // Retention comes later to the partition than to its copy.
-      const engine = groupId === 2 ? memory : { ...memory, open: (shardId: ShardId) => memory.open(shardId, kept) }
-      const services = Context.make(ShardEngines.ShardEngines, { ...engines, engine: () => Effect.succeed(engine) }).pipe(
-        Context.add(Metadata, metadata),
-        Context.add(Controller, controller),
-        Context.add(NodeTransport, {
-          nodeId: groupId,
-          host: "",
-          port: 0,
-          accept: (_, acceptor) => Effect.sync(() => void acceptors.set(groupId, acceptor)),
-          connect: ({ nodeId }, _, acceptor) =>
-            Effect.sync(() => {
-              const link = new LocalLink(groupId)
-              link.other.handler = acceptors.get(nodeId)?.(link.other)
-              link.handler = acceptor(link)
-              return link
-            })
-        })
-      )
-      const group = { groupId, epoch: groupOf(image, groupId)?.epoch ?? 0, gate: { departed: new Set<string>() } }
-      yield* Effect.provide(followMoves({ ...group, carried: new Map([["state", state]]) }), services)
-      return memory
+    const submit = (command: object) => Either.getOrThrowWith(decided(command), (error) => error)
+    const topic = () => topicOf(image, "default", "t") as Topic
+    for (const nodeId of [1, 2]) {
+      record([
+        { _tag: "NodeRegistered", nodeId, name: "n", version: "0.6.0", addresses: [], roles: ["broker"], registeredAtMs: 0 },
+        { _tag: "NodeLocated", nodeId, host: `host-${nodeId}`, groups: 1, isDraining: false },
+        { _tag: "GroupPut", ...changed(implicitGroup(nodeId), { copies: 1 }) }
+      ])
+    }
+    submit({ _tag: "CreateTenant", quota: {} })
+    submit({
+      _tag: "CreateTopic",
+      engine: "memory",
+      partitions: 1,
+      replicas: 1,
+      assignment: [[1]],
+      retentionMs: hourMs,
+      ...config
     })
-  const [from, to] = [yield* activate(1), yield* activate(2)]
-  const source = yield* from.open(id, kept)
-  for (const hours of [2, 0]) {
-    const batch = new RecordBatchBuilder()
-    batch.append(Date.now() - hours * hourMs, "k", Buffer.from("v"))
-    yield* Effect.promise(() => new Promise((resolve) => source.append(batch.finish(), resolve)))
-  }
-  submit({ _tag: "MovePartition", topicId: topic().topicId, partition: 0, replicas: [2] })
-  yield* until(() => hasCopied)
-  const finish = Effect.zipRight(
-    seals.open,
-    until(() => topic().owners?.[0] === 2 && topic().copies === undefined)
-  )
-  return { finish, from, loadedFor, metadata, submit, to }
-})
+
+    const seals = yield* Effect.makeLatch()
+    let hasCopied = false
+    const faults = { refusedSeals: 0 }
+    const controller = {
+      submit: (command: MetadataCommand) => {
+        const isSeal = command._tag === "AdvanceMove" && command.step === "seal"
+        hasCopied ||= isSeal
+        return Effect.flatMap(isSeal ? seals.await : Effect.void, () =>
+          Effect.suspend(
+            (): Effect.Effect<unknown, unknown> =>
+              isSeal && faults.refusedSeals-- > 0 ? Effect.fail({ message: "no leader" }) : decided(command)
+          )
+        )
+      }
+    } as ControllerService
+    const metadata: MetadataService = {
+      image: () => image,
+      sync: Effect.sync(() => image),
+      isStale: () => false,
+      fault: () => undefined,
+      changes: Stream.never,
+      onChange: (listener) => {
+        listeners.add(listener)
+        return () => void listeners.delete(listener)
+      }
+    }
+    const acceptors = new Map<number, NodeLinkAcceptor>()
+    const loadedFor: Array<Topic> = []
+    const state: PartitionState = {
+      save: () => Effect.succeed(Uint8Array.of(1)),
+      load: (of, _, bytes) => Effect.sync(() => void (bytes && loadedFor.push(of)))
+    }
+    const activate = (groupId: number) =>
+      Effect.gen(function* () {
+        const engines = Context.get(yield* Layer.build(Layer.fresh(ShardEngines.layer({}))), ShardEngines.ShardEngines)
+        const memory = yield* engines.engine("memory")
+        // Retention comes later to the partition than to its copy.
+        const engine = groupId === 2 ? memory : { ...memory, open: (shardId: ShardId) => memory.open(shardId, kept) }
+        const services = Context.make(ShardEngines.ShardEngines, { ...engines, engine: () => Effect.succeed(engine) }).pipe(
+          Context.add(Metadata, metadata),
+          Context.add(Controller, controller),
+          Context.add(NodeTransport, {
+            nodeId: groupId,
+            host: "",
+            port: 0,
+            accept: (_, acceptor) => Effect.sync(() => void acceptors.set(groupId, acceptor)),
+            connect: ({ nodeId }, _, acceptor) =>
+              Effect.sync(() => {
+                const link = new LocalLink(groupId)
+                link.other.handler = acceptors.get(nodeId)?.(link.other)
+                link.handler = acceptor(link)
+                return link
+              })
+          })
+        )
+        const group = { groupId, epoch: groupOf(image, groupId)?.epoch ?? 0, gate: { departed: new Set<string>() } }
+        yield* Effect.provide(followMoves({ ...group, carried: new Map([["state", state]]) }), services)
+        return memory
+      })
+    const [from, to] = [yield* activate(1), yield* activate(2)]
+    const source = yield* from.open(id, kept)
+    for (const hours of [2, 0]) {
+      const batch = new RecordBatchBuilder()
+      batch.append(Date.now() - hours * hourMs, "k", Buffer.from("v"))
+      yield* Effect.promise(() => new Promise((resolve) => source.append(batch.finish(), resolve)))
+    }
+    submit({ _tag: "MovePartition", topicId: topic().topicId, partition: 0, replicas: [2] })
+    yield* until(() => hasCopied)
+    const finish = Effect.zipRight(
+      seals.open,
+      until(() => topic().owners?.[0] === 2 && topic().copies === undefined)
+    )
+    return { faults, finish, from, loadedFor, metadata, submit, to }
+  })
+
+const moving = movingWith({})
 
 const run = <A, E>(test: Effect.Effect<A, E, Scope>) =>
   test.pipe(Effect.scoped, Effect.provide(Logger.remove(Logger.defaultLogger)), Effect.runPromise)
@@ -165,3 +182,19 @@ it("moves a partition to another engine only in the group that has it, not where
     yield* until(() => openedBy.includes(1))
     expect(openedBy).toEqual([1])
   }).pipe(run))
+
+it.each([
+  { retentionMs: 100, isKept: false },
+  { retentionMs: hourMs, isKept: true }
+])("continues the copy of a compacted partition only while tombstones are kept ($retentionMs ms)", ({ isKept, retentionMs }) =>
+  Effect.gen(function* () {
+    const settings = [{ key: "delete.retention.ms", value: String(retentionMs) }]
+    const { faults, finish, to } = yield* movingWith({ cleanup: "compact", settings })
+    const first = yield* to.open(id, kept)
+    // The next attempt follows after 500 ms.
+    faults.refusedSeals = 1
+    yield* finish
+    const last = yield* to.open(id, kept)
+    expect([last === first, last.committedOffset()]).toEqual([isKept, 2])
+  }).pipe(run)
+)

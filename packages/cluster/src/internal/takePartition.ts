@@ -13,9 +13,10 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { CopyEnd, type CopyRequest, copiesChannel } from "@effectmq/schemas/rpc/PartitionCopies"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
-import type { Shard } from "@effectmq/storage/Shard"
+import { compacts, type Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { openPartitionIn } from "@effectmq/storage/TopicShard"
+import { openPartitionIn, shardOptionsOf } from "@effectmq/storage/TopicShard"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { advance, type MovingGroup, shardIdOf } from "./MovingGroup.js"
@@ -84,17 +85,28 @@ export const removeCopy = (group: MovingGroup, topic: Topic, partition: number) 
     for (const state of group.carried.values()) yield* state.load(topic, partition, undefined)
   })
 
-/** Each run is one attempt. It goes on with the copy of the one before while the other group keeps its epoch. */
+/**
+ * Each run is one attempt. It goes on with the copy of the one before while the other group keeps its epoch, unless that group may have
+ * compacted away tombstones since: the copy would then keep deleted keys.
+ */
 export const takePartition = (group: MovingGroup, topic: Topic, partition: number, from: number) => {
   const { name, tenant, topicId } = topic
+  const { tombstoneRetentionMs = 0 } = shardOptionsOf(topic)
+  const behindMsMax = compacts(topic.cleanup) ? tombstoneRetentionMs / 2 : Number.POSITIVE_INFINITY
   let copiedIn: number | undefined
+  /** The copy has every tombstone for its records that was written before this time. */
+  let currentAtMs = 0
   return Effect.gen(function* () {
     const metadata = yield* Metadata
     const engine = yield* (yield* ShardEngines).engine(topic.engine)
     const id = shardIdOf(topic, partition)
     const epoch = groupOf(metadata.image(), from)?.epoch ?? 0
     yield* advance(group, topic, partition, "resume")
-    if (copiedIn !== epoch) yield* removeCopy(group, topic, partition)
+    const nowMs = yield* Clock.currentTimeMillis
+    if (copiedIn !== epoch || nowMs - currentAtMs > behindMsMax) {
+      yield* removeCopy(group, topic, partition)
+      currentAtMs = nowMs
+    }
     group.gate.departed.delete(shardIdToString(id))
     copiedIn = epoch
     const latest = () => topicOf(metadata.image(), tenant, name) ?? topic
@@ -102,7 +114,12 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
     const copy = engine.isShared === true ? undefined : yield* openPartitionIn(engine, asCopy, partition)
     const round = yield* connect(from, copy)
     const request = { tenant, name, topicId, partition, epoch }
-    for (let rounds = 1; (yield* round(request)).bytes > lastRoundBytes && rounds < roundsMax; ) rounds++
+    for (let rounds = 1; rounds <= roundsMax; rounds++) {
+      const askedAtMs = yield* Clock.currentTimeMillis
+      const { bytes } = yield* round(request)
+      currentAtMs = askedAtMs
+      if (bytes <= lastRoundBytes) break
+    }
 
     yield* advance(group, topic, partition, "seal")
     const sealedAt = moveOf(latest(), partition)?.sealedAt ?? -1
