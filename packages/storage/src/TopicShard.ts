@@ -80,6 +80,9 @@ export const openPartition = (
 /** Equal for two versions of a topic whose shards have the same options. */
 export const shardOptionsKey = (topic: Topic): string => JSON.stringify(shardOptionsOf(topic))
 
+export const tombstoneRetentionMsOf = (topic: Topic): number =>
+  shardOptionsOf(topic).tombstoneRetentionMs ?? topicShardDefaults.tombstoneRetentionMs
+
 /** Why the engine cannot store a topic with this configuration, or undefined if it can. */
 export const engineProblemOf = (engines: ShardEnginesService, engine: string, config: Omit<TopicConfig, "partitions">) =>
   problemOf(engines, engine, shardOptionsOf({ ...config, partitions: 1 }))

@@ -15,7 +15,7 @@ import { CopyEnd, type CopyRequest, copiesChannel } from "@effectmq/schemas/rpc/
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { openPartitionIn, shardOptionsOf } from "@effectmq/storage/TopicShard"
+import { openPartitionIn, tombstoneRetentionMsOf } from "@effectmq/storage/TopicShard"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -91,8 +91,7 @@ export const removeCopy = (group: MovingGroup, topic: Topic, partition: number) 
  */
 export const takePartition = (group: MovingGroup, topic: Topic, partition: number, from: number) => {
   const { name, tenant, topicId } = topic
-  const { tombstoneRetentionMs = 0 } = shardOptionsOf(topic)
-  const behindMsMax = compacts(topic.cleanup) ? tombstoneRetentionMs / 2 : Number.POSITIVE_INFINITY
+  const behindMsMax = compacts(topic.cleanup) ? tombstoneRetentionMsOf(topic) / 2 : Number.POSITIVE_INFINITY
   let copiedIn: number | undefined
   /** The copy has every tombstone for its records that was written before this time. */
   let currentAtMs = 0
