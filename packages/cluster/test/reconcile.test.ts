@@ -55,7 +55,7 @@ it("gives a draining node a new replica where a group would otherwise have too f
   const image = clusterOf(3, { isDraining: true }, {}, {})
   expect(groupsOf(image).map(({ replicas }) => replicas.length)).toEqual(groupsOf(image).map(() => 3))
   const short = changed(groupOf(image, 2) ?? implicitGroup(2), { replicas: [2, 3], inSync: [2, 3], target: [2, 3] })
-  const groupsById = new Map(image.groupsById).set("2", short)
+  const groupsById = image.groupsById.set("2", short)
   expect(reconcile({ ...image, groupsById })).toMatchObject([{ groupId: 2, target: [2, 3, 1] }])
 })
 

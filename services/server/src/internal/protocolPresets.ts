@@ -1,3 +1,6 @@
+/**
+ * The presets for a node that serves chosen protocols: their storage, settings and access control. `Presets` exports them.
+ */
 import { join } from "node:path"
 import * as NodeState from "@effectmq/admin/NodeState"
 import type { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
