@@ -87,9 +87,9 @@ export const localPartitions = Effect.gen(function* () {
       return Effect.mapError(Effect.flatMap(openPartition(engines, topic, partition), use), refusalOf)
     })
   return {
-    Append: (call: ShardId & Forwarded) =>
+    Append: (call: PartitionId & Forwarded) =>
       using(call, (shard) => Effect.map(appends.append(shard, call), (baseOffsets) => ({ baseOffsets }))),
-    Ends: (id: ShardId) =>
+    Ends: (id: PartitionId) =>
       using(id, (shard) =>
         Effect.succeed<ShardEnds>({
           startOffset: shard.startOffset(),
@@ -99,7 +99,7 @@ export const localPartitions = Effect.gen(function* () {
           tieredEndOffset: shard.tieredEndOffset?.()
         })
       ),
-    Read: (call: ShardId & ReadOptions & { readonly fromOffset: number }) =>
+    Read: (call: PartitionId & ReadOptions & { readonly fromOffset: number }) =>
       using(call, (shard) => shard.read(call.fromOffset, call)),
     Fetch: (call: typeof Fetch.payloadSchema.Type) => using(call, (shard) => fetch(shard, call)),
     OffsetForTimestamp: (call: PartitionId & { readonly timestampMs: number }) =>

@@ -71,6 +71,9 @@ const lateRetryMs = 1_000
 /** The end of a partition is asked for again after this, so that a repeated append has little to search. */
 const endMsMax = 5_000
 
+/** A partition of one topic, and not of a later topic with the same name. */
+type PartitionId = ShardId & Pick<Topic, "topicId">
+
 /** The call was not carried out, and may be repeated. */
 class OwnerUnavailable extends StorageError {}
 
@@ -134,13 +137,14 @@ const make = Effect.gen(function* () {
   const readsAt = yield* shardGroupCalls({ local, serve: Effect.void, peers: connect(fetchLimits) })
 
   const call = <A>(
-    { partition, tenant, topic: name }: ShardId,
+    { partition, tenant, topic: name, topicId }: PartitionId,
     use: (calls: PartitionCalls) => Effect.Effect<A, PartitionRefused | NodeCallFailed>
   ): Effect.Effect<A, StorageError> =>
     Effect.suspend(() => {
       const image = metadata.image()
       const topic = topicOf(image, tenant, name)
-      if (topic === undefined) return Effect.fail(new StorageError({ reason: "closed", message: `topic ${name} was deleted` }))
+      if (topic?.topicId !== topicId)
+        return Effect.fail(new StorageError({ reason: "closed", message: `topic ${name} was deleted` }))
       const shardGroupId = ownerOf(image, topic, partition)
       const calls = callsAt(shardGroupId)
       if (calls !== undefined) return Effect.mapError(use(calls), failureOf)
@@ -149,7 +153,7 @@ const make = Effect.gen(function* () {
     })
 
   /** The sender's side of `ForwardedAppends`. */
-  const appenderOf = (id: ShardId, needsOutcome: () => boolean): RemoteCalls["append"] => {
+  const appenderOf = (id: PartitionId, needsOutcome: () => boolean): RemoteCalls["append"] => {
     // Above the ids that Kafka's producers get from a group.
     const producerId = 2 ** 52 + Math.floor(Math.random() * 2 ** 51)
     let sequence = 0
@@ -200,13 +204,13 @@ const make = Effect.gen(function* () {
     }
   }
 
-  const callsOf = (id: ShardId, needsOutcome = () => false): RemoteCalls => ({
+  const callsOf = (id: PartitionId, needsOutcome = () => false): RemoteCalls => ({
     append: appenderOf(id, needsOutcome),
     read: (fromOffset, options) => call(id, (calls) => calls.Read({ ...id, fromOffset, ...options })),
     offsetForTimestamp: (timestampMs) =>
       call(id, (calls) => calls.OffsetForTimestamp({ ...id, timestampMs })).pipe(Effect.map(({ offset }) => offset))
   })
-  const idOf = ({ name, tenant }: Topic, partition: number): ShardId => ({ tenant, topic: name, partition })
+  const idOf = ({ name, tenant, topicId }: Topic, partition: number): PartitionId => ({ tenant, topic: name, topicId, partition })
 
   const service: TopicPartitionsService = {
     has: () => false,

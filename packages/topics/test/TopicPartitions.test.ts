@@ -7,6 +7,7 @@ import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { giveBack, lend } from "@effectmq/storage/LentBatch"
+import type { AppendCallback } from "@effectmq/storage/Shard"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
@@ -91,5 +92,37 @@ it.live("an append that is repeated after a failover does not read memory that t
       return new Promise((resolve) => appender.append(batch, (error, offset) => resolve(error?.message ?? offset)))
     })
     expect([yield* Effect.promise(() => Promise.all(answers)), shard.endOffset()]).toEqual([[0, 1], 2])
+  }).pipe(Effect.provide(services))
+)
+
+it.live("an append that is repeated after its topic was deleted does not reach the next topic of that name", () =>
+  Effect.gen(function* () {
+    const [controller, metadata] = [yield* Controller, yield* Metadata]
+    const name = { tenant: "default", name: "t" }
+    const create = Effect.gen(function* () {
+      yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...name, engine: "memory" })
+      return topicOf(metadata.image(), "default", "t") as Topic
+    })
+    const topic = yield* create
+    const engine = yield* (yield* ShardEngines.ShardEngines).engine("memory")
+    const shard = yield* engine.open({ tenant: "default", topic: "t", partition: 0 }, shardOptionsOf(topic))
+    const firstAttempt = new Promise<AppendCallback>((resolve) =>
+      vi.spyOn(shard, "append").mockImplementationOnce((_, done) => {
+        resolve(done)
+        return -1
+      })
+    )
+    const appender = (yield* TopicPartitions.TopicPartitions).appender(topic, 0)
+    const builder = new RecordBatchBuilder()
+    builder.append(1, "key", Buffer.from("value"))
+    const answer = new Promise((resolve) =>
+      appender.append(builder.finish(), (error, offset) => resolve(error?.message ?? offset))
+    )
+
+    const done = yield* Effect.promise(() => firstAttempt)
+    yield* controller.submit({ _tag: "DeleteTopic", ...(yield* stamp), ...name })
+    yield* create
+    done(new StorageError({ reason: "not-owner", message: "a new epoch" }), -1)
+    expect(yield* Effect.promise(() => answer)).toContain("topic t was deleted")
   }).pipe(Effect.provide(services))
 )

@@ -24,6 +24,7 @@ export class PartitionRefused extends Schema.TaggedError<PartitionRefused>()("Pa
 export const Append = Rpc.make("Append", {
   payload: {
     ...place,
+    topicId,
     batches: Schema.Array(Schema.Uint8ArrayFromSelf),
     /** Rises with each call of the sender, whom the producer id of the batches names. Since 0.6. */
     attempt: Schema.optional(Schema.Int),
@@ -35,7 +36,7 @@ export const Append = Rpc.make("Append", {
 })
 
 export const Ends = Rpc.make("Ends", {
-  payload: place,
+  payload: { ...place, topicId },
   success: Schema.Struct({
     startOffset: Schema.Int,
     committedOffset: Schema.Int,
@@ -49,6 +50,7 @@ export const Ends = Rpc.make("Ends", {
 export const Read = Rpc.make("Read", {
   payload: {
     ...place,
+    topicId,
     fromOffset: Schema.Int,
     bytesMax: Schema.Int,
     /** Batches without such a key may be left out. */
