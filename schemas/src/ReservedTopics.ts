@@ -27,6 +27,9 @@ export const transactionsTopic = "__effectmq_transactions"
 export const cursorsTopic = "__effectmq_cursors"
 export const heldTopic = "__effectmq_held"
 
+/** The MQTT topic under which `__delayed` keeps the messages of AMQP's delayed exchanges. */
+export const delayedExchangeTopic = "$amqp/delayed"
+
 /** The journal of the tier. */
 export const tierTopic = "__tier"
 

@@ -18,8 +18,9 @@ import {
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { headerName } from "@effectmq/schemas/record/Headers"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { cursorsTopic, heldTopic, transactionsTopic } from "@effectmq/schemas/ReservedTopics"
+import { cursorsTopic, delayedExchangeTopic, heldTopic, transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -43,9 +44,27 @@ const slotNameOf = (topic: string, key: Buffer): string =>
     ? key.toString("utf8", key.indexOf(":") + 1)
     : key.toString("utf8", 4, 4 + key.readUInt16BE(2))
 
+const delayedTopic = "__delayed"
+
+/** Messages of delayed exchanges wait among MQTT's delayed messages, and only the virtual host's own group can route them. */
+const hasExchangeMessages = (engine: ShardEngineService, id: ShardId) =>
+  Effect.gen(function* () {
+    const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
+    let isFound = false
+    yield* replayShard(shard, shard.startOffset(), (batch) =>
+      forEachRecord(batch, (record) => {
+        isFound ||= record
+          .headers()
+          .some(({ name, value }) => name === headerName.topic && value?.toString() === delayedExchangeTopic)
+      })
+    )
+    return isFound
+  })
+
 /** The partitions of the topic that the shard has data of. */
 const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
   Effect.gen(function* () {
+    if (id.topic === delayedTopic && !(yield* hasExchangeMessages(engine, id))) return []
     if (topic.name === amqpHomesTopic) return [hostSlot(id.tenant, topic.partitions)]
     if (topic.name !== offsetsTopic) {
       if (engine.name !== topic.engine) return topic.formerEngines?.includes(engine.name) === true ? [id.partition] : []
@@ -63,7 +82,7 @@ const heldBy = (engine: ShardEngineService, id: ShardId, topic: Topic) =>
   })
 
 const topicKeyOf = ({ tenant, topic }: ShardId): string => {
-  if (topic.startsWith("__amqp.")) return nameKey(defaultTenant, amqpHomesTopic)
+  if (topic.startsWith("__amqp.") || topic === delayedTopic) return nameKey(defaultTenant, amqpHomesTopic)
   return slottedTopics.includes(topic) ? nameKey(defaultTenant, offsetsTopic) : nameKey(tenant, topic)
 }
 

@@ -15,6 +15,7 @@ import * as Effect from "effect/Effect"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import { delayedExchangeTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "../core/DueQueue.js"
@@ -51,7 +52,7 @@ export interface DelayedEntry {
 export const delayedPrefix = "d:"
 
 /** Of messages that wait for a delayed exchange of AMQP. Clients cannot publish below `$`. */
-export const exchangeTopic = "$amqp/delayed"
+export const exchangeTopic = delayedExchangeTopic
 
 /** The publisher of what comes from an exchange. No client can have this id: it holds a null character [MQTT-1.5.4-2]. */
 export const exchangePublisher = "\u0000amqp"
