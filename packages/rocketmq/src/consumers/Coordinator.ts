@@ -54,10 +54,11 @@ export class Coordinator implements Calls<GroupCall> {
     return call.isLazy ? Effect.succeed(this.cursors.saveLazily(cursor)) : this.cursors.save([cursor])
   }
 
-  Position(call: CallOf<"Position">) {
-    const cursor = this.cursors.find(call)
-    const state = cursor && stateOf(cursor)
-    return Effect.succeed(state?.runs[0]?.from ?? state?.end ?? -1)
+  /** A client that finds no position may start at the end. A former coordinator must not give that answer: its successor may have one. */
+  Position(call: CallOf<"Position">): Effect.Effect<number, ConsumerRefused> {
+    const position = this.positionOf(call)
+    if (position >= 0 || this.ports.metadata.image().nodesById.size < 2) return Effect.succeed(position)
+    return Effect.map(this.cursors.confirmOwnership(), () => this.positionOf(call))
   }
 
   /** A lock is stored, so that it holds over a failover. */
@@ -118,6 +119,12 @@ export class Coordinator implements Calls<GroupCall> {
     // Old metadata would make a new topic look deleted.
     if (suspects.length > 0) yield* this.remove(suspects.filter(isGoneIn(yield* metadata.sync)))
   }).pipe(Effect.ignore)
+
+  private positionOf(place: CursorPlace): number {
+    const cursor = this.cursors.find(place)
+    const state = cursor && stateOf(cursor)
+    return state?.runs[0]?.from ?? state?.end ?? -1
+  }
 
   private remove(cursors: ReadonlyArray<Cursor>): Effect.Effect<void, ConsumerRefused> {
     for (const cursor of cursors) {

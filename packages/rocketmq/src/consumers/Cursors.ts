@@ -40,6 +40,9 @@ const noPosition: LeasesState = { end: -1, runs: [] }
 
 const keyOf = ({ group, partition, topicId }: CursorPlace) => `${topicId}/${partition}:${group}`
 
+/** No cursor has this key, so its removal changes nothing. */
+const barrierKey = keyOf({ group: "", topic: "", topicId: 0, partition: 0 })
+
 export const stateOf = (cursor: Cursor): LeasesState => cursor.leases?.state() ?? cursor.state
 
 const newCursor = ({ group, partition, topic, topicId }: CursorPlace): Cursor => {
@@ -123,6 +126,15 @@ export class Cursors {
         this.enqueue(key).push(done)
       }
       if (left === 0) resume(Effect.void)
+    })
+  }
+
+  /** Waits until the shard has committed a write, which a former owner cannot achieve. A full disk does not keep consumers from starting. */
+  confirmOwnership(): Effect.Effect<void, ConsumerRefused> {
+    return Effect.async((resume) => {
+      this.enqueue(barrierKey).push((error) =>
+        resume(error === undefined || error.isDeviceFault === true ? Effect.void : Effect.fail(unavailable(error)))
+      )
     })
   }
 
