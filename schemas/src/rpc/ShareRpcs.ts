@@ -15,7 +15,9 @@ const place = {
   partition: Schema.Int,
   leaderEpoch: Schema.Int,
   /** Names the caller's copy of the state. Only the last to have loaded the state may store it. */
-  token: Schema.String
+  token: Schema.String,
+  /** Rises with each call under this token, so that a call that has timed out cannot undo a later one. Version 0.6.0 ignores this. */
+  sequence: Schema.optional(Schema.Int)
 }
 
 /** All before `end` is settled, but for `runs`: the offsets `[from, to)`, with their deliveries so far. */

@@ -80,6 +80,7 @@ const make = Effect.gen(function* () {
     if (known !== undefined) return known
     const { name: topic, tenant, topicId } = partition.topic
     const token = randomBytes(9).toString("base64")
+    let sequence = 0
     const place = () => ({
       tenant,
       groupId,
@@ -87,7 +88,8 @@ const make = Effect.gen(function* () {
       topicId,
       partition: partition.index,
       leaderEpoch: partition.leaderEpoch,
-      token
+      token,
+      sequence: ++sequence
     })
     const coordinator = () => at(shardGroupOf(metadata.image(), tenant, groupId))
     let isWarned = false

@@ -22,11 +22,25 @@ type Place = Omit<StoreShareCall, "state">
 /** Tokens that have changed since the group was opened. They go before the stored ones. */
 const tokensByGroup = new WeakMap<object, Map<string, string>>()
 
+/** The newest call for each partition since the group was opened. */
+const newestCallsByGroup = new WeakMap<object, Map<string, { readonly token: string; readonly sequence: number }>>()
+
 const keyOf = ({ partition, topic }: OffsetPlace) => `${topic}/${partition}`
 
 const setToken = (group: Group, place: OffsetPlace, token: string): void => {
   const owner = group.modern ?? group
   tokensByGroup.set(owner, (tokensByGroup.get(owner) ?? new Map()).set(keyOf(place), token))
+}
+
+/** Records the call. Returns false if a later call of the same holder has overtaken it. */
+const noteCall = (group: Group, place: Place): boolean => {
+  const { sequence = 0, token } = place
+  const owner = group.modern ?? group
+  const calls = newestCallsByGroup.get(owner) ?? new Map()
+  const newest = calls.get(keyOf(place))
+  if (newest?.token === token && newest.sequence > sequence) return false
+  newestCallsByGroup.set(owner, calls.set(keyOf(place), { token, sequence }))
+  return true
 }
 
 /** Called before an operator's offsets are stored or removed: the leaders must load the state again. */
@@ -55,7 +69,7 @@ export const loadShare = (home: ShareHome, call: LoadShareCall): Effect.Effect<L
     const answer = (loaded: LoadedShare) => resume(Effect.succeed(loaded))
     const before = find(home, call)
     if (typeof before === "string") return answer(before)
-    if ((before.stored?.leaderEpoch ?? -1) > call.leaderEpoch) return answer("fenced")
+    if ((before.stored?.leaderEpoch ?? -1) > call.leaderEpoch || !noteCall(before.group, call)) return answer("fenced")
     const { isCurrent } = before
     // What the former holder has been confirmed, or is about to be, must be in the state.
     setToken(before.group, call, call.token)
@@ -69,6 +83,7 @@ export const loadShare = (home: ShareHome, call: LoadShareCall): Effect.Effect<L
       const commits = [commitOf(encodeShare(call.token, state))]
       if (stored === undefined && !groups.hasRoomFor(group, commits)) {
         tokensByGroup.get(group.modern ?? group)?.delete(keyOf(call))
+        newestCallsByGroup.get(group.modern ?? group)?.delete(keyOf(call))
         return answer("noRoom")
       }
       groups.storeOffsets(call.groupId, commits, (error) => answer(error === undefined ? { isCurrent, state } : "unavailable"))
@@ -79,7 +94,7 @@ export const storeShare = (home: ShareHome, call: StoreShareCall): Effect.Effect
   Effect.async((resume) => {
     const found = find(home, call)
     if (typeof found === "string") return resume(Effect.succeed(found))
-    if (!found.isCurrent) return resume(Effect.succeed("fenced"))
+    if (!found.isCurrent || !noteCall(found.group, call)) return resume(Effect.succeed("fenced"))
     const whole = [found.commitOf(encodeShare(call.token, call.state))]
     const commits = home.groups.hasRoomFor(found.group, whole) ? whole : [found.commitOf(encodeShare(call.token, call.state, 0))]
     home.groups.storeOffsets(call.groupId, commits, (error) =>

@@ -1,0 +1,38 @@
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import type { OffsetCommit } from "../src/groups/GroupCoordinator.js"
+import { loadShare, type ShareHome, storeShare } from "../src/internal/shares/shareStore.js"
+
+const place = { tenant: "default", groupId: "g", topic: "t", topicId: 7, partition: 0, leaderEpoch: 0 }
+
+it("a store that arrives after a later call of the same holder changes nothing", () => {
+  let stored: OffsetCommit["committed"] | undefined
+  const group = { modern: { type: "share" }, offsets: { get: () => stored } }
+  const home = {
+    topics: { get: () => ({ topicId: 7, createdAtMs: 0 }) },
+    groups: {
+      has: () => true,
+      group: () => group,
+      hasRoomFor: () => true,
+      whenWritten: (_: string, done: () => void) => done(),
+      storeOffsets: (_: string, [commit]: ReadonlyArray<OffsetCommit>, done: () => void) => {
+        stored = commit?.committed
+        done()
+      }
+    }
+  } as unknown as ShareHome
+  const load = (token: string, sequence?: number) =>
+    Effect.runSync(loadShare(home, { ...place, token, sequence, firstOffset: 0 }))
+  const store = (token: string, end: number, sequence?: number) => [
+    Effect.runSync(storeShare(home, { ...place, token, sequence, state: { end, runs: [] } })),
+    stored?.offset
+  ]
+  load("a", 1)
+  expect(store("a", 20, 3)).toEqual(["stored", 20])
+  expect(store("a", 10, 2)).toEqual(["fenced", 20])
+  load("b", 1)
+  expect(store("b", 30, 2)).toEqual(["stored", 30])
+  // Release 0.6.0 sends no sequence.
+  load("c")
+  expect(store("c", 40)).toEqual(["stored", 40])
+})
