@@ -154,7 +154,7 @@ const deleteTopic = Effect.gen(function* () {
   const topic = yield* show(tenantId, name)
   yield* checkNotDenied(tenantId, `delete the topic ${name}`, (permissions) => deniesWriting(permissions, topic))
   const controller = yield* Controller
-  const command = { _tag: "DeleteTopic", ...(yield* stamp), tenant: tenantId, name } as const
+  const command = { _tag: "DeleteTopic", ...(yield* stamp), tenant: tenantId, name, topicId: topic.topicId } as const
   yield* Effect.mapError(controller.submit(command), ofMetadata)
   yield* audited(tenantId, "topic-delete", name)
   yield* TopicShards.remove(topic)

@@ -57,7 +57,7 @@ export const deleteTopicOfStream = (
   { name, tenant, topicId }: Topic
 ): Effect.Effect<void, StorageError> =>
   Effect.flatMap(stamp, ({ atMs }) =>
-    controller.submit({ _tag: "DeleteTopic", commandId: `stream-${topicId}`, atMs, tenant, name })
+    controller.submit({ _tag: "DeleteTopic", commandId: `stream-${topicId}`, atMs, tenant, name, topicId })
   ).pipe(
     Effect.asVoid,
     Effect.catchTag("UnknownTopic", () => Effect.void),

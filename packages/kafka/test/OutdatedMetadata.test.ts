@@ -1,7 +1,10 @@
 /**
  * Requests about topics on a node that has not yet applied the newest changes of the metadata.
  */
+import { apply } from "@effectmq/metadata/core/apply"
+import { implicitGroup } from "@effectmq/metadata/core/Groups"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { inNewHistory } from "@effectmq/metadata/core/recoveredImage"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it } from "vitest"
@@ -12,10 +15,13 @@ let world: KafkaWorld
 /** The server sees this image until it catches up. */
 let outdated: Image | undefined
 let isCutOff: boolean
+/** Runs between the catch-up of a request and its command. */
+let afterSync: (() => Promise<void>) | undefined
 
 beforeEach(async () => {
   outdated = undefined
   isCutOff = false
+  afterSync = undefined
   world = await KafkaWorld.make({
     metadata: (real) => ({
       ...real,
@@ -23,6 +29,7 @@ beforeEach(async () => {
       isStale: () => isCutOff,
       sync: Effect.tap(real.sync, () => {
         outdated = undefined
+        return afterSync?.()
       })
     })
   })
@@ -59,6 +66,26 @@ it("CreateTopics creates a topic again that has been deleted", async () => {
 it("DeleteTopics deletes a topic that has just been created", async () => {
   await world.createTopic("new")
   expect([await remove("new"), await stored("new")]).toEqual([ErrorCode.none, undefined])
+})
+
+it("DeleteTopics by id spares a topic that takes the name during the request", async () => {
+  const { topicId } = (await world.connect().call("Metadata", 12, { topics: [{ name: "old" }] })).topics[0]
+  afterSync = async () => {
+    afterSync = undefined
+    outdated = await newest()
+    await world.submit({ _tag: "DeleteTopic", tenant: "default", name: "old" })
+    await world.createTopic("old")
+  }
+  expect(await codeOf("DeleteTopics", 6, "responses", { topics: [{ name: null, topicId }] })).toBe(ErrorCode.unknownTopicId)
+  expect(await stored("old")).toBeDefined()
+})
+
+it("a recovered cluster gives no producer id from a group's record of used ids, which may be outdated", async () => {
+  const nextId = async () =>
+    Number((await world.connect().call("InitProducerId", 1, { transactionalId: null, transactionTimeoutMs: 1000 })).producerId)
+  expect(await nextId()).toBeLessThan(2 ** 52)
+  outdated = apply(await newest(), { _tag: "GroupPut", ...inNewHistory(implicitGroup(1), 7) }, 1_000_000)
+  expect(await nextId()).toBeGreaterThanOrEqual(2 ** 52)
 })
 
 it("CreatePartitions extends a topic that has just been created", async () => {

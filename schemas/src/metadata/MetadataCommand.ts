@@ -122,7 +122,12 @@ export const AdvanceMove = command("AdvanceMove", {
   /** The engine that has the copy. */
   engine: EngineName
 })
-export const DeleteTopic = command("DeleteTopic", { tenant, name })
+export const DeleteTopic = command("DeleteTopic", {
+  tenant,
+  name,
+  /** If another topic has the name by now, the refusal is `UnknownTopic`. Release 0.6.0 ignores it. */
+  topicId: Schema.optional(Schema.Int)
+})
 
 /** Makes the user or replaces it whole. */
 export const PutUser = command("PutUser", {

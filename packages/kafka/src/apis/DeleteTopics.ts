@@ -69,8 +69,10 @@ export const deleteTopics = api(
         Effect.zipRight(client.topics.removeStored(topic)),
         Effect.match({
           onSuccess: () => answer(ErrorCode.none),
-          onFailure: (error) =>
-            answer(error._tag === "StorageError" ? ErrorCode.kafkaStorageError : errorCodeOf(error), error.message)
+          onFailure: (error) => {
+            if (error._tag === "UnknownTopic" && named.name === null) return answer(ErrorCode.unknownTopicId, "unknown topic")
+            return answer(error._tag === "StorageError" ? ErrorCode.kafkaStorageError : errorCodeOf(error), error.message)
+          }
         })
       )
     }

@@ -12,6 +12,7 @@ import type { PartitionGroup } from "../internal/PartitionGroup.js"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { wasRestored } from "@effectmq/metadata/core/recoveredImage"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
@@ -99,10 +100,14 @@ export class TenantTopics {
     return leaderEpochOf(this.metadata.image(), topic, index)
   }
 
-  /** An id that no producer ever had. A node without a shard group draws one from above all that groups give. */
+  /**
+   * An id that no producer ever had. A node without a shard group draws one from above all that groups give. So does every node of a recovered
+   * cluster: a group may have lost its newest record of used ids, while other groups' partitions still know those producers.
+   */
   readonly newProducerId: Effect.Effect<number, StorageError | OffsetOutOfRange> = Effect.suspend(() => {
     const [first] = this.groups.all()
-    if (first === undefined) return Effect.succeed(2 ** 52 + Math.floor(Math.random() * 2 ** 51))
+    if (first === undefined || wasRestored(this.metadata.image()))
+      return Effect.succeed(2 ** 52 + Math.floor(Math.random() * 2 ** 51))
     return Effect.flatMap(first.producers(this.tenant), (store) => store.giveProducerId)
   })
 

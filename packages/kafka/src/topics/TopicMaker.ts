@@ -7,6 +7,7 @@ import { catchUp } from "@effectmq/metadata/catchUp"
 import { decide } from "@effectmq/metadata/core/decide"
 import { groupsOf, usualCopiesOf } from "@effectmq/metadata/core/Groups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { expectationOf } from "@effectmq/metadata/core/expectationOf"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -75,15 +76,9 @@ export const afterCatchUp = <A>(
   answer: (behind: MetadataError | undefined) => Effect.Effect<A>
 ): Effect.Effect<A> => (isNeeded && maker.catchUp !== undefined ? Effect.flatMap(maker.catchUp, answer) : answer(undefined))
 
-/** Whether `configure` has failed because another request had changed the topic first. */
-export const isConflict = (error: MetadataError): boolean => error._tag === "InvalidField" && error.field === "expected"
-
 /** Without the fields that are undefined. */
 const defined = <A extends object>(fields: A): { [K in keyof A]: Exclude<A[K], undefined> } =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never
-
-const expectationOf = ({ cleanup, durability, engine, mqttFilter, retentionBytes, retentionMs, settings, topicId }: Topic) =>
-  defined({ topicId, engine, retentionMs, retentionBytes, cleanup, durability, mqttFilter, settings })
 
 export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broker | ShardEngines.ShardEngines> = Layer.effect(
   TopicMaker,
@@ -163,8 +158,8 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
           const added = { ...defined({ partitions, owners }), ...(yield* assigned(wish)) }
           yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...added }, wish)
         }),
-      delete: ({ name, tenant }) =>
-        Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "DeleteTopic", ...stamped, tenant, name }))
+      delete: ({ name, tenant, topicId }) =>
+        Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "DeleteTopic", ...stamped, tenant, name, topicId }))
     }
   })
 )

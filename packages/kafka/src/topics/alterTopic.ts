@@ -1,6 +1,7 @@
 /**
  * Changes the configs of a topic as a whole, for the APIs that do so in their own ways.
  */
+import { isConflict } from "@effectmq/metadata/core/expectationOf"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
@@ -11,7 +12,7 @@ import type { KafkaOptions } from "../KafkaOptions.js"
 import { configType, wordsOf } from "./ConfigDefinition.js"
 import { mayManage, noRightTo } from "./rights.js"
 import { definitionOf, textsOf } from "./topicConfigs.js"
-import { afterCatchUp, errorCodeOf, isConflict, type TopicMakerService } from "./TopicMaker.js"
+import { afterCatchUp, errorCodeOf, type TopicMakerService } from "./TopicMaker.js"
 
 interface Resource {
   readonly resourceType: number

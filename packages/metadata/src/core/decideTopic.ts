@@ -197,7 +197,9 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeI
   return done({ _tag: "TopicConfigured", ...config, owners, ...defined({ leaderEpochs: epochsAfter(image, topic, owners) }) })
 }
 
-export const deleteTopic: DecideOne<"DeleteTopic"> = (image, { tenant, name }) =>
-  topicOf(image, tenant, name) === undefined
+export const deleteTopic: DecideOne<"DeleteTopic"> = (image, { tenant, name, topicId }) => {
+  const topic = topicOf(image, tenant, name)
+  return topic === undefined || (topicId !== undefined && topicId !== topic.topicId)
     ? refuse(new UnknownTopic({ tenant, name }))
     : done({ _tag: "TopicDeleted", tenant, name })
+}

@@ -21,13 +21,19 @@ const epochsSkipped = 10_000
 /** Topic ids and revisions are versions of the metadata. The disks may have some from entries that only the lost nodes had. */
 export const versionsSkipped = 1_000_000
 
+const restoredPrefix = "restored-"
+
 /** A group of restored or recovered metadata. It may have been served since, so it must not begin again elsewhere. */
 export const inNewHistory = (group: ShardGroup, version: number): ShardGroup => ({
   ...group,
   epoch: group.epoch + epochsSkipped,
-  history: `restored-${version}`,
+  history: `${restoredPrefix}${version}`,
   isNew: false
 })
+
+/** Whether the cluster was ever restored or recovered, so that its shard groups may have lost their newest writes. */
+export const wasRestored = ({ groupsById }: Image): boolean =>
+  [...groupsById.values()].some(({ history }) => history.startsWith(restoredPrefix))
 
 /** The id that a cluster had before its first recovery. */
 export const originalClusterId = (clusterId: string): string => clusterId.replace(/-r[0-9a-f]{8}$/, "").slice(0, 54)

@@ -146,7 +146,7 @@ const deleteConnector = Effect.gen(function* () {
   yield* audited(tenantId, "connector-delete", name)
   const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
   if (own === undefined || !hasOwnTopic(name, value.options)) return done
-  const command = { _tag: "DeleteTopic", ...(yield* stamp), tenant: tenantId, name: own.name } as const
+  const command = { _tag: "DeleteTopic", ...(yield* stamp), tenant: tenantId, name: own.name, topicId: own.topicId } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   yield* TopicShards.remove(own)
   return done

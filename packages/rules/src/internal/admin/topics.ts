@@ -6,7 +6,9 @@ import { type AdminError, badRequest, ofMetadata } from "@effectmq/admin/AdminRe
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import * as TopicShards from "@effectmq/admin/TopicShards"
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
+import { catchUp } from "@effectmq/metadata/catchUp"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { expectationOf, isConflict } from "@effectmq/metadata/core/expectationOf"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -33,16 +35,25 @@ export const createTopic = (tenant: string, name: string, more: Pick<Topic, "mqt
 
 export const isConnectors = ({ settings = [] }: Topic): boolean => settings.some(({ key }) => key === connectorSetting)
 
+/** A change is computed again if another request has changed the topic first. */
+const attemptsMax = 10
+
 /** Creates a connector's own topic, or makes one of that name its own: with its mark, and with no other filter. */
 export const createOwnTopic = (tenant: string, name: string, connector: string, mqttFilter?: string) =>
   Effect.gen(function* () {
     const mark = { key: connectorSetting, value: connector }
     yield* createTopic(tenant, name, { mqttFilter, settings: [mark] })
-    const topic = yield* existingTopic(tenant, name)
-    if (isConnectors(topic) && topic.mqttFilter === mqttFilter) return
-    const settings = [...(topic.settings ?? []).filter(({ key }) => key !== connectorSetting), mark]
-    const command = { _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, mqttFilter: mqttFilter ?? null, settings } as const
-    yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+    for (let attempt = 1; ; attempt++) {
+      const topic = yield* existingTopic(tenant, name)
+      if (isConnectors(topic) && topic.mqttFilter === mqttFilter) return
+      const settings = [...(topic.settings ?? []).filter(({ key }) => key !== connectorSetting), mark]
+      const changed = { mqttFilter: mqttFilter ?? null, settings, expected: expectationOf(topic) }
+      const command = { _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...changed } as const
+      const outcome = yield* Effect.either((yield* Controller).submit(command))
+      if (outcome._tag === "Right") return
+      if (!isConflict(outcome.left) || attempt === attemptsMax) return yield* Effect.fail(ofMetadata(outcome.left))
+      yield* Effect.mapError(catchUp(yield* Metadata), ofMetadata)
+    }
   })
 
 export const existingTopic = (tenant: string, name: string): Effect.Effect<Topic, AdminError, Metadata> =>
