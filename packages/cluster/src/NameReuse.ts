@@ -2,6 +2,7 @@
  * Delays the creation of a topic until no node can still be serving a deleted topic of that name. Clients address topics by name, so such a node
  * would acknowledge records for the new topic, store them in the old one, and remove them when it learns of the deletion.
  */
+import { catchUp } from "@effectmq/metadata/catchUp"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { groupsOf, isAlive, isOffline } from "@effectmq/metadata/core/Groups"
@@ -14,18 +15,28 @@ import { Wakeup } from "./internal/Wakeup.js"
 
 const namesMax = 100_000
 const againMs = 50
+const checkMs = 1_000
+const idleMs = 3_600_000
 const waitMsMax = 20_000
 
 const make = Effect.gen(function* () {
   const [metadata, controller, control] = [yield* Metadata, yield* Controller, yield* ClusterControl]
   /** The version of the metadata at each deletion that a node may not have applied yet, oldest first. */
   const versionsByName = new Map<string, number>()
-  const stop = metadata.onChange(({ after, topics }) => {
-    for (const name of after.nodesById.size < 2 ? [] : topics.removed.keys()) {
+  /** Any name may have been deleted up to this version without this node's knowledge, as before its start. 0 once all owners have applied it. */
+  let unknownUpTo = metadata.image().nodesById.size < 2 ? 0 : metadata.image().version
+  const wakeup = new Wakeup()
+  const stop = metadata.onChange(({ after, events, topics }) => {
+    if (after.nodesById.size < 2) return
+    for (const name of topics.removed.keys()) {
       versionsByName.delete(name)
       versionsByName.set(name, after.version)
-      if (versionsByName.size > namesMax) versionsByName.delete(versionsByName.keys().next().value as string)
     }
+    // A snapshot does not show a topic that was both created and deleted since the previous image.
+    if (events !== undefined && versionsByName.size <= namesMax) return
+    versionsByName.clear()
+    unknownUpTo = after.version
+    wakeup.wake()
   })
   yield* Effect.addFinalizer(() => Effect.sync(stop))
 
@@ -40,12 +51,24 @@ const make = Effect.gen(function* () {
       return owners.find((_, at) => (versions[at] ?? 0) < version)
     })
 
+  const appliedByAll = (version: number): void => {
+    for (const [name, deletedAt] of versionsByName) if (deletedAt <= version) versionsByName.delete(name)
+    if (unknownUpTo <= version) unknownUpTo = 0
+  }
+
+  // Checking at once spares later creations a wait for a node that fails in the meantime.
+  yield* Effect.gen(function* () {
+    const version = unknownUpTo
+    if (version > 0 && (yield* laggingOwner(version)) === undefined) appliedByAll(version)
+    yield* wakeup.sleep(unknownUpTo > 0 ? checkMs : idleMs)
+  }).pipe(Effect.forever, Effect.interruptible, Effect.forkScoped)
+
   const whenFree = (key: string) =>
     Effect.gen(function* () {
       // The deletion may have been answered by another node.
-      if (metadata.image().topicsByName.has(key)) yield* Effect.ignore(metadata.sync)
-      const version = versionsByName.get(key)
-      if (version === undefined) return
+      yield* Effect.ignore(metadata.image().topicsByName.has(key) ? metadata.sync : catchUp(metadata))
+      const version = Math.max(versionsByName.get(key) ?? 0, unknownUpTo)
+      if (version === 0) return
       const untilMs = performance.now() + waitMsMax
       for (let nodeId = yield* laggingOwner(version); nodeId !== undefined; nodeId = yield* laggingOwner(version)) {
         if (performance.now() > untilMs || metadata.isStale()) {
@@ -54,7 +77,7 @@ const make = Effect.gen(function* () {
         }
         yield* new Wakeup().sleep(againMs)
       }
-      for (const [name, deletedAt] of versionsByName) if (deletedAt <= version) versionsByName.delete(name)
+      appliedByAll(version)
     })
 
   const service: ControllerService = {

@@ -7,33 +7,55 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as NameReuse from "../src/NameReuse.js"
 
+const submit = (_tag: "CreateTopic" | "DeleteTopic", name: string) =>
+  Effect.flatMap(stamp, (stamped) =>
+    Effect.flatMap(Controller, (one) => one.submit({ _tag, ...stamped, tenant: "default", name }))
+  )
+
+/** Registers a second node. `started` runs an effect as a process of the first node that has just started. */
+const twoNodes = Effect.gen(function* () {
+  const [metadata, control] = [yield* Metadata, yield* ClusterControl]
+  const node = { nodeId: 2, name: "two", version: "0.6.0", addresses: [], roles: ["broker"] } as const
+  yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
+  const other = { timesAsked: 0, isBehind: false }
+  const imageVersionOf = (nodeId: number) =>
+    Effect.sync(() => {
+      if (nodeId === 2) other.timesAsked++
+      return nodeId === 2 && other.isBehind ? undefined : metadata.image().version
+    })
+  const started = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+    effect.pipe(Effect.provide(NameReuse.layer), Effect.provideService(ClusterControl, { ...control, imageVersionOf }))
+  const createsOnceCaughtUp = Effect.gen(function* () {
+    const { timesAsked } = other
+    const creation = yield* Effect.fork(submit("CreateTopic", "orders"))
+    yield* Effect.promise(() => expect.poll(() => other.timesAsked, { timeout: 10_000 }).toBeGreaterThan(timesAsked + 2))
+    expect(metadata.image().topicsByName.has("default/orders")).toBe(false)
+    other.isBehind = false
+    yield* Fiber.join(creation)
+    expect(metadata.image().topicsByName.has("default/orders")).toBe(true)
+  })
+  return { createsOnceCaughtUp, other, started }
+})
+
 it.live("creates a topic again only when the owner of every group has applied the deletion", () =>
   Effect.gen(function* () {
-    const [metadata, control] = [yield* Metadata, yield* ClusterControl]
-    const other = { nodeId: 2, name: "two", version: "0.6.0", addresses: [], roles: ["broker"] } as const
-    yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...other })
-    const asked = { times: 0, isBehind: true }
-    const imageVersionOf = (nodeId: number) =>
-      Effect.sync(() => {
-        if (nodeId === 2) asked.times++
-        return nodeId === 2 && asked.isBehind ? undefined : metadata.image().version
-      })
-    const submit = (_tag: "CreateTopic" | "DeleteTopic", name: string) =>
-      Effect.flatMap(stamp, (stamped) =>
-        Effect.flatMap(Controller, (one) => one.submit({ _tag, ...stamped, tenant: "default", name }))
-      )
-
+    const { createsOnceCaughtUp, other, started } = yield* twoNodes
     yield* Effect.gen(function* () {
       yield* submit("CreateTopic", "orders")
+      other.isBehind = true
       yield* submit("DeleteTopic", "orders")
       yield* submit("CreateTopic", "unrelated")
-      expect(asked.times).toBe(0)
-      const creation = yield* Effect.fork(submit("CreateTopic", "orders"))
-      yield* Effect.promise(() => expect.poll(() => asked.times, { timeout: 10_000 }).toBeGreaterThan(1))
-      expect(metadata.image().topicsByName.has("default/orders")).toBe(false)
-      asked.isBehind = false
-      yield* Fiber.join(creation)
-      expect(metadata.image().topicsByName.has("default/orders")).toBe(true)
-    }).pipe(Effect.provide(NameReuse.layer), Effect.provideService(ClusterControl, { ...control, imageVersionOf }))
+      yield* createsOnceCaughtUp
+    }).pipe(started)
+  }).pipe(Effect.provide(MetadataStore.layerMemory()))
+)
+
+it.live("waits for the owners also if the topic was deleted before this node started", () =>
+  Effect.gen(function* () {
+    const { createsOnceCaughtUp, other, started } = yield* twoNodes
+    yield* submit("CreateTopic", "orders")
+    other.isBehind = true
+    yield* submit("DeleteTopic", "orders")
+    yield* started(createsOnceCaughtUp)
   }).pipe(Effect.provide(MetadataStore.layerMemory()))
 )
