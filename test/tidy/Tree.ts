@@ -11,10 +11,14 @@ export const root = fileURLToPath(new URL("../../", import.meta.url))
 
 const foldersLeftOut = new Set(["node_modules", "dist", "coverage", ".git", "golden", "generated"])
 
+/** The symbolic links of the tree, which are not among its `paths`. */
+export const links: Array<string> = []
+
 const walk = (folder: string): Array<string> =>
   readdirSync(root + folder, { withFileTypes: true }).flatMap((entry) => {
     const path = folder + entry.name
     if (entry.isDirectory()) return foldersLeftOut.has(entry.name) || path === "data" ? [] : walk(`${path}/`)
+    if (entry.isSymbolicLink()) links.push(path)
     return entry.isFile() && !entry.name.endsWith(".log") ? [path] : []
   })
 

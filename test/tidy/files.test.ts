@@ -1,8 +1,9 @@
 /**
  * The shape of the tree: which folders there are, how long a file is, that each is used, and that nothing is left half done.
  */
+import { existsSync } from "node:fs"
 import { describe, expect, it } from "vitest"
-import { isProduct, packageOf, paths, read, type Source, sources, workspaceOf, workspaces } from "./Tree.js"
+import { isProduct, links, packageOf, paths, read, root, type Source, sources, workspaceOf, workspaces } from "./Tree.js"
 
 const linesMax = 500
 const topFolders = new Set([".ci", "docs", "packages", "schemas", "services", "test"])
@@ -41,6 +42,10 @@ const isNamedIn = (readme: string, path: string) => {
 }
 
 describe("files", () => {
+  it("exist where symbolic links point to them", () => {
+    expect(links.filter((path) => !existsSync(root + path))).toEqual([])
+  })
+
   it("lie in the folders of the plan", () => {
     const strangers = paths.filter((path) => path.includes("/") && !topFolders.has(path.split("/")[0] as string))
     const strangersInTest = paths.filter((path) => {

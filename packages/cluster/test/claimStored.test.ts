@@ -29,5 +29,5 @@ it.live.each([
 
     yield* claimStored(1)
     expect(hostGroupOf((yield* Metadata).image(), "default")).toBe(groupId)
-  }).pipe(Effect.provide([MetadataStore.layerMemory(), ShardEngines.layer({})]))
+  }).pipe(Effect.provide([MetadataStore.layerMemory(), ShardEngines.layer<never, never>({})]))
 )

@@ -27,5 +27,5 @@ it.live("a connector that takes over a topic keeps a setting that is changed at 
     const topic = topicOf((yield* Metadata).image(), "default", "t")
     expect(topic?.mqttFilter).toBe("a/#")
     expect(topic?.settings).toEqual(expect.arrayContaining([setting, { key: connectorSetting, value: "c" }]))
-  }).pipe(Effect.provide([MetadataStore.layerMemory(), ShardEngines.layer({})]))
+  }).pipe(Effect.provide([MetadataStore.layerMemory(), ShardEngines.layer<never, never>({})]))
 )
