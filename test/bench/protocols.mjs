@@ -72,7 +72,7 @@ const parts = {
       mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS", "TLS"),
       mqttRate("persistent", "100 publishers, 10 persistent sessions, QoS 1", "persistent sessions"),
       time("latency-qos0", "p99 at 5,000 msg/s, QoS 0, warm", "p99"),
-      time("latency-qos0", "the same, first 3 seconds", undefined, "at first"),
+      time("latency-qos0", "the same, first 3 seconds", "p99 of the first seconds", "at first"),
       size("idle", "memory per idle connection, of 15,000", "memory per connection", "KiB")
     ]
   },
