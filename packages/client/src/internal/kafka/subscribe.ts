@@ -18,7 +18,7 @@ import { GroupMember, type Records } from "./GroupMember.js"
 import type { KafkaConnections } from "./KafkaConnections.js"
 
 /** Each chunk costs about a hundred steps of the stream, and the deliveries of a much larger one would survive garbage collections. */
-const chunkRecordsMax = 1024
+const chunkRecordsMax = 256
 /** Records of a chunk cannot be taken back when their partition moves to another member, so a chunk holds about this much work. */
 const chunkMs = 50
 
