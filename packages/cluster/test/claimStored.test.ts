@@ -15,7 +15,7 @@ it.live.each([
 ] as const)("a delayed message for %s gives its virtual host to the group %s", ([topic, groupId]) =>
   Effect.gen(function* () {
     for (const nodeId of [2, 3]) {
-      const node = { nodeId, name: `node-${nodeId}`, version: "0.6.1", addresses: [], roles: ["meta", "broker"] } as const
+      const node = { nodeId, name: `node-${nodeId}`, version: "0.7.0", addresses: [], roles: ["meta", "broker"] } as const
       yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
     }
     const engine = yield* (yield* ShardEngines.ShardEngines).engine("memory")

@@ -51,7 +51,7 @@ it.scopedLive("in a cluster, due records are appended in order, and only after t
     const controller = yield* Controller
     yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t" })
     for (const nodeId of [2, 3]) {
-      const node = { nodeId, name: `node-${nodeId}`, version: "0.6.1", addresses: [], roles: ["meta"] } as const
+      const node = { nodeId, name: `node-${nodeId}`, version: "0.7.0", addresses: [], roles: ["meta"] } as const
       yield* controller.submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
     }
     const topic = topicOf(metadata.image(), "default", "t") as Topic

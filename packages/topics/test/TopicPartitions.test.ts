@@ -31,7 +31,7 @@ const services = TopicPartitions.layer.pipe(
   Layer.provideMerge(
     Layer.mergeAll(
       MetadataStore.layerMemory({
-        node: { nodeId: 1, name: "node-1", version: "0.6.1", addresses: [], roles: ["meta", "broker"] }
+        node: { nodeId: 1, name: "node-1", version: "0.7.0", addresses: [], roles: ["meta", "broker"] }
       }),
       ShardEngines.layer({}),
       oneGroup

@@ -137,7 +137,7 @@ export const PutUser = command("PutUser", {
    * 0.3.0 do not look at it.
    */
   replacing: Schema.optional(Schema.NullOr(Schema.String)),
-  /** Users of this name in other tenants who have the hash `replacing` get the new hash in the same step. Leaders before 0.6.1 ignore it. */
+  /** Users of this name in other tenants who have the hash `replacing` get the new hash in the same step. Leaders before 0.7.0 ignore it. */
   withCopies: Schema.optional(Schema.Boolean)
 })
 export const DeleteUser = command("DeleteUser", { tenant, name })

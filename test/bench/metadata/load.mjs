@@ -28,7 +28,7 @@ import * as Logger from "effect/Logger"
 const options = JSON.parse(process.argv[2])
 const { clients, kind, warmUpMs, durationMs } = options
 
-const node = (nodeId, roles) => ({ nodeId, name: `load-${nodeId}`, version: "0.6.1", addresses: [], roles })
+const node = (nodeId, roles) => ({ nodeId, name: `load-${nodeId}`, version: "0.7.0", addresses: [], roles })
 
 const alone = () =>
   MetadataStore.layer({ node: node(1, ["meta"]) }).pipe(

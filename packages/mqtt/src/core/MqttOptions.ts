@@ -94,7 +94,7 @@ export interface MqttOptions {
 
 export const defaultMqttOptions: MqttOptions = {
   nodeName: "effectmq",
-  softwareVersion: "0.6.1",
+  softwareVersion: "0.7.0",
   tenant: "default",
   packetSizeMax: 1024 * 1024,
   userPropertiesMax: defaultPacketLimits.userPropertiesMax,
