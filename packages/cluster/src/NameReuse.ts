@@ -26,13 +26,16 @@ const make = Effect.gen(function* () {
   /** Any name may have been deleted up to this version without this node's knowledge, as before its start. 0 once all owners have applied it. */
   let unknownUpTo = metadata.image().nodesById.size < 2 ? 0 : metadata.image().version
   const wakeup = new Wakeup()
-  const stop = metadata.onChange(({ after, events, topics }) => {
+  const stop = metadata.onChange(({ after, events }) => {
     if (after.nodesById.size < 2) return
-    for (const name of topics.removed.keys()) {
+    // The difference of two images does not show a topic that was both created and deleted between them. Only the events do.
+    for (const event of events ?? []) {
+      if (event._tag !== "TopicDeleted") continue
+      const name = nameKey(event.tenant, event.name)
       versionsByName.delete(name)
       versionsByName.set(name, after.version)
     }
-    // A snapshot does not show a topic that was both created and deleted since the previous image.
+    // A snapshot comes without events.
     if (events !== undefined && versionsByName.size <= namesMax) return
     versionsByName.clear()
     unknownUpTo = after.version

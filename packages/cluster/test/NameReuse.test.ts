@@ -1,8 +1,10 @@
 import { expect, it } from "@effect/vitest"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { Metadata } from "@effectmq/metadata/Metadata"
+import { deltaOf } from "@effectmq/metadata/core/Delta"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as NameReuse from "../src/NameReuse.js"
@@ -57,5 +59,30 @@ it.live("waits for the owners also if the topic was deleted before this node sta
     other.isBehind = true
     yield* submit("DeleteTopic", "orders")
     yield* started(createsOnceCaughtUp)
+  }).pipe(Effect.provide(MetadataStore.layerMemory()))
+)
+
+it.live("waits for the owners also if this node learns of the creation and the deletion in one step", () =>
+  Effect.gen(function* () {
+    const { createsOnceCaughtUp, other, started } = yield* twoNodes
+    const metadata = yield* Metadata
+    const listeners: Array<Parameters<MetadataService["onChange"]>[0]> = []
+    const onChange: MetadataService["onChange"] = (listener) => {
+      listeners.push(listener)
+      return () => {}
+    }
+    yield* Effect.gen(function* () {
+      // This creation ends the wait that follows the start.
+      yield* submit("CreateTopic", "unrelated")
+      const before = metadata.image()
+      const events: Array<MetadataEvent> = []
+      const stop = metadata.onChange((delta) => events.push(...(delta.events ?? [])))
+      yield* submit("CreateTopic", "orders")
+      other.isBehind = true
+      yield* submit("DeleteTopic", "orders")
+      stop()
+      for (const listener of listeners) listener({ ...deltaOf(before, metadata.image()), events })
+      yield* createsOnceCaughtUp
+    }).pipe(started, Effect.provideService(Metadata, { ...metadata, onChange }))
   }).pipe(Effect.provide(MetadataStore.layerMemory()))
 )
