@@ -14,12 +14,25 @@ const at = (...positions: ReadonlyArray<number>): LogPositions => ({ logs: [["t"
 it("keeps its name when a group has read what this activation has sent", () => {
   const name = opened()
   expect([name.renameIfLost(2, at(5, 0)), name.renameIfLost(2, at(9, 9))]).toEqual([false, false])
-  expect(name.positionsIn(at(9, 9))).toEqual([9, 9])
+  expect(name.positionsIn(2, at(9, 9))).toEqual([9, 9])
 })
 
 it("does not send the surviving messages again under its new name", () => {
   const name = opened()
-  expect([name.renameIfLost(2, at(3, 6)), name.current, name.positionsIn(at(3, 6))]).toEqual([true, "second", [3, 5]])
+  expect([name.renameIfLost(2, at(3, 6)), name.current, name.positionsIn(2, at(3, 6))]).toEqual([true, "second", [3, 5]])
+})
+
+it("does not send a group again what this activation sent it before the renaming", () => {
+  const name = opened()
+  name.renameIfLost(2, at(5, 5))
+  name.renameIfLost(3, at(3, 6))
+  expect([name.current, name.positionsIn(2, at(9, 9))]).toEqual(["second", [9, 9]])
+})
+
+it("sends the reused offsets to a group that first answers after the renaming", () => {
+  const name = opened()
+  name.renameIfLost(2, at(3, 6))
+  expect([name.renameIfLost(3, at(7, 4)), name.positionsIn(3, at(7, 4))]).toEqual([false, [5, 4]])
 })
 
 it("is renamed when a restarted group has a lost QoS 2 message beyond its stored position", () => {

@@ -12,6 +12,8 @@ export type LogPositions = Pick<Extract<PeerWord, { readonly is: "welcome" }>, "
 export class LogName {
   /** Groups that have welcomed this activation. From then on, their positions may be beyond `openedEnds`. */
   private readonly checked = new Set<number>()
+  /** Groups that had read nothing of the lost tail when they welcomed this activation under the former name. */
+  private readonly unaffected = new Set<number>()
   private former: string | undefined
 
   constructor(
@@ -30,16 +32,23 @@ export class LogName {
     if (this.checked.has(groupId)) return false
     this.checked.add(groupId)
     const ends = this.find(reached, this.current) ?? this.find(logs, this.current) ?? []
-    if (ends.every((end, source) => end <= (this.openedEnds[source] ?? end))) return false
+    if (ends.every((end, source) => end <= (this.openedEnds[source] ?? end))) {
+      if (this.former === undefined) this.unaffected.add(groupId)
+      return false
+    }
     this.former = this.current
     this.store.rename()
     return true
   }
 
-  /** Where a group stands. A position under the former name is valid for the part of the log that has survived. */
-  positionsIn({ logs }: LogPositions): ReadonlyArray<number> | undefined {
+  /**
+   * Where a group stands. A position under the former name is valid for the part of the log that has survived. An unaffected group's position
+   * is valid beyond that part too, because this activation has sent it those messages.
+   */
+  positionsIn(groupId: number, { logs }: LogPositions): ReadonlyArray<number> | undefined {
     const survived = (position: number, source: number) => Math.min(position, this.openedEnds[source] ?? 0)
-    return this.find(logs, this.current) ?? this.find(logs, this.former)?.map(survived)
+    const former = this.find(logs, this.former)
+    return this.find(logs, this.current) ?? (this.unaffected.has(groupId) ? former : former?.map(survived))
   }
 
   private find(logs: LogPositions["logs"], name: string | undefined): ReadonlyArray<number> | undefined {

@@ -103,7 +103,7 @@ export class OutboundLink implements NodeLinkHandler {
       tenant.wills.forget(group.groupId)
       tenant.copyRetained(group, word.tenants ?? [])
     }
-    const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(word)
+    const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(group.groupId, word)
     group.welcomed(this.link, word, positionsOf)
     this.checkSynced()
   }
