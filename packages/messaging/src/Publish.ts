@@ -41,7 +41,7 @@ export class PendingPublish implements LogEntry {
   fed: ReadonlyArray<SharedGroup> | undefined = undefined
   /** The other shard groups that get it by way of the log. undefined outside a cluster. */
   destinations: Destinations | undefined = undefined
-  /** Called before the publisher is told of an error. Returns whether some places have stored the message. */
+  /** This runs before an error is reported to the publisher. It returns true if some destinations have stored the message. */
   onFailed: (() => boolean) | undefined = undefined
 
   constructor(

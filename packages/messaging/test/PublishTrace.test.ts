@@ -1,5 +1,5 @@
 /**
- * The publisher of a traced message is told all that it would be told without the trace.
+ * Tracing a message does not change the notifications that its publisher receives.
  */
 import { expect, it, vi } from "vitest"
 import type { Message } from "../src/Message.js"

@@ -86,8 +86,8 @@ export const removeCopy = (group: MovingGroup, topic: Topic, partition: number) 
   })
 
 /**
- * Each run is one attempt. It goes on with the copy of the one before while the other group keeps its epoch, unless that group may have
- * compacted away tombstones since: the copy would then keep deleted keys.
+ * Each run of the returned effect is one attempt. An attempt continues the previous attempt's copy if the source group still has the same epoch.
+ * It starts a new copy if the source may have compacted away tombstones in the meantime, because the old copy would keep deleted keys.
  */
 export const takePartition = (group: MovingGroup, topic: Topic, partition: number, from: number) => {
   const { name, tenant, topicId } = topic

@@ -9,7 +9,10 @@ import type { Written } from "./CoordinatorLog.js"
 /** The part of one shard group. */
 export interface HostedCoordinator {
   readonly coordinator: GroupCoordinator
-  /** Refusals for the requests that wait for a rebalance or a write, to be sent if the shard group leaves: a closed coordinator answers nobody. */
+  /**
+   * Each function refuses one request that is waiting for a rebalance or a write. The functions are called when the shard group leaves this
+   * node, because a closed coordinator would never answer those requests.
+   */
   readonly waiting: Set<() => void>
 }
 

@@ -26,7 +26,7 @@ interface Altered extends Resource {
 
 type Texts = ReadonlyMap<string, string>
 
-/** Of the requests that change one topic at the same time, at least one succeeds with each attempt. */
+/** When several requests change a topic at the same time, at least one succeeds in each round, and the others try again. */
 const attemptsMax = 100
 
 /** `change` is given the configs that are set, and gives the new ones, or what is wrong with the wish. */

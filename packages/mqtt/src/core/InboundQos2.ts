@@ -95,8 +95,8 @@ export class InboundQos2 {
   }
 
   /**
-   * The client is told of a failure, which frees the identifier. A use that no place has stored is forgotten, so that its retry gets a new number.
-   * A restart could take the old number for a released one.
+   * Frees the packet identifier when a failure is reported to the client. If no destination has stored the message, this use of the identifier
+   * is forgotten, and a retry gets a new use number. If the retry kept the old number, a restarted broker could treat it as already released.
    */
   fail(packetId: number): void {
     const use = this.usesByPacketId.get(packetId)

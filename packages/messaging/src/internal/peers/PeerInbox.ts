@@ -18,7 +18,7 @@ class Numbers extends Watermark implements Acknowledger {
   hasFailed = false
   /** Messages of QoS 2 that are here, behind the first that is missing. */
   readonly known = new Set<number>()
-  /** Messages of QoS 2 that are being stored. Their writes go on through a rewind. */
+  /** The numbers of the QoS 2 messages that are being stored. A rewind does not cancel their writes. */
   readonly storing = new Set<number>()
   /** The highest number before a rewind. Clean sessions have had the messages up to it. */
   deliveredUpTo = -1
