@@ -62,6 +62,26 @@ describe.skipIf(isStandIn || isGuest)("arguments and policies", () => {
       expect(await channel.get("slow")).toMatchObject({ fields: { redelivered: true } })
     })
 
+    it.each(["before", "after"])("fail a transaction that acknowledged a message %s its consumer timed out", async (when) => {
+      const [name, output] = [`timed-${when}`, `output-${when}`]
+      const other = await declare(name, { ...quorum, "x-consumer-timeout": 200 })
+      await other.assertQueue(output)
+      await send(other, name, "a")
+      const { channel, commit } = await transacted(await connection())
+      const seen: Array<ConsumeMessage | null> = []
+      await channel.consume(name, (message) => {
+        seen.push(message)
+        if ((message === null) === (when === "after")) channel.ack(seen[0] as ConsumeMessage)
+      })
+      await until(() => seen.includes(null), "the consumer is cancelled")
+      const again = await other.get(name)
+      channel.sendToQueue(output, Buffer.from("result"))
+      await expect(commit()).rejects.toThrow("partial tx completion")
+      expect(await other.get(output)).toBe(false)
+      other.nack(again as Message)
+      await until(async () => (await other.checkQueue(name)).messageCount === 1, "the other channel still held the message")
+    })
+
     it("keep a dead letter until there is a queue for it, at least once", async () => {
       const target = { "dead-letter-exchange": "", "dead-letter-routing-key": "late" }
       await setPolicy("safe", { ...target, "dead-letter-strategy": "at-least-once", overflow: "reject-publish" })

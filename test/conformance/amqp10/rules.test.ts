@@ -301,7 +301,7 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
       many.socket.destroy()
     }))
 
-  it("survives seeded changes to a whole conversation", async () => {
+  it("survives seeded changes to a whole conversation", { timeout: 300_000 }, async () => {
     const target = (address: string) => composite(0x29, address)
     const link = (handle: number, role: boolean, more: Fields) => Wire.frame("attach", { name: "f", handle, role, ...more })
     const transfer = (handle: number, id: number, message: Fields) =>

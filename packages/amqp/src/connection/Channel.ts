@@ -237,9 +237,12 @@ export class Channel {
     this.replyName = this.replyTag = undefined
   }
 
-  /** The queue has ended the subscription. Who kept a message for too long no longer holds it, and may still acknowledge it in vain. */
+  /** The queue has ended the subscription. After a time-out the consumer no longer holds its messages, so acknowledging them has no effect. */
   consumerCancelled(consumer: ChannelConsumer, reason: "deleted" | "timeout"): void {
-    if (reason === "timeout") this.unacked.disown(consumer)
+    if (reason === "timeout") {
+      this.unacked.disown(consumer)
+      this.transaction?.disown(consumer)
+    }
     if (this.consumersByTag.get(consumer.tag) !== consumer) return
     this.removeConsumer(consumer)
     if (this.isClosing) return

@@ -15,7 +15,7 @@ import { give } from "../internal/hostPublish.js"
 import type { HostClient, HostConnection } from "../internal/HostClient.js"
 import type { Intake } from "../internal/Intake.js"
 import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
-import type { Holder } from "./Unacked.js"
+import { disowned, type Holder } from "./Unacked.js"
 import { work, workUnits } from "../internal/Work.js"
 import { Gathering } from "@effectmq/queues/Gathering"
 
@@ -86,6 +86,13 @@ export class Transaction {
     this.settled.push({ tag, delivery, holder, how })
     if (holder.isConsumer) this.consumed++
     this.grow(128)
+  }
+
+  /** The queue has taken back what this consumer held, and another consumer may hold it now. If any of it was settled here, the commit fails. */
+  disown(consumer: Holder): void {
+    const holder: Holder = { queue: consumer.queue, isConsumer: false }
+    this.settled = this.settled.map((one) => (one.holder === consumer ? { ...one, delivery: disowned, holder } : one))
+    this.consumed = this.settled.filter((one) => one.holder.isConsumer).length
   }
 
   commit(done: (error?: AmqpError) => void): void {

@@ -15,7 +15,7 @@ export interface Holder {
 }
 
 /** Stands for a delivery that its queue has taken back. */
-const disowned: Delivery = { deliveryCount: 0 }
+export const disowned: Delivery = { deliveryCount: 0, isLost: true }
 
 export class Unacked {
   private tags: Array<number> = []

@@ -71,7 +71,10 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
         ? new Amqp10Error("amqp:resource-deleted", `queue '${name}' has been deleted`)
         : new Amqp10Error("amqp:precondition-failed", `a message of queue '${name}' was not settled within the consumer time-out`)
     // After a time-out the queue has taken its messages back, and another consumer may hold them already.
-    if (reason === "timeout") this.takeHeld()
+    if (reason === "timeout") {
+      this.takeHeld()
+      for (const transaction of this.session.peer.transactionsById.values()) transaction.work.disown(this)
+    }
     this.session.fail(this, error)
   }
 
