@@ -83,6 +83,7 @@ export const longest = [
   "test/scale/retained.test.ts",
   "test/scale/storms.test.ts",
   "test/scale/subscriptions.test.ts",
+  "test/sim/HangingDisk.test.ts",
   "test/sim/Mutants.test.ts",
   "test/sim/NodeMutants.test.ts",
   "test/sim/Starvation.test.ts"

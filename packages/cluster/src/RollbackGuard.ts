@@ -4,6 +4,9 @@
  * Such a directory is consistent in itself, so only other nodes can tell. Each node counts generations on its disk and reports them, and the
  * others store what they have seen. See docs/how-to/damaged-files.md.
  *
+ * Storing a generation also probes the disk. While that write hangs, the node drops its links as a rolled-back node does. Otherwise its
+ * heartbeats would keep it from being fenced, and the groups that it owns would wait for its disk.
+ *
  * Invariants
  * - A node opens no link to another before the two have compared generations, unless the other is of a release that has none.
  * - A new link is used only after the process at its other end has answered on a link for generations. An earlier comparison may have been with
@@ -32,6 +35,7 @@ import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import { DiskWatchdog } from "./internal/DiskWatchdog.js"
 import { readGenerations, writeGenerations } from "./internal/GenerationFile.js"
 import { Generations } from "./internal/Generations.js"
 import { HeldLink } from "./internal/HeldLink.js"
@@ -39,7 +43,7 @@ import { HeldLink } from "./internal/HeldLink.js"
 export interface RollbackGuardOptions {
   /** A file in the data directory. undefined for a node that stores nothing: it only remembers the others, in memory. */
   readonly path: string | undefined
-  /** Is told what the node waits for while it is rolled back, as in `Waits`. */
+  /** Is told what the node waits for while it is rolled back or its disk hangs, as in `Waits`. */
   readonly waitsFor: (what: string | undefined) => void
 }
 
@@ -100,12 +104,32 @@ const make = (
       provenOlderReleases.delete(nodeId)
     }
 
-    /** Stores the next generation and reports it. A disk that is full or hangs only keeps the generation where it is. */
+    const watchdog = new DiskWatchdog((isHanging) => {
+      if (!generations.isRolledBack) waitsFor(isHanging ? "its disk, which has not completed a write for 15 s" : undefined)
+      if (!isHanging) return void run(Effect.logWarning("the disk responds again, so this node rejoins the cluster"))
+      run(
+        Effect.logError(`the disk has not completed a write to ${path} for 15 s, so this node leaves the cluster until it does`)
+      )
+      closeLinks()
+    })
+
+    /** Why this node has no links but those for generations, if that is so. */
+    const reasonToWithdraw = (): string | undefined => {
+      if (generations.isRolledBack) return `the data directory of node ${base.nodeId} was replaced by an older copy`
+      return watchdog.isHanging ? `the disk of node ${base.nodeId} hangs` : undefined
+    }
+
+    const closeLinks = (): void => {
+      for (const link of [...otherLinks]) link.close(reasonToWithdraw() ?? "")
+    }
+
+    /** Stores the next generation and reports it. A disk that is full only keeps the generation where it is. */
     const advance = (): void => {
       isSaveDue = saving !== undefined
       if (isSaveDue) return
       const next = generations.next()
       const written = path === undefined ? Promise.resolve() : writeGenerations(disk, path, next)
+      watchdog.writeBegan()
       saving = written
         .then(
           () => generations.advanced(next),
@@ -113,13 +137,14 @@ const make = (
         )
         .then(() => {
           saving = undefined
+          watchdog.writeEnded()
           for (const exchange of exchanges) if (exchange.report !== undefined) send(exchange)
           if (isSaveDue) advance()
         })
     }
 
     const withdraw = (): void => {
-      for (const link of [...otherLinks]) link.close("this node's data directory was rolled back")
+      closeLinks()
       const what = "the other nodes to continue without it, because its data directory was replaced by an older copy"
       waitsFor(what)
       const advice = `Start the nodes that are down. If they are lost too, delete ${path} and restart this node: acknowledged writes are then lost`
@@ -234,12 +259,13 @@ const make = (
         return Effect.map(dial(target), () => void (olderReleases.has(nodeId) && provenOlderReleases.add(nodeId)))
       })
 
-    const refuseRolledBack = (target: NodeTarget): Effect.Effect<void, NodeUnreachable> =>
+    const refuseWithdrawn = (target: NodeTarget): Effect.Effect<void, NodeUnreachable> =>
       Effect.suspend(() => {
-        const isOwn = generations.isRolledBack
-        if (!isOwn && latestByNode.get(target.nodeId)?.report?.isRolledBack !== true) return Effect.void
-        const message = `the data directory of node ${isOwn ? base.nodeId : target.nodeId} was replaced by an older copy`
-        return Effect.fail(new NodeUnreachable({ target, message }))
+        const isRolledBack = latestByNode.get(target.nodeId)?.report?.isRolledBack === true
+        const message =
+          reasonToWithdraw() ??
+          (isRolledBack ? `the data directory of node ${target.nodeId} was replaced by an older copy` : undefined)
+        return message === undefined ? Effect.void : Effect.fail(new NodeUnreachable({ target, message }))
       })
 
     const guarded =
@@ -247,9 +273,10 @@ const make = (
       (link) => {
         otherLinks.add(link)
         const handler = acceptor(link)
-        if (generations.isRolledBack) link.close("this node's data directory was rolled back")
+        const reason = reasonToWithdraw()
+        if (reason !== undefined) link.close(reason)
         return {
-          onFrame: (frame) => (generations.isRolledBack ? undefined : handler.onFrame(frame)),
+          onFrame: (frame) => (generations.isRolledBack || watchdog.isHanging ? undefined : handler.onFrame(frame)),
           onDrain: () => handler.onDrain?.(),
           onClose: (reason) => {
             otherLinks.delete(link)
@@ -263,9 +290,14 @@ const make = (
       generationsChannel,
       exchanging((exchange, report) => report !== undefined && send(exchange))
     )
-    yield* Effect.acquireRelease(
+    const tick = (): void => {
       // A node that runs alone must not advance, or it could pass the generation that the others have seen.
-      Effect.sync(() => new Ticker(generationMs, () => latestByNode.size > 0 && advance())),
+      if (latestByNode.size === 0) return
+      watchdog.tick()
+      advance()
+    }
+    yield* Effect.acquireRelease(
+      Effect.sync(() => new Ticker(generationMs, tick)),
       (ticker) =>
         Effect.sync(() => {
           ticker.stop()
@@ -282,10 +314,10 @@ const make = (
         Effect.suspend(() => {
           let held: HeldLink | undefined
           return Effect.gen(function* () {
-            yield* Effect.zipRight(compare(target), refuseRolledBack(target))
+            yield* Effect.zipRight(compare(target), refuseWithdrawn(target))
             const connecting = base.connect(target, channel, (link) => (held = new HeldLink(link)))
             const link = yield* Effect.tapError(connecting, () => Effect.sync(() => forgetRelease(target.nodeId)))
-            yield* Effect.zipRight(confirm(target), refuseRolledBack(target))
+            yield* Effect.zipRight(confirm(target), refuseWithdrawn(target))
             return held?.release(guarded(acceptor)) === true ? link : yield* new NodeUnreachable({ target, message: unanswered })
           }).pipe(Effect.onError(() => Effect.sync(() => held?.link.close("generations were not compared"))))
         })

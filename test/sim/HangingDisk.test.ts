@@ -1,0 +1,23 @@
+/**
+ * A node whose disk hangs leaves the cluster, so that it is fenced and gets no groups, and rejoins when the disk responds.
+ */
+import { simulateCluster } from "@effectmq/testing/ClusterSimulation"
+import { expect, it } from "vitest"
+import { server } from "./server.example.js"
+
+const nodes = Array.from({ length: 3 }, () => ["meta", "journal", "broker"] as const)
+
+it("a node is fenced while its disk hangs, although its process could send heartbeats", async () => {
+  const faults = [{ kind: "hangDisk", afterMs: 1_000, durationMs: 35_000, node: 1 } as const]
+  const { trace, violations } = await simulateCluster(server, { seed: 1, nodes, faults })
+  const events = [
+    "node 2: ERROR the disk has not completed",
+    "node 2 missed heartbeats",
+    "the disk responds again",
+    "node 2 is back"
+  ]
+  const lines = events.map((event) => trace.findIndex((line) => line.includes(event)))
+  expect(lines).not.toContain(-1)
+  expect(lines).toEqual([...lines].sort((left, right) => left - right))
+  expect(violations, trace.slice(-50).join("\n")).toEqual([])
+})
