@@ -12,8 +12,10 @@ import { type NodeLinkAcceptor, NodeTransport } from "@effectmq/network/NodeTran
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { ShardOptions } from "@effectmq/storage/Shard"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -104,7 +106,8 @@ const movingWith = (config: object) =>
         const engines = Context.get(yield* Layer.build(Layer.fresh(ShardEngines.layer({}))), ShardEngines.ShardEngines)
         const memory = yield* engines.engine("memory")
         // Retention comes later to the partition than to its copy.
-        const engine = groupId === 2 ? memory : { ...memory, open: (shardId: ShardId) => memory.open(shardId, kept) }
+        const open = (shardId: ShardId, options: ShardOptions) => memory.open(shardId, { ...options, retentionMs: undefined })
+        const engine = groupId === 2 ? memory : { ...memory, open }
         const services = Context.make(ShardEngines.ShardEngines, { ...engines, engine: () => Effect.succeed(engine) }).pipe(
           Context.add(Metadata, metadata),
           Context.add(Controller, controller),
@@ -139,7 +142,7 @@ const movingWith = (config: object) =>
       seals.open,
       until(() => topic().owners?.[0] === 2 && topic().copies === undefined)
     )
-    return { faults, finish, from, loadedFor, metadata, submit, to }
+    return { faults, finish, from, loadedFor, metadata, source, submit, to }
   })
 
 const moving = movingWith({})
@@ -183,18 +186,18 @@ it("moves a partition to another engine only in the group that has it, not where
     expect(openedBy).toEqual([1])
   }).pipe(run))
 
-it.each([
-  { retentionMs: 100, isKept: false },
-  { retentionMs: hourMs, isKept: true }
-])("continues the copy of a compacted partition only while tombstones are kept ($retentionMs ms)", ({ isKept, retentionMs }) =>
+it("copies the tombstone of a key that is deleted during the move, however briefly tombstones are kept", () =>
   Effect.gen(function* () {
-    const settings = [{ key: "delete.retention.ms", value: String(retentionMs) }]
-    const { faults, finish, to } = yield* movingWith({ cleanup: "compact", settings })
-    const first = yield* to.open(id, kept)
-    // The next attempt follows after 500 ms.
+    const settings = [{ key: "delete.retention.ms", value: "0" }]
+    const { faults, finish, from, source, to } = yield* movingWith({ cleanup: "compact", settings })
+    const batch = new RecordBatchBuilder()
+    batch.append(Date.now(), "k", undefined)
+    batch.append(Date.now(), "other", Buffer.from("v"))
+    yield* Effect.promise(() => new Promise((resolve) => source.append(batch.finish(), resolve)))
+    yield* Effect.repeatN(from.clean, 1)
     faults.refusedSeals = 1
     yield* finish
-    const last = yield* to.open(id, kept)
-    expect([last === first, last.committedOffset()]).toEqual([isKept, 2])
-  }).pipe(run)
-)
+    yield* Effect.repeatN(to.clean, 1)
+    const { batches } = yield* (yield* to.open(id, kept)).read(0, { bytesMax: 1_000_000 })
+    expect(batches.reduce((count, one) => count + batchRecordCount(one), 0)).toBe(1)
+  }).pipe(run))

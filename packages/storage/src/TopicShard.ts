@@ -4,7 +4,7 @@
  */
 import { type Topic, type TopicConfig, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
-import type { Shard, ShardOptions } from "./Shard.js"
+import { compacts, type Shard, type ShardOptions } from "./Shard.js"
 import type { ShardEngineService } from "./ShardEngine.js"
 import { problemOf, type ShardEnginesService } from "./ShardEngines.js"
 import type { StorageError } from "./StorageError.js"
@@ -23,6 +23,9 @@ export const topicShardDefaults = {
 /** Smaller ones would cost more files than they free space, larger ones more memory for their index. */
 const segmentBytesMin = mebibyte
 const segmentBytesMax = 1024 * mebibyte
+
+/** Options under which no record is old enough to be compacted. */
+export const withoutCompaction = { compactionLagMs: Number.MAX_SAFE_INTEGER, compactionLagMaxMs: undefined } as const
 
 export interface TopicShardOptions extends ShardOptions {
   /** Under `ShardLifecycle`, the shard is opened only while this topic has its name. */
@@ -61,13 +64,20 @@ export const shardOptionsOf = (topic: TopicConfig & Partial<Pick<Topic, "formerE
   }
 }
 
+/** A copy of a moving partition has to see every tombstone, however long the copying takes. Otherwise it would keep deleted keys. */
+export const isCompactionPaused = ({ cleanup, copies }: Topic, partition: number): boolean =>
+  compacts(cleanup) && copies?.some((copy) => copy.partition === partition && copy.from !== undefined) === true
+
 /** Opens a partition in the given engine. If it is open already, it gets the topic's current options. */
 export const openPartitionIn = (
   engine: ShardEngineService,
   topic: Topic,
   partition: number
 ): Effect.Effect<Shard, StorageError> =>
-  engine.open({ tenant: topic.tenant, topic: topic.name, partition }, shardOptionsOf(topic))
+  engine.open(
+    { tenant: topic.tenant, topic: topic.name, partition },
+    { ...shardOptionsOf(topic), ...(isCompactionPaused(topic, partition) ? withoutCompaction : {}) }
+  )
 
 /** Opens a partition in the topic's own engine. */
 export const openPartition = (
@@ -77,11 +87,8 @@ export const openPartition = (
 ): Effect.Effect<Shard, StorageError> =>
   Effect.flatMap(engines.engine(topic.engine), (engine) => openPartitionIn(engine, topic, partition))
 
-/** Equal for two versions of a topic whose shards have the same options. */
+/** Equal for two versions of a topic whose shards have the same options, apart from `isCompactionPaused`. */
 export const shardOptionsKey = (topic: Topic): string => JSON.stringify(shardOptionsOf(topic))
-
-export const tombstoneRetentionMsOf = (topic: Topic): number =>
-  shardOptionsOf(topic).tombstoneRetentionMs ?? topicShardDefaults.tombstoneRetentionMs
 
 /** Why the engine cannot store a topic with this configuration, or undefined if it can. */
 export const engineProblemOf = (engines: ShardEnginesService, engine: string, config: Omit<TopicConfig, "partitions">) =>

@@ -9,12 +9,16 @@ import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { openPartitionIn, shardOptionsKey } from "@effectmq/storage/TopicShard"
+import { isCompactionPaused, openPartitionIn, shardOptionsKey } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 
 const retryMs = 10_000
+
+const haveOptionsChanged = (before: Topic, after: Topic): boolean =>
+  shardOptionsKey(after) !== shardOptionsKey(before) ||
+  before.copies?.some(({ partition }) => isCompactionPaused(before, partition) && !isCompactionPaused(after, partition)) === true
 
 /** Waits for a store that is away. */
 const openStored = (engine: ShardEngineService, groupId: number, names: ReadonlySet<string>, metadata: MetadataService) =>
@@ -53,8 +57,7 @@ export const layer = (groupId: number): Layer.Layer<never, never, Metadata | Sha
           Effect.sync(() => {
             for (const topic of metadata.image().topicsByName.values()) add(topic)
             return metadata.onChange(({ topics }) => {
-              for (const { after, before } of topics.changed.values())
-                if (shardOptionsKey(after) !== shardOptionsKey(before)) add(after)
+              for (const { after, before } of topics.changed.values()) if (haveOptionsChanged(before, after)) add(after)
             })
           }),
           (stop) => Effect.sync(stop)

@@ -13,10 +13,9 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { CopyEnd, type CopyRequest, copiesChannel } from "@effectmq/schemas/rpc/PartitionCopies"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
-import { compacts, type Shard } from "@effectmq/storage/Shard"
+import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { openPartitionIn, tombstoneRetentionMsOf } from "@effectmq/storage/TopicShard"
-import * as Clock from "effect/Clock"
+import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { advance, type MovingGroup, shardIdOf } from "./MovingGroup.js"
@@ -86,26 +85,19 @@ export const removeCopy = (group: MovingGroup, topic: Topic, partition: number) 
   })
 
 /**
- * Each run of the returned effect is one attempt. An attempt continues the previous attempt's copy if the source group still has the same epoch.
- * It starts a new copy if the source may have compacted away tombstones in the meantime, because the old copy would keep deleted keys.
+ * Each run is one attempt. It continues the previous attempt's copy as long as the other group keeps its epoch. The copy misses no
+ * tombstone in the meantime, because a partition is not compacted while it moves.
  */
 export const takePartition = (group: MovingGroup, topic: Topic, partition: number, from: number) => {
   const { name, tenant, topicId } = topic
-  const behindMsMax = compacts(topic.cleanup) ? tombstoneRetentionMsOf(topic) / 2 : Number.POSITIVE_INFINITY
   let copiedIn: number | undefined
-  /** The copy has every tombstone for its records that was written before this time. */
-  let currentAtMs = 0
   return Effect.gen(function* () {
     const metadata = yield* Metadata
     const engine = yield* (yield* ShardEngines).engine(topic.engine)
     const id = shardIdOf(topic, partition)
     const epoch = groupOf(metadata.image(), from)?.epoch ?? 0
     yield* advance(group, topic, partition, "resume")
-    const nowMs = yield* Clock.currentTimeMillis
-    if (copiedIn !== epoch || nowMs - currentAtMs > behindMsMax) {
-      yield* removeCopy(group, topic, partition)
-      currentAtMs = nowMs
-    }
+    if (copiedIn !== epoch) yield* removeCopy(group, topic, partition)
     group.gate.departed.delete(shardIdToString(id))
     copiedIn = epoch
     const latest = () => topicOf(metadata.image(), tenant, name) ?? topic
@@ -114,9 +106,7 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
     const round = yield* connect(from, copy)
     const request = { tenant, name, topicId, partition, epoch }
     for (let rounds = 1; rounds <= roundsMax; rounds++) {
-      const askedAtMs = yield* Clock.currentTimeMillis
       const { bytes } = yield* round(request)
-      currentAtMs = askedAtMs
       if (bytes <= lastRoundBytes) break
     }
 

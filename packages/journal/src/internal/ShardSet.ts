@@ -14,6 +14,7 @@ import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
+import { withoutCompaction } from "@effectmq/storage/TopicShard"
 import type { EntryTail } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
@@ -223,7 +224,7 @@ export class ShardSet {
       this.engineOf(key).open(id, {
         ...options,
         ...(this.cleaning === "none" ? { retentionMs: undefined, retentionBytes: undefined } : {}),
-        ...(this.cleaning === "all" ? {} : { compactionLagMs: Number.MAX_SAFE_INTEGER, compactionLagMaxMs: undefined }),
+        ...(this.cleaning === "all" ? {} : withoutCompaction),
         durability: engine === this.storeEngine ? "os" : "fsync"
       })
     )
