@@ -69,9 +69,9 @@ export class Tool {
   }
 
   /** Runs a program to its end; throws unless it ends well. */
-  static async run(command: string, args: ReadonlyArray<string>, input?: string | Buffer): Promise<string> {
+  static async run(command: string, args: ReadonlyArray<string>, input?: string | Buffer, limitMs = 40_000): Promise<string> {
     const tool = new Tool(command, args, input)
-    const timer = setTimeout(() => tool.kill("SIGKILL"), 40_000)
+    const timer = setTimeout(() => tool.kill("SIGKILL"), limitMs)
     const code = await tool.exited.finally(() => clearTimeout(timer))
     if (code !== 0) throw new Error(`${command} ${args.join(" ")} ended with ${code}: ${tool.stderr}${tool.stdout}`)
     return tool.stdout

@@ -139,6 +139,8 @@ describe("a queue on another node", () => {
     await cluster.node(its).stop()
     rmSync(shards, { recursive: true })
     cpSync(copy, shards, { recursive: true })
+    // Otherwise the node would detect the older copy and refuse to start.
+    rmSync(join(cluster.node(its).dataDir, "witness", "shards"))
     await until(
       async () => (await cluster.status(home))?.nodes.some(({ nodeId, fenced }) => nodeId === its && fenced) === true,
       "it is missed"

@@ -17,10 +17,14 @@ export const hasSarama = (): boolean => {
   return isThere
 }
 
+/** With an empty cache, Go compiles its standard library too. */
+const buildMsMax = 200_000
+
 let built: Promise<unknown> | undefined
 
 const ask = async <Result>(step: string, access: Access, more: object): Promise<Result> => {
-  built ??= Tool.run("env", ["GO111MODULE=off", "CGO_ENABLED=0", `GOPATH=${goPath}`, "go", "build", "-o", program, source])
+  const build = ["GO111MODULE=off", "CGO_ENABLED=0", `GOPATH=${goPath}`, "go", "build", "-o", program, source]
+  built ??= Tool.run("env", build, undefined, buildMsMax)
   await built
   return JSON.parse(await Tool.run(program, [JSON.stringify({ do: step, ...access, ...more })])) as Result
 }

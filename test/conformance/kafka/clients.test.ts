@@ -134,7 +134,7 @@ describe("Kafka clients", () => {
   describe.each(clients.map((client) => [client.name, client] as const))("%s", (name, client) => {
     const id = name.replace(/\W/g, "")
 
-    it("reads what it wrote, with every codec, and finds its place", async () => {
+    it("reads what it wrote, with every codec, and finds its place", { timeout: 300_000 }, async () => {
       const batches = client.codecs.map((codec) => [codec, [`${codec} ${"x".repeat(200)}`, codec]] as const)
       const values = batches.flatMap(([, values]) => values)
       await client.produce(access, `codecs-${id}`, batches)
