@@ -203,6 +203,12 @@ describe("content headers", () => {
     expect(readProperties(writeProperties({ contentType: "\ufffd" }))).toEqual({ contentType: "\ufffd" })
   })
 
+  it("are refused as bad bytes if they end before the properties that their flags announce", () => {
+    for (let flags = 0x0400; flags <= 0xffff; flags += 0x0400) {
+      expect(() => new ScannedHeader().scan(Buffer.of(flags >> 8, 0), 0, 2), `flags ${flags}`).toThrow(BytesError)
+    }
+  })
+
   it("are read as they were written, and scanned as they are read", () => {
     const scanned = new ScannedHeader()
     fc.assert(

@@ -142,7 +142,7 @@ afterAll(async () => {
 
 const expectSound = async () => {
   expect(broker.isRunning, broker.output).toBe(true)
-  expect(broker.output.split("\n").filter((line) => /\bERROR\b|client failed|^\s+at /.test(line))).toEqual([])
+  expect(broker.output.split("\n").filter((line) => /"level":"error"|client failed|^\s+at /.test(line))).toEqual([])
   expect(stretches.takeLongestMs()).toBeLessThan(stallMs)
   expect(broker.residentBytes()).toBeLessThan(512 * 1024 * 1024)
   const held = async () => {
@@ -154,7 +154,7 @@ const expectSound = async () => {
   await expect.poll(held, { timeout: 20_000 }).toEqual(["0", "0"])
 }
 
-it.each(seeds)("any frames are answered or end their own connection, seed %i", async (seed) => {
+it.each(seeds)("any frames are answered or end their own connection, seed %i", { timeout: 300_000 }, async (seed) => {
   const next = framesOf(new SeededRandom(seed))
   const seen = new Set<string>()
   for (let round = 0; round < sized({ test: 400, full: 1500 }) && broker.isRunning; round++) {

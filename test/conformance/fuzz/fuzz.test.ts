@@ -51,7 +51,7 @@ const fuzz = async <A>(inputs: ReadonlyArray<A>, send: (input: A) => Promise<str
     outcomes.add(outcome)
     expect(broker.isRunning, `${describe(input)}\n${broker.output}`).toBe(true)
     const longestMs = stretches.takeLongestMs()
-    const failure = /^.*(\bERROR\b|client failed|^\s+at ).*/m.exec(broker.output)?.[0].slice(0, 600)
+    const failure = /^.*("level":"error"|client failed|^\s+at ).*/m.exec(broker.output)?.[0].slice(0, 600)
     const problem = failure ?? (longestMs > stallMs ? `a stall of ${longestMs} ms` : outcome === "500" ? "status 500" : undefined)
     if (problem !== undefined) problems.push(`${problem} at input ${at}: ${describe(input)}`)
   }

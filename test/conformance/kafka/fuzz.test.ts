@@ -115,7 +115,7 @@ afterAll(async () => {
 
 const expectSound = async () => {
   expect(broker.isRunning, broker.output).toBe(true)
-  expect(broker.output.split("\n").filter((line) => /\bERROR\b|client failed|^\s+at /.test(line))).toEqual([])
+  expect(broker.output.split("\n").filter((line) => /"level":"error"|client failed|^\s+at /.test(line))).toEqual([])
   expect(stretches.takeLongestMs()).toBeLessThan(stallMs)
   expect(broker.residentBytes()).toBeLessThan(512 * 1024 * 1024)
   const heldBytes = async () => {

@@ -147,7 +147,8 @@ export class ScannedHeader {
       if ((flags & 0x8000) !== 0) at += 1 + (bytes[at] as number)
       if ((flags & 0x4000) !== 0) at += 1 + (bytes[at] as number)
       if ((flags & 0x2000) !== 0) {
-        if (at + 4 > end) throw new BytesError("a content header that ends too early")
+        // A length that was read past the end of `bytes` has made `at` NaN.
+        if (Number.isNaN(at) || at + 4 > end) throw new BytesError("a content header that ends too early")
         this.hasHeaders = true
         at += 4 + bytes.readUInt32BE(at)
       }

@@ -106,10 +106,20 @@ export class Intake {
     this.reasons &= ~reason
     if (this.reasons === 0 && this.isStopped && !this.owner.isClosed) {
       this.isStopped = false
-      this.take()
+      this.takeWaiting()
     }
     // Only now: the frames that waited may have paused it again, and the peer's end must not overtake them.
     this.owner.output.resume(reason & ~this.reasons)
+  }
+
+  /** The caller is whatever ended the wait, perhaps for another connection. A bug in handling a frame must end only this connection. */
+  private takeWaiting(): void {
+    try {
+      this.take()
+    } catch (error) {
+      this.owner.context.log("warn", "a request of an AMQP client failed", { error: (error as Error).stack ?? String(error) })
+      this.owner.output.close("handler-fault")
+    }
   }
 
   private waitForAlarm(link: WritePressure): void {
