@@ -344,8 +344,13 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   private broken(error: unknown): void {
-    if (!(error instanceof BytesError)) throw error
-    this.log("info", "protocol error from a Kafka client", { problem: error.message })
-    this.close("protocol-error")
+    if (error instanceof BytesError) {
+      this.log("info", "protocol error from a Kafka client", { problem: error.message })
+      this.close("protocol-error")
+    } else {
+      // Waiting requests are begun from callbacks, so throwing the error would disturb other clients and leave this connection stuck.
+      this.log("warn", "a request of a Kafka client failed", { error: (error as Error).stack ?? String(error) })
+      this.close("handler-fault")
+    }
   }
 }

@@ -6,6 +6,7 @@
  */
 import type { Connection } from "@effectmq/network/Connection"
 import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
+import { containFault } from "@effectmq/network/containFault"
 import type { FrameSplitter } from "../codec/Frames.js"
 import type { ConnectionContext, OpenedHost } from "../connection/ConnectionContext.js"
 import type { WritePressure } from "../queue/WritePressure.js"
@@ -112,14 +113,13 @@ export class Intake {
     this.owner.output.resume(reason & ~this.reasons)
   }
 
-  /** The caller is whatever ended the wait, perhaps for another connection. A bug in handling a frame must end only this connection. */
   private takeWaiting(): void {
-    try {
-      this.take()
-    } catch (error) {
-      this.owner.context.log("warn", "a request of an AMQP client failed", { error: (error as Error).stack ?? String(error) })
-      this.owner.output.close("handler-fault")
-    }
+    const { context, output } = this.owner
+    containFault(
+      output,
+      () => this.take(),
+      (error) => context.log("warn", "a request of an AMQP client failed", { error })
+    )
   }
 
   private waitForAlarm(link: WritePressure): void {

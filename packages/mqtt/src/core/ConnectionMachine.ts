@@ -30,6 +30,7 @@ import type { Session } from "./Session.js"
 import type { SessionOutput } from "./SessionPorts.js"
 import { InboundAliases, OutboundAliases } from "./TopicAliases.js"
 import { reportConnack } from "./accessEvents.js"
+import { resumeParser } from "../internal/resumeParser.js"
 
 /** Reasons to stop reading, as bits for `Connection.pause`. */
 export const pauseFor = { login: 1, acknowledgements: 2, rate: 4 } as const
@@ -143,7 +144,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   private parseHeld(): void {
     if (this.hasYielded || this.pausedForAcks) return
     this.context.receivedAtMs = this.context.nowMs()
-    this.parser.resume()
+    resumeParser(this)
     if (this.state === "connected") this.limitRate(0)
   }
 

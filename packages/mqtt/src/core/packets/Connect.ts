@@ -17,6 +17,7 @@ import type { Session } from "../Session.js"
 import { fillIn, fillInFilter } from "@effectmq/messaging/core/TopicRewrite"
 import { followPacketTrace } from "../../internal/followPacketTrace.js"
 import { reportConnack, reportLogin } from "../accessEvents.js"
+import { resumeParser } from "../../internal/resumeParser.js"
 
 export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket): void => {
   const { context, options } = machine
@@ -123,7 +124,7 @@ const holdBack = (machine: ConnectionMachine): void => {
 const goOn = (machine: ConnectionMachine): void => {
   machine.connection.answering?.(false)
   machine.connection.resume(pauseFor.login)
-  machine.parser.resume()
+  resumeParser(machine)
 }
 
 /** The next message of enhanced authentication before CONNACK. */

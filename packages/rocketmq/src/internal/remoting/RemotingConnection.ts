@@ -12,6 +12,7 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"
+import { containFault } from "@effectmq/network/containFault"
 import { type Broker, requestBytesMax, workUnitsOf } from "../Broker.js"
 import { type Client, checkClientId, ConnectionClients, signatureOf } from "../Clients.js"
 import {
@@ -203,7 +204,8 @@ export class RemotingConnection implements ConnectionHandler {
         (result) => {
           // If the new id is banned, the former login must not serve on.
           if (result instanceof Refusal && client !== undefined) this.clients.logOut(key)
-          this.loggedIn(result, key, command, done)
+          const report = (stack: string) => broker.refused(connection, "frame", `internal error: ${stack}`)
+          containFault(connection, () => this.loggedIn(result, key, command, done), report)
         }
       )
     } catch (error) {

@@ -48,7 +48,8 @@ export const dueCompactionEnd = async (
 ): Promise<number | undefined> => {
   const { cleanEnd, options, tombstonesDueMs = Number.POSITIVE_INFINITY } = shard
   const { cleanup, compactionLagMs = 0, dirtyRatioMin = usualDirtyRatio } = options
-  if (!compacts(cleanup)) return undefined
+  // The greatest lag pauses compaction, and then expired tombstones stay too.
+  if (!compacts(cleanup) || compactionLagMs === Number.MAX_SAFE_INTEGER) return undefined
   let end: number | undefined
   let bytes = 0
   let dirtyBytes = 0
