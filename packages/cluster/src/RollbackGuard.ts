@@ -5,7 +5,7 @@
  * others store what they have seen. See docs/how-to/damaged-files.md.
  *
  * Storing a generation also probes the disk. While that write hangs, the node drops its links as a rolled-back node does. Otherwise its
- * heartbeats would keep it from being fenced, and the groups that it owns would wait for its disk.
+ * heartbeats would keep it from being fenced, and it would be given groups that it cannot serve.
  *
  * Invariants
  * - A node opens no link to another before the two have compared generations, unless the other is of a release that has none.

@@ -201,3 +201,14 @@ it("copies the tombstone of a key that is deleted during the move, however brief
     const { batches } = yield* (yield* to.open(id, kept)).read(0, { bytesMax: 1_000_000 })
     expect(batches.reduce((count, one) => count + batchRecordCount(one), 0)).toBe(1)
   }).pipe(run))
+
+it("continues the copy of a compacted partition after a failed attempt", () =>
+  Effect.gen(function* () {
+    const settings = [{ key: "delete.retention.ms", value: "0" }]
+    const { faults, finish, to } = yield* movingWith({ cleanup: "compact", settings })
+    const first = yield* to.open(id, kept)
+    faults.refusedSeals = 1
+    yield* finish
+    const last = yield* to.open(id, kept)
+    expect([last === first, last.committedOffset()]).toEqual([true, 2])
+  }).pipe(run))

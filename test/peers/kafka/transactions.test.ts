@@ -137,7 +137,10 @@ const run = async (client: RawKafkaClient, seed: number): Promise<ReadonlyArray<
 it.each(Array.from({ length: sized({ test: 15, full: 100 }) }, (_, index) => index + 1))(
   "seed %i is answered alike",
   async (seed) => {
-    const [kafka, ours] = await Promise.all(clients.map((client) => run(client, seed)))
+    const [unsorted, ours] = await Promise.all(clients.map((client) => run(client, seed)))
+    // Kafka lists aborted ranges in the order of their markers. EffectMQ must list the same ranges by first offset.
+    const sorted = (list: string) => String(list.split(",").sort((left, right) => Number(left) - Number(right)))
+    const kafka = unsorted.map((line) => line.replace(/(?<="aborted":\[)[^\]]*/, sorted))
     const end = ours.findIndex((line, at) => line !== kafka[at]) + 1
     expect(ours.slice(Math.max(0, end - 12), end)).toEqual(kafka.slice(Math.max(0, end - 12), end))
   }

@@ -20,6 +20,7 @@ import {
   unauthorized
 } from "@effectmq/admin/AdminGuard"
 import { AdminError } from "@effectmq/admin/AdminRequest"
+import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Authenticator, type Principal } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
@@ -70,13 +71,19 @@ export const makeCallers = (gate: Gate, cacheSeconds: number) =>
     /** So that a password is hashed once, not for each request. */
     const remembered = new Map<string, { readonly principal: Principal; readonly untilMs: number }>()
 
+    /** A user becomes a superuser only by logging in, so a promotion ends the remembered login. */
+    const isCurrent = (principal: Principal): boolean => {
+      const { superuser, tenant, user } = principal
+      const isPromoted = !superuser && user !== undefined && userOf(metadata.image(), tenant, user)?.superuser === true
+      return !isPromoted && authenticator.holds?.(principal) !== false
+    }
+
     const authenticate = (tenant: string, address: string, username: string | undefined, password: string) =>
       Effect.gen(function* () {
         const guess = JSON.stringify([tenant, username, password])
         const key = createHmac("sha256", secret).update(`${address} ${guess}`).digest("base64")
         const known = remembered.get(key)
-        if (known !== undefined && Date.now() < known.untilMs && authenticator.holds?.(known.principal) !== false)
-          return known.principal
+        if (known !== undefined && Date.now() < known.untilMs && isCurrent(known.principal)) return known.principal
         remembered.delete(key)
         const credentials = {
           tenant,
