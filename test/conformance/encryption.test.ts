@@ -2,7 +2,7 @@
  * Encryption at rest on one node, with all engines: what the data directory, the stores, a backup and the log show.
  */
 import { createHash } from "node:crypto"
-import { writeFileSync } from "node:fs"
+import { existsSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
@@ -96,6 +96,8 @@ it("is turned on for existing data, rotated, backed up and restored, and no stor
   expect((await restored.command("restore", backup, ...restored.settingsFlags())).stderr).toContain("no master key is configured")
   expect(await restored.command("restore", backup, ...restored.settingsFlags(newest))).toMatchObject({ code: 0 })
   expect(revealing(filesBelow(restored.dataDir))).toEqual([])
+  const keepsTierObjects = ({ dataDir }: BrokerProcess) => existsSync(join(dataDir, "shards", "keep-tier-objects"))
+  expect([broker, restored].map(keepsTierObjects)).toEqual([false, true])
   await restored.start(newest)
   for (const round of ["before", "after"]) await expectSecrets(restored, round, engines)
 }, 180_000)

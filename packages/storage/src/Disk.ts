@@ -57,6 +57,8 @@ export interface DiskService {
   readonly freeBytes?: (directory: string) => number | undefined
   /** Whether the file is still the one under its name, which somebody else may have removed. Absent: it is. */
   readonly isThere?: (file: DiskFile) => boolean
+  /** The inode number of a file or directory, which a copy of it does not share. */
+  readonly inodeOf?: (path: string) => bigint
 }
 
 export class Disk extends Context.Tag("@effectmq/storage/Disk")<Disk, DiskService>() {}

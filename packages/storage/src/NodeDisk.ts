@@ -114,6 +114,7 @@ export const make: DiskService = {
       return undefined
     }
   },
+  inodeOf: (path) => attempt("look at", path, () => fs.statSync(path, { bigint: true }).ino),
   isThere: (file) => {
     try {
       const named = fs.statSync(file.path, { throwIfNoEntry: false })

@@ -82,7 +82,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     const known = yield* Effect.catchAll(journal.load, (error) => (error._tag === "StorageError" ? error : Effect.die(error)))
     let isSweepRequested = false
     const { writers } = live.current
-    const upkeep = new TierUpkeep(store, journal, () => limitsOf(live.current), now, writers?.current)
+    const upkeep = new TierUpkeep(store, journal, () => limitsOf(live.current), now, writers)
     const blocks = new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined)
     const reader = new ShardReader(blocks, () => readAheadBytes)
     const host: TierHost = { reader, now, trimmed: (shard, gone) => upkeep.forget(shard.id, gone, shard.trimmedTo) }

@@ -1,10 +1,11 @@
 /**
  * What of the real disk the suites of the engines do not come by.
  */
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import { addTierWriter } from "@effectmq/storage/TierWriters"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 
 const disk = NodeDisk.make
@@ -20,6 +21,17 @@ describe("directories", () => {
     for (let time = 0; time < 2; time++) disk.makeDirectory(join(folder, "a", "b", "c"))
     expect(readdirSync(join(folder, "a", "b"))).toEqual(["c"])
     disk.makeDirectory("/")
+  })
+
+  it("are recognised as copies by the tier when they were copied, and not when they were renamed", async () => {
+    const isCopy = async (name: string) => {
+      const writers = await addTierWriter(disk, join(folder, name, "witness", "tier"), "0".repeat(16), join(folder, name))
+      return writers.keepsInherited?.()
+    }
+    expect(await isCopy("original")).toBe(false)
+    cpSync(join(folder, "original"), join(folder, "copy"), { recursive: true })
+    renameSync(join(folder, "original"), join(folder, "renamed"))
+    expect([await isCopy("copy"), await isCopy("renamed")]).toEqual([true, false])
   })
 
   it("are not made where a file is in the way", () => {

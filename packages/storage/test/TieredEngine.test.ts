@@ -7,7 +7,7 @@ import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEng
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { takeSweepRequest } from "@effectmq/storage/DamagedFiles"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
-import { addTierWriter } from "@effectmq/storage/TierWriters"
+import { addTierWriter, markAsCopy } from "@effectmq/storage/TierWriters"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -127,6 +127,55 @@ it("removes the objects of files that were set aside only on request, and none o
   expect(witnessDisk.list("/shards")).not.toContain("delete-tier-orphans")
   expect(await objects()).toEqual([...unmarked, ...foreign, ...fresh].sort())
   expect(await readAll(await running.open("b", tiered))).toHaveLength(50)
+})
+
+it.each(["restored", "copied"])("a %s data directory keeps its original's objects until the operator allows it", async (how) => {
+  let inode = 1n
+  let startCount = 0
+  const files = Object.assign(new SimulatedDisk(seeded(4)), { inodeOf: () => inode })
+  files.makeDirectory("/shards")
+  const restart = async () => {
+    await running.close()
+    const writers = await addTierWriter(files, "/witness/tier", String(++startCount).padStart(16, "0"), "/shards")
+    running = await start(tieredLayer(store(), disk, { writers }))
+  }
+  const fillTier = async (topic: string) => {
+    await fill(topic, 50)
+    await clean()
+  }
+  const expire = async (topic: string) => {
+    await running.open(topic, { ...tiered, retentionMs: 1000 })
+    await clean()
+  }
+  // These objects have no mark, like those of release 0.6.0.
+  await fillTier("expired")
+  await restart()
+  await fillTier("expired")
+  await restart()
+  await expire("expired")
+  expect(await objects()).toEqual([])
+
+  for (const topic of ["retained", "deleted"]) await fillTier(topic)
+  const inherited = await objects()
+  expect(inherited).not.toEqual([])
+  if (how === "copied") inode++
+  else {
+    files.unlink("/witness/tier")
+    await markAsCopy(files, "/shards")
+  }
+  await restart()
+  await fillTier("retained")
+  expect((await objects()).length).toBeGreaterThan(inherited.length)
+  await restart()
+  await run(running.engine.remove(idOf("deleted")))
+  await expire("retained")
+  expect(await objects()).toEqual(inherited)
+  await restart()
+  await clean()
+  expect(await objects()).toEqual(inherited)
+  files.unlink("/shards/keep-tier-objects")
+  await clean()
+  expect(await objects()).toEqual([])
 })
 
 it("moves what is cold, keeps the rest on the disk, and readers get all of it, also after a start", async () => {

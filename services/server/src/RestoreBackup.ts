@@ -8,10 +8,13 @@ import { crc32c } from "@effectmq/bytes/Crc32c"
 import { forgetLogNames } from "@effectmq/messaging/log/forgetLogNames"
 import { BackupContents, backupFormat, backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
+import { tierTopic } from "@effectmq/schemas/ReservedTopics"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { keysFolder } from "@effectmq/storage/Keyring"
+import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import { markAsCopy } from "@effectmq/storage/TierWriters"
 import type { PlatformError } from "@effect/platform/Error"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
@@ -88,10 +91,19 @@ const restoreEngines = (from: string, to: string) =>
       if (file.path.includes("/") && !file.path.includes(".."))
         yield* copyChecked(join(from, file.path), join(to, file.path), file)
     }
-    yield* Effect.flatMap(ShardEngine, forgetLogNames).pipe(
-      Effect.provide(FileEngine.layer({ directory: join(to, backupNames.shards) })),
+    const directory = join(to, backupNames.shards)
+    const shardIds = yield* Effect.tap(ShardEngine, forgetLogNames).pipe(
+      Effect.flatMap((engine) => engine.list),
+      Effect.provide(FileEngine.layer({ directory })),
       Effect.mapError(startErrorOf)
     )
+    // The node that was backed up may still use the same objects in the tier.
+    if (shardIds.some(({ topic }) => topic === tierTopic)) {
+      yield* Effect.tryPromise({
+        try: () => markAsCopy(NodeDisk.make, directory),
+        catch: (cause) => failed((cause as Error).message, cause)
+      })
+    }
     return problems
   })
 

@@ -44,7 +44,7 @@ export const withTier = (
     })
   const opened = Effect.gen(function* () {
     const disk = yield* Disk
-    return tiered(disk, yield* Effect.promise(() => addTierWriter(disk, writersPath, randomId().slice(0, 16))))
+    return tiered(disk, yield* Effect.promise(() => addTierWriter(disk, writersPath, randomId().slice(0, 16), directory)))
   })
   return Layer.unwrapEffect(opened).pipe(Layer.provide([store, Machine.disk]))
 }

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import type { ObjectStoreError, ObjectStoreService } from "../../ObjectStore.js"
 import { retains } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { copyMarkerName, type TierWriters, writerOf } from "../../TierWriters.js"
 import { objectKey } from "../objects/ObjectNames.js"
 import { type Run, runBytes } from "../objects/Run.js"
 import { bytesOf, SegmentBuilder } from "../objects/Segment.js"
@@ -38,21 +39,28 @@ const cutOf = (runs: ReadonlyArray<Run>, limits: Parameters<typeof retentionCut>
   )
 }
 
+interface Leftover {
+  readonly shard: string
+  readonly object: string
+}
+
 const readBytes = 1024 * 1024
 const sweptAtOnceMax = 1000
 
 export class TierUpkeep {
   private made = 0
   /** Objects that nobody needs any more, by their keys. */
-  private readonly left = new Map<string, { readonly shard: string; readonly object: string }>()
+  private readonly left = new Map<string, Leftover>()
+  /** Leftovers that this data directory has not written. The original of a copied directory may still need them. */
+  private readonly inherited = new Map<string, Leftover>()
+  private hasWarnedOfInherited = false
 
   constructor(
     private readonly store: ObjectStoreService,
     private readonly journal: TierJournal,
     private readonly limits: () => TierLimits,
     private readonly now: () => number,
-    /** See `TierWriters`. */
-    private readonly writerId: string | undefined
+    private readonly writers: TierWriters | undefined
   ) {}
 
   /** One pass over a shard; `all`: also of what would not be worth it yet. */
@@ -112,7 +120,7 @@ export class TierUpkeep {
   /** Stores an object that the journal knows as coming. */
   private upload(id: ShardId, builder: SegmentBuilder): Effect.Effect<Run, Failure> {
     const name = shardIdToString(id)
-    const mark = this.writerId === undefined ? "" : `-${this.writerId}`
+    const mark = this.writers === undefined ? "" : `-${this.writers.current}`
     const { pieces, run } = builder.finish(`${Math.floor(this.now()).toString(36)}-${(this.made++).toString(36)}${mark}`)
     const key = objectKey(id, run.object)
     const sizeBytes = run.end + run.indexBytes
@@ -148,7 +156,11 @@ export class TierUpkeep {
   }
 
   get hasLeftovers(): boolean {
-    return this.left.size > 0
+    return this.left.size > 0 || this.mayDeleteInherited
+  }
+
+  private get mayDeleteInherited(): boolean {
+    return this.inherited.size > 0 && this.writers?.keepsInherited?.() !== true
   }
 
   private storeSegment(shard: TieredShard, builder: SegmentBuilder, from: number): Effect.Effect<void, Failure> {
@@ -209,20 +221,33 @@ export class TierUpkeep {
     )
   }
 
-  /** These objects are nobody's: the next sweep removes them. */
+  /** This node no longer needs these objects. The next sweep removes them, unless they are inherited and must be kept. */
   leave(id: ShardId, objects: ReadonlyArray<string>): void {
-    for (const object of objects) this.left.set(objectKey(id, object), { shard: shardIdToString(id), object })
+    for (const object of objects) {
+      const leftovers = this.writers?.all.has(writerOf(object)) === true ? this.left : this.inherited
+      leftovers.set(objectKey(id, object), { shard: shardIdToString(id), object })
+    }
   }
 
   get sweep(): Effect.Effect<void, Failure> {
-    return Effect.suspend(() => {
-      const left = [...this.left].slice(0, sweptAtOnceMax)
-      if (left.length === 0) return Effect.void
-      return Effect.gen(this, function* () {
-        yield* this.store.deleteMany(left.map(([key]) => key))
-        yield* this.journal.write(left.map(([, { object, shard }]) => forget(shard, object)))
-        for (const [key] of left) this.left.delete(key)
-      })
+    return Effect.gen(this, function* () {
+      yield* this.deleteSome(this.left)
+      if (this.mayDeleteInherited) return yield* this.deleteSome(this.inherited)
+      if (this.inherited.size === 0 || this.hasWarnedOfInherited) return
+      this.hasWarnedOfInherited = true
+      yield* Effect.logWarning(
+        `this data directory is a copy, so it keeps its original's objects in the tier; delete shards/${copyMarkerName} once the original is retired`
+      )
+    })
+  }
+
+  private deleteSome(leftovers: Map<string, Leftover>): Effect.Effect<void, Failure> {
+    return Effect.gen(this, function* () {
+      const some = [...leftovers].slice(0, sweptAtOnceMax)
+      if (some.length === 0) return
+      yield* this.store.deleteMany(some.map(([key]) => key))
+      yield* this.journal.write(some.map(([, { object, shard }]) => forget(shard, object)))
+      for (const [key] of some) leftovers.delete(key)
     })
   }
 }

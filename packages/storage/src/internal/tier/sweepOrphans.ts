@@ -7,6 +7,7 @@
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { ObjectStoreService } from "../../ObjectStore.js"
+import { writerOf } from "../../TierWriters.js"
 import { objectKey, segmentFolder } from "../objects/ObjectNames.js"
 import type { TierJournal } from "./TierJournal.js"
 
@@ -25,7 +26,7 @@ export const sweepOrphans = (store: ObjectStoreService, journal: TierJournal, wr
     do {
       const { next, objects } = yield* store.list(segmentFolder, { after })
       const unknown = objects.flatMap(({ key }) => (named.has(key) ? [] : [key]))
-      const orphans = unknown.filter((key) => writerIds.has(key.slice(key.lastIndexOf("-") + 1)))
+      const orphans = unknown.filter((key) => writerIds.has(writerOf(key)))
       unmarkedCount += unknown.length - orphans.length
       if (orphans.length > 0) yield* store.deleteMany(orphans)
       count += orphans.length
