@@ -45,7 +45,7 @@ it.scopedLive("a due record is dropped only if its owner lacks the right in curr
   }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
 )
 
-it.scopedLive("in a cluster, due records are appended in order, and only after their shard has committed a write", () =>
+it.scopedLive("in a cluster, due records are appended in order, and only after their shard has committed a later write", () =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const controller = yield* Controller
@@ -57,7 +57,15 @@ it.scopedLive("in a cluster, due records are appended in order, and only after t
     const topic = topicOf(metadata.image(), "default", "t") as Topic
     const appended: Array<string> = []
     const appendOne = (_: Topic, __: number, { value }: LogRecord) => Effect.sync(() => void appended.push(String(value)))
-    const run = yield* FiberSet.makeRuntime<never>()
+    const fork = yield* FiberSet.makeRuntime<never>()
+    let startedCount = 0
+    const run = (effect: Effect.Effect<unknown>) =>
+      void fork(
+        Effect.zipRight(
+          Effect.sync(() => startedCount++),
+          effect
+        )
+      )
     const ports = {
       metadata,
       writers: { appendOne } as unknown as PartitionWriters,
@@ -69,23 +77,30 @@ it.scopedLive("in a cluster, due records are appended in order, and only after t
     const stored = new ManualShard()
     const earlier = yield* HeldRecords.open("default", stored, ports)
     earlier.delayed.stop()
-    const holds = ["first", "second"].map((id, dueMs) => {
+    const holdIn = (held: HeldRecords, id: string, dueMs: number) => {
       const record = packRecord({ timestampMs: 1, key: undefined, value: Buffer.from(id), headers: [] })
-      return Effect.runFork(earlier.hold({ ...placeOf(topic, 0), id, record, dueMs, user: "" }))
-    })
+      return Effect.runFork(held.hold({ ...placeOf(topic, 0), id, record, dueMs, user: "" }))
+    }
+    const holds = ["first", "second"].map((id, dueMs) => holdIn(earlier, id, dueMs))
     yield* until(() => {
       stored.commit()
       return holds.every((fiber) => fiber.unsafePoll() !== null)
     })
 
     const shard = stored.afterCrash(0)
-    yield* HeldRecords.open("default", shard, ports)
+    const held = yield* HeldRecords.open("default", shard, ports)
     yield* until(() => shard.waiting > 0)
+    // The replicas may have confirmed the first barrier before a pause, during which this record falls due and the group fails over.
+    holdIn(held, "third", 2)
+    yield* until(() => startedCount === 3)
     expect(appended).toEqual([])
+    shard.commit(1)
+    yield* until(() => appended.length >= 2)
+    expect(appended).toEqual(["first", "second"])
     yield* until(() => {
       shard.commit()
-      return appended.length === 2
+      return appended.length === 3
     })
-    expect(appended).toEqual(["first", "second"])
+    expect(appended).toEqual(["first", "second", "third"])
   }).pipe(Effect.provide(MetadataStore.layerMemory()))
 )

@@ -3,8 +3,8 @@
  *
  * Invariants
  * - A record is removed here only after its partition has it. A crash or a failover between the two appends it twice.
- * - In a cluster, a due record is appended only after this shard has committed a write. A former owner cannot achieve that. It would otherwise
- *   append the records that the new owner has delivered or recalled.
+ * - In a cluster, a due record is appended only after this shard has committed a write that began after the record was due. A former owner
+ *   cannot achieve that. It would otherwise append the records that the new owner has delivered or recalled.
  */
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -78,7 +78,7 @@ export class HeldRecords {
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
-  /** Due records that share the barrier which is being written. */
+  /** Records that have just fallen due together, and share the next barrier. */
   private readonly barrierWaiters: Array<(outcome: Effect.Effect<void, ConsumerRefused>) => void> = []
 
   private constructor(
@@ -201,12 +201,17 @@ export class HeldRecords {
   private confirmOwnership(): Effect.Effect<void, ConsumerRefused> {
     if (this.ports.metadata.image().nodesById.size < 2) return Effect.void
     return Effect.async((resume) => {
-      if (this.barrierWaiters.push(resume) > 1) return
-      this.delayed.writeBarrier((error) => {
-        // A full disk does not hold up the records, whose partitions may be on other nodes.
-        const outcome = error === undefined || error.isDeviceFault === true ? Effect.void : Effect.fail(unavailable(error))
-        for (const waiter of this.barrierWaiters.splice(0)) waiter(outcome)
-      })
+      if (this.barrierWaiters.push(resume) === 1) queueMicrotask(() => this.writeBarrier())
+    })
+  }
+
+  /** A record must not join a barrier that is under way: the replicas may have confirmed that one before this process was paused. */
+  private writeBarrier(): void {
+    const waiters = this.barrierWaiters.splice(0)
+    this.delayed.writeBarrier((error) => {
+      // A full disk does not hold up the records, whose partitions may be on other nodes.
+      const outcome = error === undefined || error.isDeviceFault === true ? Effect.void : Effect.fail(unavailable(error))
+      for (const waiter of waiters) waiter(outcome)
     })
   }
 
