@@ -65,6 +65,8 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private voters: ReadonlyArray<ReadonlyArray<number>>
   private readonly followers = new Map<number, Follower>()
   private isAdmitted = false
+  /** A majority of the voters follows this owner. That may be so without a commit, as when their disks are full. */
+  private hasMajority = false
   private epochStart = Number.POSITIVE_INFINITY
   private operations: Array<Operation> = []
   private callbacks: Array<Done> = []
@@ -202,7 +204,9 @@ export class Owner implements ReplicaWriter, JournalWriter {
     if (this.failure !== undefined || !this.isAdmitted) return
     if (this.recovery.is !== "open") return this.recover()
     const { pending, replica } = this
-    replica.commit(committedIndex(this.voters, this.syncedBy, this.epochStart), this.floor)
+    const committed = committedIndex(this.voters, this.syncedBy, this.epochStart)
+    this.hasMajority = committed >= 0 || committedIndex(this.voters, this.syncedBy, 0) >= 0
+    replica.commit(committed, this.floor)
     while (pending[0] !== undefined && pending[0].index <= replica.applied) {
       this.stalledTicks = 0
       for (const done of (pending.shift() as Pending).callbacks) done(undefined)
@@ -218,6 +222,11 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private get pendingBytes(): number {
     const { applied, tail } = this.replica
     return this.gatheredBytes + tail.bytesBetween(applied, tail.last)
+  }
+
+  /** -1 makes the followers suspend retention, because the other replicas may have another owner and other options. */
+  private get announcedCommit(): number {
+    return this.hasMajority ? this.replica.committed : -1
   }
 
   private get floor(): number {
@@ -269,7 +278,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     replica.append(encodeEntry(index, this.epoch, operations))
     for (const follower of this.followers.values()) {
       follower.sendEntries()
-      follower.sendCommit(replica.committed, floor)
+      follower.sendCommit(this.announcedCommit, floor)
     }
   }
 
@@ -278,7 +287,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     for (const follower of this.followers.values()) {
       follower.tick()
       follower.sendEntries()
-      follower.sendCommit(this.replica.committed, this.floor)
+      follower.sendCommit(this.announcedCommit, this.floor)
     }
     this.reportHealth()
     // Recovery may have to copy much before there is a quorum, and no client waits for it.

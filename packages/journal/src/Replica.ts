@@ -18,7 +18,7 @@ import { EntryTail } from "./core/EntryTail.js"
 import { asStorageError, type Run } from "./internal/calls.js"
 import { isEntryLog, JournalStore } from "./internal/JournalStore.js"
 import { Rounds } from "./internal/Rounds.js"
-import { ShardDamaged, ShardSet } from "./internal/ShardSet.js"
+import { type IsRemovedLater, ShardDamaged, ShardSet } from "./internal/ShardSet.js"
 
 export { journalTopic } from "./internal/JournalStore.js"
 
@@ -63,6 +63,8 @@ export class Replica {
   applied = 0
   private floor = 0
   private state = noCopy
+  /** The checkpoint from which this process began to apply entries. */
+  private resumedAfter = 0
   private appliedOffset = 0
   private unsavedBytes = 0
   private wholeAt = Number.POSITIVE_INFINITY
@@ -242,7 +244,7 @@ export class Replica {
       if (this.state.lineage >= 0 && !this.isWhole)
         this.options.warn("the group continues from an incomplete replica: it may lack records")
       const entries = this.tail.slice(this.applied, this.synced, Number.POSITIVE_INFINITY)
-      for (const { bytes } of entries) await this.shards.apply([bytes], this.tail)
+      for (const { bytes } of entries) await this.shards.apply([bytes], this.removalsUpTo(this.synced))
       await this.removeStore()
     })
   }
@@ -356,7 +358,7 @@ export class Replica {
   private resetToCheckpoint(): void {
     const { applied, offset } = this.state
     this.tail = new EntryTail(applied)
-    this.synced = this.committed = this.applied = this.floor = applied.index
+    this.synced = this.committed = this.applied = this.floor = this.resumedAfter = applied.index
     this.appliedOffset = offset
     this.unsavedBytes = 0
     this.wholeAt = Number.POSITIVE_INFINITY
@@ -394,7 +396,7 @@ export class Replica {
     const last = entries.at(-1)
     if (last === undefined) return undefined
     const encoded = entries.map(({ bytes }) => bytes)
-    return this.shards.apply(encoded, this.tail).then(
+    return this.shards.apply(encoded, this.removalsUpTo(this.committed)).then(
       () => {
         this.unsavedBytes += this.tail.bytesBetween(this.applied, last.index)
         this.applied = last.index
@@ -407,6 +409,14 @@ export class Replica {
         throw error
       }
     )
+  }
+
+  /**
+   * An uncommitted removal may still be cut, so it does not excuse missing records. The exception is a shard that was created after the checkpoint.
+   * This process has applied all its entries, so it lacks records only if its removal was applied, and therefore committed, before a restart.
+   */
+  private removalsUpTo(committed: number): IsRemovedLater {
+    return (key, { born, index }) => this.tail.removes(key, index, born > this.resumedAfter ? this.tail.last : committed)
   }
 
   private saveRound(): Promise<void> | undefined {

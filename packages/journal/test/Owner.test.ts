@@ -1,3 +1,4 @@
+import type { NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -5,11 +6,14 @@ import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { smallEntryBytes } from "../src/core/limits.js"
 import { fromFailure, toFailure } from "../src/internal/calls.js"
-import { Owner } from "../src/Owner.js"
+import { Owner, type OwnerOptions } from "../src/Owner.js"
 import { Replica } from "../src/Replica.js"
 
-/** Runs the test with an open owner whose other two replicas never answer. */
-const withoutQuorum = (test: (owner: Owner, replica: Replica) => Promise<void>) =>
+/** Runs the test with an open owner whose other two replicas never answer, unless `connect` reaches them. */
+const withoutQuorum = (
+  test: (owner: Owner, replica: Replica) => Promise<void>,
+  connect: OwnerOptions["connect"] = () => new Promise(() => {})
+) =>
   Effect.flatMap(ShardEngine, (engine) =>
     Effect.promise(async () => {
       const replica = new Replica({
@@ -20,7 +24,6 @@ const withoutQuorum = (test: (owner: Owner, replica: Replica) => Promise<void>) 
         warn: expect.fail
       })
       await replica.found(1)
-      const connect = () => new Promise<void>(() => {})
       const owner = new Owner({ nodeId: 1, groupId: 1, epoch: 2, replicas: [1], replica, connect, changed: () => {} })
       await vi.waitUntil(() => owner.isOpen, { timeout: 10_000 })
       owner.configure([[1, 2, 3]], [])
@@ -62,3 +65,33 @@ it("small operations share one entry while the previous entry is uncommitted, an
     expect(await committed).toBeUndefined()
     expect(replica.tail.last).toBe(last + 3)
   }))
+
+it("tells a follower when the two of them are no majority, but not when a majority merely cannot write", async () => {
+  const commits: Array<number> = []
+  let handler: NodeLinkHandler
+  const say = (message: object) => queueMicrotask(() => handler.onFrame(Buffer.from(JSON.stringify(message))))
+  // Node 2 follows, but syncs no entry.
+  const send = (frame: Uint8Array) => {
+    const text = Buffer.from(frame).toString()
+    const { index, is } = JSON.parse(text.startsWith("{") ? text : "{}")
+    const start = { epoch: 1, index: 0 }
+    if (is === "hello") say({ is: "position", position: { lineage: 1, isWhole: true, end: start, epochs: [start] } })
+    if (is === "follow") say({ is: "synced", index: 0, isWhole: true, canOwn: false })
+    if (is === "commit") commits.push(index)
+  }
+  const connect = async (nodeId: number, accept: NodeLinkAcceptor) => {
+    if (nodeId !== 2) await new Promise(() => {})
+    handler = accept({ peerNodeId: 2, peerAddress: "test", saturated: false, send, close: () => {} })
+  }
+  await withoutQuorum(async (owner) => {
+    const nextCommit = async () => {
+      const count = commits.length
+      await vi.waitUntil(() => commits.length > count, { timeout: 10_000 })
+      return commits[count]
+    }
+    await vi.waitUntil(() => owner.progressOf(2).lagBytes !== undefined, { timeout: 10_000 })
+    expect(await nextCommit()).toBe(1)
+    owner.configure([[1, 2, 3, 4, 5]], [])
+    expect(await nextCommit()).toBe(-1)
+  }, connect)
+})

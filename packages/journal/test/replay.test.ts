@@ -70,3 +70,11 @@ it("still reports a shard that lacks records and is not removed", async () => {
   await until(() => replica.applied === 2 || !replica.isWhole)
   expect(replica.isWhole).toBe(false)
 })
+
+it("does not take an uncommitted removal for the reason why a shard lacks records", async () => {
+  const replica = await restartedAfter([[reconfigure], [appendAt(1)]], true)
+  replica.append(encodeEntry(3, 1, [remove]))
+  replica.commit(2, 0)
+  await until(() => replica.applied === 2 || !replica.isWhole)
+  expect(replica.isWhole).toBe(false)
+})

@@ -39,7 +39,7 @@ export type ShardState<Options = OpenOptions> = Omit<typeof ShardState.Type, "op
 
 export const OwnerMessage = orLaterKinds(
   Schema.Union(
-    /** No connected replica needs the entries up to `floor`. */
+    /** No connected replica needs the entries up to `floor`. `index` is -1 while the owner reaches no majority. */
     kind("commit", { index: Schema.Number, floor: Schema.Number }),
     /** From now on the replica refuses older epochs. */
     kind("hello", { groupId: Schema.Number, epoch: Schema.Number }),

@@ -54,9 +54,9 @@ export class EntryTail {
     return entries
   }
 
-  /** Whether the entry at `from`, or a later one, removes the shard. */
-  removes(key: string, from: number): boolean {
-    return this.slice(from - 1, this.last, Number.POSITIVE_INFINITY).some(({ bytes }) =>
+  /** Whether one of the entries from `from` through `to` removes the shard. */
+  removes(key: string, from: number, to: number): boolean {
+    return this.slice(from - 1, Math.min(to, this.last), Number.POSITIVE_INFINITY).some(({ bytes }) =>
       entryOperations(bytes).some((operation) => operation.kind === "remove" && operation.key === key)
     )
   }

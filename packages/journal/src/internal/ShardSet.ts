@@ -15,13 +15,15 @@ import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
 import { withoutCompaction } from "@effectmq/storage/TopicShard"
-import type { EntryTail } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
 
 export interface HeldShard extends Catalogued {
   readonly shard: Shard
 }
+
+/** Whether it is certain that the entry at `index`, or a later one, removes the shard that the entry `born` has created. */
+export type IsRemovedLater = (key: string, at: { readonly born: number; readonly index: number }) => boolean
 
 /** What the engines may remove by themselves. */
 export type Cleaning = "none" | "retention" | "all"
@@ -149,8 +151,8 @@ export class ShardSet {
     await writes.settled()
   }
 
-  /** Index 0 is a piece of a copy, for the shards as they are now. Other entries come with the `tail` that contains them. */
-  async apply(entries: ReadonlyArray<Buffer>, tail?: EntryTail): Promise<void> {
+  /** Index 0 is a piece of a copy, for the shards as they are now. Other entries come with `isRemovedLater`. */
+  async apply(entries: ReadonlyArray<Buffer>, isRemovedLater?: IsRemovedLater): Promise<void> {
     const writes = new Writes()
     try {
       for (const entry of entries) {
@@ -164,7 +166,8 @@ export class ShardSet {
           else if (held !== undefined && batchEndOffset(payload) > held.shard.endOffset()) {
             if (batchBaseOffset(payload) !== held.shard.endOffset()) {
               // If a removed shard's entries are applied again, one that only changed its options recreates it empty. That is not damage.
-              if (held.shard.endOffset() > 0 || tail?.removes(key, index) !== true) throw new ShardDamaged(key)
+              if (held.shard.endOffset() > 0 || isRemovedLater?.(key, { born: held.born, index }) !== true)
+                throw new ShardDamaged(key)
               await this.change(writes, index, { ...operation, kind: "remove" }, held)
               continue
             }
