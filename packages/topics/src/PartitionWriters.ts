@@ -21,6 +21,7 @@ import type { LogRecord } from "./LogRecord.js"
 export type Appended = (error: StorageError | undefined, offset: number) => void
 
 interface Append {
+  readonly topic: Topic
   readonly records: ReadonlyArray<LogRecord>
   readonly done: Appended
   /** Opens the partition for later appends, which use another writer. */
@@ -48,12 +49,14 @@ export class PartitionWriters {
   ) {}
 
   /** There must be at least one record. */
-  append(topic: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended): void {
+  append(given: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended): void {
+    const key = keyOf(given, partition)
+    const previous = this.newestByPartition.get(key)
+    // A caller may still have an earlier version of the topic, whose writer would overtake the unfinished appends.
+    const topic = previous !== undefined && this.slotsByTopic.get(given)?.[partition] !== undefined ? previous.topic : given
     const slots = this.slotsByTopic.get(topic) ?? []
     const slot = slots[partition]
-    const append: Append = { records, done, openNext: undefined }
-    const key = keyOf(topic, partition)
-    const previous = this.newestByPartition.get(key)
+    const append: Append = { topic, records, done, openNext: undefined }
     this.newestByPartition.set(key, append)
     if (slot instanceof ShardWriter) slot.append(append)
     else if (slot !== undefined) slot.push(append)

@@ -59,3 +59,15 @@ it.scopedLive("an append does not overtake one that was made before the topic ch
     expect(yield* Effect.promise(() => Promise.all(offsets))).toEqual([0, 1])
   }).pipe(node)
 )
+
+it.scopedLive("an append with an earlier version of the topic does not overtake one with the current version", () =>
+  Effect.gen(function* () {
+    const [before, after] = [yield* create, yield* keepForEver]
+    const writers = yield* makePartitionWriters
+    yield* writers.appendOne(before, 0, record)
+    const offsets = [before, after, before, after].map(
+      (topic) => new Promise<number>((resolve) => writers.append(topic, 0, [record], (_, offset) => resolve(offset)))
+    )
+    expect(yield* Effect.promise(() => Promise.all(offsets))).toEqual([1, 2, 3, 4])
+  }).pipe(node)
+)
