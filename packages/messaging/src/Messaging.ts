@@ -36,6 +36,7 @@ import { type PublishRuleOptions, PublishRules } from "./core/PublishRules.js"
 import { Delayed, type DelayedLimits } from "./delayed/Delayed.js"
 import { GroupStore } from "./shared/GroupStore.js"
 import { FeedQueues } from "./log/LogFeed.js"
+import type { ForwardedAppends } from "./log/LogSource.js"
 import { MessageLog } from "./log/MessageLog.js"
 import { makePipeline } from "./pipeline/Pipeline.js"
 import { Retained, type RetainedLimits } from "./retained/Retained.js"
@@ -176,12 +177,12 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
     const routeTimer = { nowMs: () => performance.now(), found: (tookMs: number) => routeSeconds.observe(tookMs / 1000) }
 
     /** Opens a shard; one that is open is given the options of now. */
-    const openShard = (engine: ShardEngineService, tenant: string, topic: string, partition = 0) =>
-      engine.open({ tenant, topic, partition }, shardOptions(topic, options))
-    const openLog = (engine: ShardEngineService, tenant: string, sourceCount: number) =>
+    const openShard = (engine: ShardEngineService, tenant: string, topic: string) =>
+      engine.open({ tenant, topic, partition: 0 }, shardOptions(topic, options))
+    const openLog = (engine: ShardEngineService, tenant: string, sourceCount: number, forwarded: ForwardedAppends) =>
       Effect.forEach(
         Array.from({ length: sourceCount }, (_, source) => source),
-        (source) => openShard(engine, tenant, logTopic, source)
+        (partition) => engine.open({ tenant, topic: logTopic, partition }, logOptions(options, forwarded))
       )
 
     const open = (tenant: string) =>
@@ -195,9 +196,10 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
             Effect.annotateLogs({ tenant, shards: sourceCount, configured: options.logShards })
           )
         }
-        const logShards = yield* openLog(engine, tenant, sourceCount)
+        const forwarded = { pending: 0 }
+        const logShards = yield* openLog(engine, tenant, sourceCount, forwarded)
         const routes = new RouteTable(sourceCount, routeTimer)
-        const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish), arrivals)
+        const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish), arrivals, forwarded)
         const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained, peers !== undefined)
         const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options.delayed)
         delayed.catchUp = (done) => run(Effect.map(Effect.isSuccess(metadata.sync), done))
@@ -248,7 +250,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
     const configureShards = Effect.gen(function* () {
       const engine = yield* engines.engine(options.engine)
       for (const { log, tenant } of spacesByTenant.values()) {
-        yield* openLog(engine, tenant, log.sourceCount)
+        yield* openLog(engine, tenant, log.sourceCount, log.forwarded)
         for (const topic of compactedTopics) yield* openShard(engine, tenant, topic)
         if (peers !== undefined) yield* openShard(engine, tenant, peersTopic)
       }
@@ -425,6 +427,17 @@ const shardOptions = (topic: string, options: MessagingOptions): ShardOptions =>
         // A node that was away is to hear of what was removed.
         ...(topic === "__retained" ? { tombstoneRetentionMs: dayMs } : {})
       }
+
+/**
+ * Other groups recognize duplicates by their offsets in this log. A power loss must not free an offset that they have seen, so the messages
+ * for them are synced at any durability.
+ */
+const logOptions = (options: MessagingOptions, forwarded: ForwardedAppends): ShardOptions => ({
+  ...shardOptions(logTopic, options),
+  get durability() {
+    return forwarded.pending > 0 ? "fsync" : options.durability
+  }
+})
 
 /** How many shards the tenant's log has; undefined where it has none yet. */
 const logShardCount = (shards: ReadonlyArray<ShardId>, tenant: string): number | undefined => {

@@ -1,7 +1,11 @@
 /**
  * QoS 1 messages for persistent sessions in other groups commit only there, unless that group cannot take them.
  */
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { PeerStore } from "../src/internal/peers/PeerStore.js"
 import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
@@ -96,7 +100,7 @@ it("are kept for a group that was lost while this one was down, also for its sha
   await eventually(() => expect([session.received, worker?.received]).toEqual([["kept"], ["shared"]]))
 })
 
-it("and QoS 2 messages arrive although a power loss has cut the sender's log below the receiver's position", async () => {
+it("and QoS 2 messages arrive although the sender's log was cut below the receiver's position", async () => {
   for (const text of ["a", "b"]) await cluster.send(1, "s/1", text, { qos: 2 })
   // Only the name of the log survives.
   const names = [(cluster.space(1).peers as TenantPeers)["store"].log]
@@ -107,4 +111,47 @@ it("and QoS 2 messages arrive although a power loss has cut the sender's log bel
   for (const text of ["c", "d", "e"]) await cluster.send(1, "s/1", text, { qos: 2 })
   await eventually(() => expect(session.received).toContain("e"))
   expect(session.received).toEqual(["a", "b", "c", "d", "e"])
+})
+
+const giveNode1ADisk = async () => {
+  // With this number, a power loss takes every unsynced write.
+  cluster.disksByNode.set(1, new SimulatedDisk(() => 0.1))
+  await cluster.wipe(1)
+  await cluster.start(1)
+}
+
+it("and QoS 2 messages arrive although an unsynced sender lost power, and restarted again before it reached the group", async () => {
+  await giveNode1ADisk()
+  // A checkpoint makes the name of the log durable.
+  const engines = Context.get(cluster.node(1).engines, ShardEngines)
+  await Effect.runPromise(Effect.flatMap(engines.engine("file"), ({ clean }) => clean))
+  for (const text of ["a", "b"]) await cluster.send(1, "s/1", text, { qos: 2 })
+  await cluster.losePower(1)
+  await loseNode2()
+  await cluster.start(1)
+  for (const text of ["c", "d", "e"]) await cluster.send(1, "s/1", text, { qos: 2 })
+  await cluster.stop(1)
+  await cluster.start(1)
+  await returnNode2()
+  await eventually(() => expect(session.received).toContain("e"))
+  expect(session.received).toEqual(["c", "d", "e"])
+})
+
+it("are synced in an unsynced log, while messages for the group's own sessions are not", async () => {
+  await giveNode1ADisk()
+  cluster.subscriber(1, "own", true).subscribe("own").follow()
+  await loseNode2()
+  await eventually(() => expect(storedFilters(1)).toEqual(["s/#"]))
+  const sync = vi.spyOn(cluster.disksByNode.get(1) as SimulatedDisk, "sync")
+  const { log } = cluster.space(1)
+  const append = log.append.bind(log)
+  const pending: Array<number> = []
+  log.append = (source, publish) => {
+    append(source, publish)
+    pending.push(log.forwarded.pending)
+  }
+  await cluster.send(1, "s/1", "synced")
+  expect(sync).toHaveBeenCalled()
+  await cluster.send(1, "own", "not synced")
+  expect(pending).toEqual([1, 0])
 })

@@ -10,7 +10,7 @@ export const mqttLogKeys = {
   }),
   "mqtt.log.durability": oneOf(["fsync", "interval", "os"], {
     fallback: "fsync",
-    doc: "When a QoS 1 or 2 message is acknowledged. `fsync`: after it is synced to disk. `interval`: after it is written, with a sync within `storage.wal.syncIntervalMs`. `os`: after it is written."
+    doc: "When a QoS 1 or 2 message is acknowledged. `fsync`: after it is synced to disk. `interval`: after it is written, with a sync within `storage.wal.syncIntervalMs`. `os`: after it is written. A message that another shard group reads from the log is always synced."
   }),
   "mqtt.log.shards": integer({
     fallback: 1,

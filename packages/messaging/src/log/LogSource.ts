@@ -23,6 +23,11 @@ export interface LogSourceReader {
   appendedElsewhere(entry: LogEntry): void
 }
 
+/** Counts the uncommitted messages that other shard groups will read from the log. While there are any, appends must be synced. */
+export interface ForwardedAppends {
+  pending: number
+}
+
 /** A batch of ours, from its append until it is given out. */
 interface OwnBatch {
   readonly baseOffset: number
@@ -41,7 +46,8 @@ export class LogSource {
     readonly shard: Shard,
     time: Time,
     run: (effect: Effect.Effect<void>) => void,
-    private readonly reader: LogSourceReader
+    private readonly reader: LogSourceReader,
+    private readonly forwarded: ForwardedAppends = { pending: 0 }
   ) {
     this.writer = new ShardWriter<PendingPublish>(
       shard,
@@ -63,6 +69,7 @@ export class LogSource {
   }
 
   append(publish: PendingPublish): void {
+    if (isForwarded(publish)) this.forwarded.pending++
     this.writer.append(publish)
   }
 
@@ -77,6 +84,7 @@ export class LogSource {
   }
 
   private committed(publishes: ReadonlyArray<PendingPublish>, error: StorageError | undefined): void {
+    if (this.forwarded.pending > 0) for (const publish of publishes) if (isForwarded(publish)) this.forwarded.pending--
     const index = this.own.findIndex((batch) => batch.publishes === publishes)
     if (error !== undefined) {
       if (index >= 0) this.own.splice(index, 1)
@@ -120,6 +128,8 @@ export class LogSource {
     this.giveOut()
   }
 }
+
+const isForwarded = ({ destinations }: PendingPublish): boolean => destinations !== undefined && destinations.groupIds.length > 0
 
 const encodePublish = (builder: RecordBatchBuilder, { destinations, message, route }: PendingPublish): void =>
   route.isReceived

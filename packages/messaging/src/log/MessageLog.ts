@@ -13,7 +13,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import { Arrivals } from "./Arrivals.js"
 import type { Message } from "../Message.js"
 import { LogReplay } from "./LogReplay.js"
-import { LogSource } from "./LogSource.js"
+import { type ForwardedAppends, LogSource } from "./LogSource.js"
 import { keyToTopic, readMessages } from "../MessageRecord.js"
 import type { PendingPublish } from "../Publish.js"
 import type { LogEntry } from "../Subscriber.js"
@@ -67,13 +67,14 @@ export class MessageLog {
     /** Runs an effect in the background; failures are the effect's own to handle. */
     private readonly run: (effect: Effect.Effect<void>) => void,
     private readonly onCommitted: (publish: PendingPublish) => void,
-    readonly arrivals = new Arrivals(time)
+    readonly arrivals = new Arrivals(time),
+    readonly forwarded: ForwardedAppends = { pending: 0 }
   ) {
     const reader = {
       published: (publish: PendingPublish) => this.published(publish),
       appendedElsewhere: (entry: LogEntry) => this.readers.appendedElsewhere(entry)
     }
-    this.sources = shards.map((shard, source) => new LogSource(source, shard, time, run, reader))
+    this.sources = shards.map((shard, source) => new LogSource(source, shard, time, run, reader, forwarded))
     const replayed = {
       read: this.read.bind(this),
       wants: (topic: string) => this.readers.wantsAgain(topic),

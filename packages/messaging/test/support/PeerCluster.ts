@@ -12,7 +12,10 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
+import { Disk } from "@effectmq/storage/Disk"
+import * as FileEngine from "@effectmq/storage/FileEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import type { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -46,6 +49,8 @@ class OneNode {
 
 export class PeerCluster {
   readonly links = new MemoryNodes()
+  /** A node with a disk keeps its log there, with the durability `os`. The others keep it in memory. */
+  readonly disksByNode = new Map<number, SimulatedDisk>()
   private readonly nodes = new Map<number, OneNode>()
   private readonly listeners = new Set<Parameters<MetadataService["onChange"]>[0]>()
   private readonly staleNodes = new Set<number>()
@@ -93,8 +98,11 @@ export class PeerCluster {
   /** `restore` puts back the sessions of before. */
   async start(nodeId: number, restore: () => void | Promise<void> = () => {}): Promise<void> {
     let node = this.nodes.get(nodeId)
+    const disk = this.disksByNode.get(nodeId)
     if (node === undefined) {
-      const engines = ShardEngines.layer({}).pipe(Layer.provide(PrometheusMeters.layer()))
+      const file = FileEngine.layerDisk({ directory: "/data", walFileBytes: 64 * 1024 })
+      const others = disk === undefined ? [] : [Layer.provide(file, Layer.succeed(Disk, disk))]
+      const engines = ShardEngines.layer({ others }).pipe(Layer.provide(PrometheusMeters.layer()))
       node = new OneNode(await Effect.runPromise(Layer.buildWithScope(engines, this.scope)))
       this.nodes.set(nodeId, node)
     }
@@ -110,7 +118,8 @@ export class PeerCluster {
       }
     }
     node.scope = Effect.runSync(Scope.make())
-    const layer = Messaging.layer({ engine: "memory", maintainIntervalMs: 20 }).pipe(
+    const storage = disk === undefined ? ({ engine: "memory" } as const) : ({ engine: "file", durability: "os" } as const)
+    const layer = Messaging.layer({ ...storage, maintainIntervalMs: 20 }).pipe(
       Layer.provide(this.links.layer(nodeId)),
       Layer.provide(Layer.succeedContext(node.engines)),
       Layer.provide(Layer.merge(Layer.succeed(Metadata, metadata), PrometheusMeters.layer()))
@@ -140,6 +149,14 @@ export class PeerCluster {
   async wipe(nodeId: number): Promise<void> {
     await this.stop(nodeId)
     this.nodes.delete(nodeId)
+  }
+
+  /** Stops a node that has a disk, and loses its unsynced writes. */
+  async losePower(nodeId: number): Promise<void> {
+    const disk = this.disksByNode.get(nodeId) as SimulatedDisk
+    disk.crash()
+    await this.wipe(nodeId)
+    this.disksByNode.set(nodeId, disk.restarted("lost"))
   }
 
   async remove(): Promise<void> {

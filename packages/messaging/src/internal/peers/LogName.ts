@@ -1,8 +1,9 @@
 /**
  * The name under which other groups count the offsets of a tenant's log.
  *
- * A log that is not synced can lose its tail in a power loss, and then gives the same offsets to other messages. A group that has read the
- * lost tail would drop those as duplicates. Its first welcome reveals that, and the log gets a new name before anything is sent to it.
+ * Messages for other groups are synced before they are sent, so a power loss does not remove them. The log can still be shorter than what a
+ * group has read, if an older release did not sync it or the data directory was replaced by an earlier copy. That group would drop new
+ * messages as duplicates. Its first welcome reveals that, and the log gets a new name before anything is sent to it.
  */
 import type { PeerWord } from "./PeerMessages.js"
 import type { PeerStore } from "./PeerStore.js"
