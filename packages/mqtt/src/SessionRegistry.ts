@@ -19,6 +19,7 @@ import type { SessionContext, SessionOutput, SessionPublisher } from "./core/Ses
 import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "./core/SessionRecords.js"
 import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
+import { EndingSessions } from "./internal/EndingSessions.js"
 import { willMessage, WillPublication } from "./WillPublication.js"
 
 export interface OpenRequest {
@@ -63,10 +64,13 @@ export class SessionRegistry {
   private publishing = 0
   private waiting: Array<() => void> = []
   events: ClientEvents = noClientEvents
-  /** Called when a session begins or ends, apart from those that are restored. */
+  /** Called when a session begins and when its end is durable, apart from those that are restored. */
   onSession: ((clientId: string, exists: boolean) => void) | undefined = undefined
+  readonly ending: EndingSessions
 
-  constructor(private readonly context: SessionContext<Session>) {}
+  constructor(private readonly context: SessionContext<Session>) {
+    this.ending = new EndingSessions(context.space.time, (clientId) => this.reportEnd(clientId))
+  }
 
   get size(): number {
     return this.sessionsByClientId.size
@@ -374,10 +378,16 @@ export class SessionRegistry {
     }
     this.timers.clear(session)
     this.sessionsByClientId.delete(session.clientId)
-    this.onSession?.(session.clientId, false)
     if (session.durable) this.persistent--
     session.end()
+    if (session.durable) this.ending.add(session)
+    else this.reportEnd(session.clientId)
     if (session.will !== undefined) this.publishWill(session)
+  }
+
+  /** The owner of the client id must keep asking this group for as long as a crash could restore a session. */
+  private reportEnd(clientId: string): void {
+    if (!this.sessionsByClientId.has(clientId) && !this.ending.has(clientId)) this.onSession?.(clientId, false)
   }
 
   private arm(session: Session): void {

@@ -72,7 +72,8 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
           const registry = parts.registry(word.tenant)
           registry?.clientCame(word.clientId, word.isClean)
           const found: Found = { seenAtMs: registry?.leave(word.clientId, word.isClean) ?? 0 }
-          return answer(found)
+          if (registry === undefined || !word.isClean) return answer(found)
+          return registry.ending.whenDurable(word.clientId, () => answer(found))
         }
         case "look": {
           const found: Found = { seenAtMs: parts.registry(word.tenant)?.seenAtMs(word.clientId, true) ?? 0 }

@@ -293,7 +293,7 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   if (session.durable) session.afterWrite(proceed)
   // A crash from now on must publish the will [MQTT-3.1.2-8].
   else if (will !== undefined && journal.whenWritten !== undefined) journal.whenWritten(clientId, proceed)
-  else proceed()
+  else registry.ending.whenDurable(clientId, proceed)
 }
 
 const welcome = (machine: ConnectionMachine, session: Session, present: boolean, data: Uint8Array | undefined): void => {

@@ -1,0 +1,48 @@
+/**
+ * The persistent sessions that have ended, but whose end is not durable yet. A crash would restore them, so a clean start under the same
+ * client id waits for the write [MQTT-3.1.2-4].
+ */
+import type { Time } from "@effectmq/messaging/Time"
+import { silentMsMax } from "../cluster/ClientIdKeeper.js"
+import type { Session } from "../core/Session.js"
+
+export class EndingSessions {
+  private readonly waitersByClientId = new Map<string, Array<() => void>>()
+
+  constructor(
+    private readonly time: Pick<Time, "after">,
+    private readonly onDurable: (clientId: string) => void
+  ) {}
+
+  has(clientId: string): boolean {
+    return this.waitersByClientId.has(clientId)
+  }
+
+  /** To be called directly after `Session.end`. */
+  add(session: Session): void {
+    const { clientId } = session
+    const waiters: Array<() => void> = []
+    this.waitersByClientId.set(clientId, waiters)
+    session.afterWrite(() => {
+      // A later session of the client may have ended meanwhile.
+      if (this.waitersByClientId.get(clientId) === waiters) this.waitersByClientId.delete(clientId)
+      this.onDurable(clientId)
+      for (const waiter of waiters.splice(0)) waiter()
+    })
+  }
+
+  /**
+   * Calls back once the end of the client's session is durable, and at once if none is pending. A group that cannot write delays a clean
+   * start no longer than a group that does not answer.
+   */
+  whenDurable(clientId: string, done: () => void): void {
+    const waiters = this.waitersByClientId.get(clientId)
+    if (waiters === undefined) return done()
+    // All waiters have the same time limit, so the oldest expires first.
+    const stop = this.time.after(silentMsMax, () => waiters.shift()?.())
+    waiters.push(() => {
+      stop()
+      done()
+    })
+  }
+}

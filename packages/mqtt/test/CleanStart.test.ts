@@ -1,0 +1,88 @@
+/** A clean start is answered only when a crash can no longer restore the client's previous session [MQTT-3.1.2-4]. */
+import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
+import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { expect, it } from "vitest"
+import * as ClientClaims from "../src/cluster/ClientClaims.js"
+import { silentMsMax } from "../src/cluster/ClientIdKeeper.js"
+import { MqttWorld } from "./support/MqttWorld.js"
+
+const withOldSession = async () => {
+  const world = await MqttWorld.make()
+  world.connect("device", { clean: false, properties: { sessionExpiryInterval: 100 } }).cut()
+  world.settle()
+  return world
+}
+
+/** Sends CONNECT and ends the tick, without committing any write. */
+const startClean = (world: MqttWorld, clientId: string) => {
+  const client = world.client()
+  client.send({ cmd: "connect", clientId, clean: true, keepalive: 0 })
+  world.time.endTick()
+  return client
+}
+
+it("waits for the end of the old session in the same group, also when the client tries again", async () => {
+  const world = await withOldSession()
+  expect(startClean(world, "device").take()).toEqual([])
+  const retry = startClean(world, "device")
+  expect(retry.take()).toEqual([])
+  expect(startClean(world, "new").take()).toMatchObject([{ cmd: "connack", reasonCode: 0 }])
+  world.settle()
+  expect(retry.take()).toMatchObject([{ cmd: "connack", reasonCode: 0, sessionPresent: false }])
+  expect((await world.crash()).tenant.registry.size).toBe(0)
+})
+
+it("is admitted after a limited time if the end cannot be written", async () => {
+  const world = await withOldSession()
+  for (const shard of world.shards) shard.broken = true
+  const client = startClean(world, "device")
+  world.settle()
+  expect(client.take()).toEqual([])
+  world.advance(silentMsMax)
+  expect(client.take()).toMatchObject([{ cmd: "connack", reasonCode: 0 }])
+})
+
+it("finds the group listed until the end of its session is durable", async () => {
+  const world = await withOldSession()
+  const reports: Array<boolean> = []
+  world.tenant.registry.onSession = (_, exists) => void reports.push(exists)
+  world.tenant.registry.delete("device")
+  expect(reports).toEqual([])
+  world.settle()
+  expect(reports).toEqual([false])
+})
+
+it("is granted when the end of the old session is durable in another group", () =>
+  Effect.gen(function* () {
+    const links = new MemoryNodes()
+    const targets = [1, 2].map((nodeId) => ({ nodeId, address: `node-${nodeId}:1` }))
+    const group = (groupId: number, { tenant: { registry }, time }: MqttWorld) =>
+      Effect.flatMap(Layer.build(links.layer(groupId)), (context) => {
+        const transport = Context.get(context, NodeTransport)
+        const nodes: BrokerNodes = {
+          transport,
+          alive: () => targets,
+          lost: () => [],
+          keeperOf: () => targets[0],
+          onChange: () => () => {}
+        }
+        return ClientClaims.make({ nodes, time, registries: () => [], registry: () => registry, log: () => {} })
+      })
+    const old = yield* Effect.promise(withOldSession)
+    yield* group(2, old)
+    const claims = yield* group(1, yield* Effect.promise(() => MqttWorld.make()))
+    const granted: Array<string> = []
+    for (const clientId of ["device", "new"]) claims.claim("default", clientId, true, () => void granted.push(clientId))
+    const isGranted = (clientId: string) =>
+      Effect.promise(() => expect.poll(() => granted, { timeout: 20_000 }).toContain(clientId))
+    // Both questions share a link, so an immediate answer to the first would have arrived by now.
+    yield* isGranted("new")
+    expect([granted, old.tenant.registry.size]).toEqual([["new"], 0])
+    old.settle()
+    yield* isGranted("device")
+    expect((yield* Effect.promise(() => old.crash())).tenant.registry.size).toBe(0)
+  }).pipe(Effect.scoped, Effect.runPromise))
