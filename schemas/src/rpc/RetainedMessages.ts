@@ -29,7 +29,8 @@ export const RetainedWord = orLaterKinds(
       refused: Schema.optional(Schema.Array(Int)),
       failure: Schema.optional(Schema.Struct({ reason: Schema.Literal("full", "io"), message: Text }))
     }),
-    kind("read", { reads: Schema.Array(RetainedRead) }),
+    /** `mayPostpone`: while the host is still searching, it may answer with a `page` that has no batch. The caller then asks again. */
+    kind("read", { reads: Schema.Array(RetainedRead), mayPostpone: Schema.optional(Schema.Boolean) }),
     /** Answers the reads that found nothing. */
     kind("none", { numbers: Schema.Array(Int) }),
     /** Answers one read. `version` keeps messages that are published after the first page out of later pages. */

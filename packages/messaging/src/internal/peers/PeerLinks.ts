@@ -22,7 +22,7 @@ import { InboundLink } from "./InboundLink.js"
 import type { KnownGroup } from "./KnownGroup.js"
 import { OutboundLink } from "./OutboundLink.js"
 import type { PeerGroup } from "./PeerGroup.js"
-import { PeerGroups } from "./PeerGroups.js"
+import { PeerGroups, type PeerGroupsParts } from "./PeerGroups.js"
 import { encodeWord } from "./PeerMessages.js"
 import type { Router } from "./Router.js"
 
@@ -60,6 +60,8 @@ export const make = (
     const { transport, metadata, meters, router, time, random } = parts
     const groupId = transport.nodeId
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const warn: PeerGroupsParts["warn"] = (message, fields) =>
+      void runFork(Effect.annotateLogs(Effect.logWarning(message), fields))
     const peers = new PeerGroups({
       groupId,
       start: Math.floor(random() * 2 ** 52).toString(36),
@@ -69,9 +71,9 @@ export const make = (
       isCut: () => metadata.isStale(),
       fault: () => metadata.fault(),
       catchUp: (done) => void runFork(Effect.map(Effect.isSuccess(metadata.sync), done)),
-      warn: (message, fields) => void runFork(Effect.annotateLogs(Effect.logWarning(message), fields))
+      warn
     })
-    const retained = new ClusterRetained(peers, time, parts.retainedTenants)
+    const retained = new ClusterRetained(peers, time, parts.retainedTenants, warn)
     peers.retained = retained
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {

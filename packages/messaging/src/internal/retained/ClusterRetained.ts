@@ -12,7 +12,7 @@ import type { Message } from "../../Message.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { RetainedOwners, RetainedWritten } from "../../SpacePeers.js"
 import type { Time } from "../../Time.js"
-import type { PeerGroups } from "../peers/PeerGroups.js"
+import type { PeerGroups, PeerGroupsParts } from "../peers/PeerGroups.js"
 import type { TenantPeers } from "../peers/TenantPeers.js"
 import { type CursorHost, MergedCursor } from "./MergedCursor.js"
 import { RetainedCaller, type State, type Written } from "./RetainedCaller.js"
@@ -40,7 +40,8 @@ const keyOf = ({ message, tenant }: Write): string => `${tenant.space.tenant}\0$
 const waitingBytesMax = 64 * 1024 * 1024
 /** Reads wait about two seconds for a handover before they ask all groups, which could return a message that was removed meanwhile. */
 const settleTicks = 10
-const expireTicks = 150
+/** Dropped writes are logged once a minute. */
+const warnTicks = 300
 /** A retained message that went to subscribers this recently may not have reached its owner. */
 const recentTicks = 300
 
@@ -67,11 +68,15 @@ export class ClusterRetained {
   private plan = 0
   private ticks = 0
   private unsettledAtTick = 0
+  /** The dropped writes that are not logged yet, and the last of them. */
+  private drops: { readonly count: number; readonly tenant: string; readonly topic: string } | undefined
+  private warnedAtTick = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly peers: PeerGroups,
     readonly time: Time,
-    private readonly storedTenants: ReadonlyArray<string>
+    private readonly storedTenants: ReadonlyArray<string>,
+    private readonly warn: PeerGroupsParts["warn"]
   ) {
     this.groupId = peers.groupId
     this.pages = new RetainedPages(peers.start, time)
@@ -129,9 +134,11 @@ export class ClusterRetained {
   }
 
   tick(): void {
+    this.pages.tick()
     this.readers.tick()
     this.order.tick()
-    if (++this.ticks % expireTicks === 0) this.pages.expire()
+    this.ticks++
+    this.warnOfDrops()
     if (!this.isSettled && this.ticks === this.unsettledAtTick + settleTicks) this.readers.wakeAll()
   }
 
@@ -275,7 +282,18 @@ export class ClusterRetained {
 
   private finish(write: Write): void {
     this.peers.barrier.end(write.operation)
-    write.done?.(write.error, write.isRefused)
+    if (write.done !== undefined) return write.done(write.error, write.isRefused)
+    if (write.error !== noRoom) return
+    // The publisher of a QoS 0 message cannot be told.
+    this.peers.counters.dropped++
+    this.drops = { count: (this.drops?.count ?? 0) + 1, tenant: write.tenant.space.tenant, topic: write.message.topic }
+  }
+
+  private warnOfDrops(): void {
+    if (this.drops === undefined || this.ticks < this.warnedAtTick + warnTicks) return
+    this.warn(`retained QoS 0 messages were not stored: ${noRoom.message}`, this.drops)
+    this.drops = undefined
+    this.warnedAtTick = this.ticks
   }
 
   // --- for a tenant

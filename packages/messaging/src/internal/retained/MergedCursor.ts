@@ -8,7 +8,7 @@
 import type { Message } from "../../Message.js"
 import type { RemoteCursor, RetainedEntry } from "../../retained/RetainedEntry.js"
 import { orderKeyOf } from "./RetainedLayout.js"
-import type { Page, PageRequest } from "./RetainedPages.js"
+import { isPostponed, type Page, type PageRequest } from "./RetainedPages.js"
 
 /** A time, and the count of retained messages that had gone to this group's subscribers. */
 export interface Moment {
@@ -40,6 +40,8 @@ interface Source {
   bytes: number
   hasMore: boolean
   isReading: boolean
+  /** The group is still searching. The read counts as open until `resume`. */
+  isPostponed: boolean
   version: string
 }
 
@@ -51,6 +53,8 @@ export class MergedCursor implements RemoteCursor {
   done = false
   /** The host counts its ticks here, and `used` resets it. */
   idleTicks = 0
+  /** The host counts its ticks here too, and only `wait` resets it. */
+  waitTicks = 0
   bytes = 0
   private sources: ReadonlyArray<Source> | undefined
   private plan = -1
@@ -96,6 +100,7 @@ export class MergedCursor implements RemoteCursor {
   wait(ready: () => void): boolean {
     if (this.done || this.prepare()) return false
     this.waiter = ready
+    this.waitTicks = 0
     this.host.used(this, 0)
     return true
   }
@@ -106,6 +111,13 @@ export class MergedCursor implements RemoteCursor {
     if (waiter === undefined || !(this.prepare() || isForced)) return
     this.waiter = undefined
     waiter()
+  }
+
+  /** Allows the postponed reads again. They are repeated only if a reader waits or calls `next`, so an abandoned cursor stops asking. */
+  resume(): void {
+    if (this.sources?.some((source) => source.isPostponed) !== true) return
+    for (const source of this.sources) if (source.isPostponed) source.isReading = source.isPostponed = false
+    this.wake()
   }
 
   /** Frees the pages. They are read again when they are needed. */
@@ -151,6 +163,7 @@ export class MergedCursor implements RemoteCursor {
       bytes: 0,
       hasMore: true,
       isReading: false,
+      isPostponed: false,
       version: ""
     }))
   }
@@ -160,12 +173,12 @@ export class MergedCursor implements RemoteCursor {
     let isAsked = false
     source.isReading = true
     host.used(this, 0)
-    host.read(source.groupId, { tenant, filter, position, version: source.version }, ({ hasMore, messages, version }) => {
+    host.read(source.groupId, { tenant, filter, position, version: source.version }, (page) => {
       if (this.sources !== sources) return
-      source.isReading = false
-      source.hasMore = hasMore
-      source.version = version
-      this.setPage(source, messages)
+      source.isReading = source.isPostponed = isPostponed(page)
+      source.hasMore = page.hasMore
+      source.version = page.version
+      this.setPage(source, page.messages)
       if (isAsked) this.wake()
     })
     isAsked = true

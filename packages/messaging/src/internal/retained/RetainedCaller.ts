@@ -139,7 +139,8 @@ export class RetainedCaller<Write extends RemoteWrite> {
     while (this.unsentBatches.length > 0 && !link.saturated) link.send(this.frameOf(this.unsentBatches.shift() as Sent))
     const room = unansweredReadsMax - (this.readsByNumber.size - this.unsentReads.length)
     if (link.saturated || room <= 0 || this.unsentReads.length === 0) return
-    link.send(encodeFrame({ is: "read", reads: this.unsentReads.splice(0, room).map(({ read }) => read) }))
+    const reads = this.unsentReads.splice(0, room).map(({ read }) => read)
+    link.send(encodeFrame({ is: "read", reads, mayPostpone: true }))
   }
 
   private add(is: "write" | "merge", tenant: string, batch: Buffer, answered: Sent["answered"]): void {
@@ -161,7 +162,7 @@ export class RetainedCaller<Write extends RemoteWrite> {
     else if (word.is === "none") for (const number of word.numbers) this.answerRead(number, noPage)
     else if (word.is === "page") {
       const messages: Array<Message> = []
-      readMessages(batch, undefined, (message) => void messages.push(message))
+      if (batch.length > 0) readMessages(batch, undefined, (message) => void messages.push(message))
       this.answerRead(word.number, { messages, version: word.version, hasMore: word.hasMore })
     } else if (word.is === "written") {
       const sent = this.batchesByNumber.get(word.number)

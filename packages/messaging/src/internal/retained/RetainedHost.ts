@@ -11,7 +11,7 @@ import { appendMessage, readMessages } from "../../MessageRecord.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
-import type { Page, RetainedPages } from "./RetainedPages.js"
+import { isPostponed, type Page, type RetainedPages } from "./RetainedPages.js"
 import type { WriteOrder } from "./WriteOrder.js"
 
 export interface HostParts {
@@ -24,6 +24,7 @@ export interface HostParts {
 }
 
 const builder = new RecordBatchBuilder()
+const repeatMs = 200
 
 export class RetainedHost implements NodeLinkHandler {
   /** Reads and pages that wait for room on the link. */
@@ -46,7 +47,7 @@ export class RetainedHost implements NodeLinkHandler {
   onFrame(frame: Uint8Array): void {
     const { batch, word } = decodeFrame(frame)
     const { parts, stream } = this
-    if (word.is === "read") for (const read of word.reads) this.whenRoom(() => this.read(read))
+    if (word.is === "read") for (const read of word.reads) this.whenRoom(() => this.read(read, word.mayPostpone === true))
     if (word.is !== "write" && word.is !== "merge") return
     const release = stream.hold()
     parts.withStore(word.tenant, (retained) => {
@@ -103,21 +104,24 @@ export class RetainedHost implements NodeLinkHandler {
     this.say({ is: "written", number, failure: { reason: reason === "full" ? reason : "io", message } })
   }
 
-  private read([number, tenant, filter, position, version]: RetainedRead): void {
-    const { pages } = this.parts
-    this.parts.withStore(tenant, (retained) =>
-      pages.read(retained, { tenant, filter, position, version }, false, (page) => this.answer(number, page))
-    )
+  private read([number, tenant, filter, position, version]: RetainedRead, mayPostpone: boolean): void {
+    const { pages, time } = this.parts
+    const done = (page: Page) => {
+      if (mayPostpone || !isPostponed(page)) return this.answer(number, page)
+      // The caller cannot ask again, so this side does it for as long as the link lasts.
+      time.after(repeatMs, () => this.hosts.has(this) && this.read([number, tenant, filter, position, page.version], false))
+    }
+    this.parts.withStore(tenant, (retained) => pages.read(retained, { tenant, filter, position, version }, false, done))
   }
 
   private answer(number: number, { hasMore, messages, version }: Page): void {
-    if (messages.length === 0) {
+    if (messages.length === 0 && !hasMore) {
       if (this.none.push(number) === 1) this.parts.time.afterTick(() => this.say({ is: "none", numbers: this.none.splice(0) }))
       return
     }
     this.whenRoom(() => {
       for (const message of messages) appendMessage(builder, message)
-      this.say({ is: "page", number, version, hasMore }, builder.finish())
+      this.say({ is: "page", number, version, hasMore }, messages.length === 0 ? undefined : builder.finish())
     })
   }
 

@@ -1,14 +1,19 @@
 /**
  * Answers reads of this group's retained messages, a page at a time, in the order of `orderKeyOf`.
  *
- * A read needs no state here. The matches of a filter that needs more pages are kept for a while, and all readers of that filter share them.
+ * A filter that covers a small part of the topic tree is searched for each page. Any other filter needs one of `RetainedSearches`.
+ *
+ * Invariant: few reads wait here for a long search, and only until the next tick. The others are postponed: they get an empty page and ask again.
+ * Small reads therefore never wait behind large ones, here or in the window of `RetainedCaller`, and a reader that has gone leaves no state.
  */
 import { Slices } from "../../core/Slices.js"
 import { hasWildcard, isNodeFigure } from "../../core/TopicFilter.js"
 import type { Message } from "../../Message.js"
-import type { Retained, RetainedEntry } from "../../retained/Retained.js"
+import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
-import { orderKeyLimit, orderKeyOf } from "./RetainedLayout.js"
+import { OrderedTopics } from "./OrderedTopics.js"
+import { orderKeyOf } from "./RetainedLayout.js"
+import { RetainedSearches } from "./RetainedSearches.js"
 
 export interface PageRequest {
   readonly tenant: string
@@ -25,144 +30,115 @@ export interface Page {
   readonly hasMore: boolean
 }
 
-interface Keyed {
-  readonly key: number
-  readonly entry: RetainedEntry
-}
+/** The search is not complete. The reader asks again later, with the page's version. */
+export const isPostponed = ({ hasMore, messages }: Page): boolean => hasMore && messages.length === 0
 
-/** The entries that matched a filter. The keys are spread evenly, so each bucket is small enough to be sorted when it is first read. */
-interface Matches {
-  /** `Retained.sequence` when the search began. */
-  readonly sequence: number
-  readonly buckets: Map<number, Array<Keyed>>
-  readonly sorted: Set<number>
-  order: ReadonlyArray<number>
-  count: number
-  /** undefined once the search is complete. */
-  waiters: Array<() => void> | undefined
-  isUsed: boolean
+interface Read {
+  /** The tenant and the filter. */
+  readonly name: string
+  readonly retained: Retained
+  readonly request: PageRequest
+  /** Messages with a higher sequence number reach the subscriber live. */
+  readonly upTo: number
+  readonly isLocal: boolean
+  readonly done: (page: Page) => void
 }
 
 const pageBytesMax = 64 * 1024
 /** What a message costs a reader beside its own size. */
 const messageBytes = 128
-const bucketWidth = orderKeyLimit / 2048
-const keptEntriesMax = 2_000_000
-const keptFiltersMax = 4096
+/** A search that ends within so many steps through the topic tree is short. */
+const shortVisitsMax = 1024
+const shortSearchesPerTurn = 64
+/** Well below `unansweredReadsMax` of `RetainedCaller`. */
+const waitingReadsMax = 128
 
 export class RetainedPages {
-  private readonly matchesByFilter = new Map<string, Matches>()
-  private readonly slices: Slices
+  private readonly searches: RetainedSearches
+  private readonly shortSearches: Slices
+  private waiting: Array<Read> = []
 
   constructor(
     private readonly start: string,
-    private readonly time: Time
+    time: Time,
+    resultBytesMax?: number
   ) {
-    this.slices = new Slices((task) => time.afterTick(task), 10_000)
+    this.searches = new RetainedSearches(time, (name) => this.serveWaiting(name), resultBytesMax)
+    this.shortSearches = new Slices((task) => time.afterTick(task), shortSearchesPerTurn)
   }
 
   /** `isLocal`: the reader is a client of this group, and gets this node's figures below `$SYS/` too. */
   read(retained: Retained, request: PageRequest, isLocal: boolean, done: (page: Page) => void): void {
-    const { filter, position, tenant } = request
-    const isContinued = request.version.startsWith(`${this.start}:`)
-    const upTo = isContinued ? Number(request.version.slice(this.start.length + 1)) : retained.sequence
-    const version = `${this.start}:${upTo}`
-    const isWanted = (entry: RetainedEntry) => entry.sequence <= upTo && (isLocal || !isNodeFigure(entry.message.topic))
-    if (!hasWildcard(filter) || !retained.matchesAny(filter)) {
-      const entry = retained.get(filter)
-      const messages = entry !== undefined && isWanted(entry) && orderKeyOf(filter) >= position ? [entry.message] : []
-      return done({ messages, version, hasMore: false })
-    }
-    const name = `${tenant}\0${filter}`
-    const known = this.matchesByFilter.get(name)
-    const matches = known !== undefined && known.sequence >= upTo ? known : this.search(retained, name, filter)
-    const answer = () => {
-      const { hasMore, messages } = pageOf(matches, position, (entry) => isWanted(entry) && retained.isCurrent(entry))
-      matches.isUsed = true
-      if (hasMore) this.limit()
-      else if (position === 0 && this.matchesByFilter.get(name) === matches) this.matchesByFilter.delete(name)
-      done({ messages, version, hasMore })
-    }
-    if (matches.waiters === undefined) answer()
-    else matches.waiters.push(answer)
-  }
-
-  /** Forgets the matches that were not read since the previous call. */
-  expire(): void {
-    for (const [name, matches] of this.matchesByFilter) {
-      if (!matches.isUsed && matches.waiters === undefined) this.matchesByFilter.delete(name)
-      matches.isUsed = false
-    }
-  }
-
-  private search(retained: Retained, name: string, filter: string): Matches {
-    const buckets = new Map<number, Array<Keyed>>()
-    const matches: Matches = {
-      sequence: retained.sequence,
-      buckets,
-      sorted: new Set(),
-      order: [],
-      count: 0,
-      waiters: [],
-      isUsed: true
-    }
-    const cursor = retained.find(filter)
-    this.matchesByFilter.delete(name)
-    this.matchesByFilter.set(name, matches)
-    this.slices.run({
+    const { filter, position, tenant, version } = request
+    const upTo = version.startsWith(`${this.start}:`) ? Number(version.slice(this.start.length + 1)) : retained.sequence
+    const read: Read = { name: `${tenant}\0${filter}`, retained, request, upTo, isLocal, done }
+    if (!hasWildcard(filter) || !retained.matchesAny(filter))
+      return done(this.pageOf(read, orderKeyOf(filter) >= position ? [filter] : []))
+    if (this.searches.has(read.name)) return this.serveLong(read)
+    this.shortSearches.run({
       step: () => {
-        const entry = cursor.next(16)
-        if (entry !== undefined) {
-          const key = orderKeyOf(entry.message.topic)
-          const bucket = Math.floor(key / bucketWidth)
-          if (buckets.get(bucket)?.push({ key, entry }) === undefined) buckets.set(bucket, [{ key, entry }])
-          matches.count++
-        }
-        if (!cursor.done) return true
-        const { waiters = [] } = matches
-        matches.order = [...buckets.keys()].sort((left, right) => left - right)
-        matches.waiters = undefined
-        if (waiters.length > 0) this.time.afterTick(() => waiters.forEach((answer) => void answer()))
+        const topics = this.searches.has(read.name) ? undefined : searchShort(retained, filter)
+        if (topics === undefined) this.serveLong(read)
+        else done(this.pageOf(read, topics.from(position)))
         return false
       }
     })
-    return matches
   }
 
-  /** Drops the oldest matches beyond the limits, but never the last ones. */
-  private limit(): void {
-    const { matchesByFilter } = this
-    let total = 0
-    for (const { count } of matchesByFilter.values()) total += count
-    for (const [name, { count }] of matchesByFilter) {
-      if (matchesByFilter.size === 1 || (total <= keptEntriesMax && matchesByFilter.size <= keptFiltersMax)) return
-      matchesByFilter.delete(name)
-      total -= count
+  tick(): void {
+    this.searches.tick()
+    for (const read of this.waiting.splice(0)) this.postpone(read)
+  }
+
+  private serveLong(read: Read): void {
+    const { name, request, retained, upTo } = read
+    const result = this.searches.request(name, retained, request.filter, upTo)
+    if (result !== undefined) {
+      const page = this.pageOf(read, result.topics.from(request.position))
+      if (!page.hasMore) this.searches.finished(result)
+      read.done(page)
+    } else if (this.waiting.length < waitingReadsMax) this.waiting.push(read)
+    else this.postpone(read)
+  }
+
+  private serveWaiting(name: string): void {
+    const reads = this.waiting.filter((read) => read.name === name)
+    this.waiting = this.waiting.filter((read) => read.name !== name)
+    for (const read of reads) this.serveLong(read)
+  }
+
+  private postpone(read: Read): void {
+    read.done({ ...this.pageOf(read, []), hasMore: true })
+  }
+
+  private pageOf({ isLocal, retained, upTo }: Read, topics: Iterable<string>): Page {
+    const version = `${this.start}:${upTo}`
+    const messages: Array<Message> = []
+    let bytes = 0
+    let lastTopic = ""
+    for (const topic of topics) {
+      const entry = retained.get(topic)
+      if (entry === undefined || entry.sequence > upTo || (!isLocal && isNodeFigure(topic))) continue
+      // The next page begins at a higher key, so topics with the same key stay together.
+      if (bytes >= pageBytesMax && orderKeyOf(topic) !== orderKeyOf(lastTopic)) return { messages, version, hasMore: true }
+      messages.push(entry.message)
+      bytes += entry.message.sizeBytes + messageBytes
+      lastTopic = topic
     }
+    return { messages, version, hasMore: false }
   }
 }
 
-const pageOf = (
-  { buckets, order, sorted }: Matches,
-  position: number,
-  isWanted: (entry: RetainedEntry) => boolean
-): Pick<Page, "messages" | "hasMore"> => {
-  const messages: Array<Message> = []
-  let bytes = 0
-  let lastKey = -1
-  for (const index of order) {
-    if ((index + 1) * bucketWidth <= position) continue
-    const bucket = buckets.get(index) as Array<Keyed>
-    if (!sorted.has(index)) bucket.sort((left, right) => left.key - right.key)
-    sorted.add(index)
-    for (const { entry, key } of bucket) {
-      if (key < position || !isWanted(entry)) continue
-      // The next page begins at a higher key, so topics with the same key stay together.
-      if (bytes >= pageBytesMax && key !== lastKey) return { messages, hasMore: true }
-      messages.push(entry.message)
-      bytes += entry.message.sizeBytes + messageBytes
-      lastKey = key
-    }
+/** undefined if the search is long. */
+const searchShort = (retained: Retained, filter: string): OrderedTopics | undefined => {
+  const cursor = retained.find(filter)
+  const found: Array<string> = []
+  for (let visits = 0; !cursor.done; visits++) {
+    if (visits === shortVisitsMax) return undefined
+    const entry = cursor.next(1)
+    if (entry !== undefined) found.push(entry.message.topic)
   }
-  return { messages, hasMore: false }
+  const topics = new OrderedTopics()
+  for (const topic of found) topics.add(topic)
+  return topics
 }

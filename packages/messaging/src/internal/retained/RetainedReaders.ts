@@ -71,7 +71,8 @@ export class RetainedReaders {
     }
     for (const cursor of [...this.cursors]) {
       cursor.idleTicks++
-      if (cursor.isWaiting && cursor.idleTicks % waitTicksMax === 0) cursor.wake(true)
+      cursor.resume()
+      if (cursor.isWaiting && ++cursor.waitTicks >= waitTicksMax) cursor.wake(true)
       else if (!cursor.isWaiting && cursor.idleTicks >= idleTicksMax) cursor.dropPages()
     }
   }
