@@ -275,7 +275,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.gatheredBytes = 0
     const index = replica.tail.last + 1
     this.pending.push({ index, callbacks })
-    replica.append(encodeEntry(index, this.epoch, operations))
+    replica.append(encodeEntry(index, this.epoch, operations), { isOwn: true })
     for (const follower of this.followers.values()) {
       follower.sendEntries()
       follower.sendCommit(this.announcedCommit, floor)

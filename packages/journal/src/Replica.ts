@@ -140,8 +140,9 @@ export class Replica {
     return () => void this.compactionHolds.delete(hold)
   }
 
-  append(entry: Buffer): void {
-    this.tail.push(entry)
+  /** `isOwn`: this process has validated the entry's batches, so they are not validated again when it is applied. */
+  append(entry: Buffer, { isOwn = false } = {}): void {
+    this.tail.push(entry, { isOwn })
     this.rounds.wake()
   }
 
@@ -182,7 +183,7 @@ export class Replica {
 
   storeCopied(writer: ReplicaWriter, into: ShardSet, piece: Buffer): Promise<void> {
     return this.exclusively(writer, () =>
-      into.apply([piece]).catch(async (error) => {
+      into.apply([{ bytes: piece }]).catch(async (error) => {
         if (error instanceof ShardDamaged) await into.markDamaged(error.key)
         throw error
       })
@@ -244,7 +245,7 @@ export class Replica {
       if (this.state.lineage >= 0 && !this.isWhole)
         this.options.warn("the group continues from an incomplete replica: it may lack records")
       const entries = this.tail.slice(this.applied, this.synced, Number.POSITIVE_INFINITY)
-      for (const { bytes } of entries) await this.shards.apply([bytes], this.removalsUpTo(this.synced))
+      for (const entry of entries) await this.shards.apply([entry], this.removalsUpTo(this.synced))
       await this.removeStore()
     })
   }
@@ -350,7 +351,7 @@ export class Replica {
     if (!checkpoint.isWhole) return
     await this.store.readEntries(checkpoint.offset, (entry, nextOffset) => {
       this.tail.cutAfter(entryIndex(entry) - 1)
-      this.tail.push(entry, nextOffset)
+      this.tail.push(entry, { nextOffset })
     })
     this.synced = this.tail.last
   }
@@ -395,9 +396,9 @@ export class Replica {
     const entries = this.tail.slice(this.applied, Math.min(this.committed, this.synced), roundBytesMax)
     const last = entries.at(-1)
     if (last === undefined) return undefined
-    const encoded = entries.map(({ bytes }) => bytes)
-    return this.shards.apply(encoded, this.removalsUpTo(this.committed)).then(
+    return this.shards.apply(entries, this.removalsUpTo(this.committed)).then(
       () => {
+        this.store.release(entries)
         this.unsavedBytes += this.tail.bytesBetween(this.applied, last.index)
         this.applied = last.index
         this.appliedOffset = last.nextOffset

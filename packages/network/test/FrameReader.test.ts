@@ -1,6 +1,6 @@
 /** Frames in chunks of any size, and lines that a log gets. */
 import * as fc from "fast-check"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { FrameReader, FrameTooLarge } from "../src/core/FrameReader.js"
 import { LineBudget } from "../src/core/LineBudget.js"
 
@@ -50,6 +50,17 @@ describe("frames", () => {
     for (let at = 0; at < 100_000; at++) reader.read(Buffer.from([1]), () => true)
     const after = process.memoryUsage()
     expect(after.arrayBuffers - before.arrayBuffers).toBeLessThan(16 * 1024 * 1024)
+  })
+
+  it("of 1 MB are each copied into one buffer, also when a chunk ends one and begins the next", () => {
+    const frames = [1, 2, 3].map((fill) => Buffer.alloc(1_000_000, fill))
+    const bytes = framed(frames)
+    const allocate = vi.spyOn(Buffer, "allocUnsafeSlow")
+    const found = readAll(new FrameReader(2_000_000, 32), bytes, [65_536])
+    const sizes = allocate.mock.calls.map(([size]) => size)
+    allocate.mockRestore()
+    expect(sizes).toEqual([1_000_004, 1_000_004, 1_000_004])
+    expect(found.map((frame, index) => frame.equals(frames[index] as Buffer))).toEqual([true, true, true])
   })
 
   it("are not looked at any more when the reader is told to stop", () => {

@@ -77,7 +77,9 @@ export const make = (engine: ShardEngineService) =>
         yield* published
         const cipher = new ShardCipher(keyring, id)
         const stored = yield* engine.open(id, withCipher(options, cipher))
-        const shard = wrappers.get(stored) ?? new EncryptedShard(stored, cipher, indexes, recent)
+        // A journal's log is read only after a restart, so its entries would merely push other batches out.
+        const isJournal = options.syncsAlone === true
+        const shard = wrappers.get(stored) ?? new EncryptedShard(stored, cipher, indexes, isJournal ? undefined : recent)
         wrappers.set(stored, shard)
         return shard
       })

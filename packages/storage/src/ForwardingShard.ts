@@ -48,6 +48,10 @@ export class ForwardingShard implements Shard {
     return this.shard.isCongested?.() === true
   }
 
+  copiesBatches(): boolean {
+    return this.shard.copiesBatches?.() === true
+  }
+
   append(batch: Uint8Array, done: AppendCallback): number {
     return this.shard.append(batch, done)
   }

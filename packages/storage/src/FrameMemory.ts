@@ -6,6 +6,7 @@
  * back, the frame is left to the garbage collector.
  */
 import { lend } from "./LentBatch.js"
+import type { Shard } from "./Shard.js"
 
 /** Smaller requests get no frame. */
 export const frameBytesMin = 64 * 1024
@@ -68,9 +69,9 @@ export const takeLent = (length: number): Buffer | undefined => {
   return batch
 }
 
-/** A batch to append in place of this one. It is lent, unless it is small. */
-export const asLent = (batch: Buffer): Buffer => {
-  if (frameOf(batch) !== undefined) {
+/** A batch to append in place of this one. It is lent, unless it is small, or would have to be copied for a shard that makes its own copy. */
+export const asLent = (batch: Buffer, shard?: Pick<Shard, "copiesBatches">): Buffer => {
+  if (frameOf(batch) !== undefined || shard?.copiesBatches?.() === true) {
     lendRecords(batch)
     return batch
   }
@@ -88,8 +89,8 @@ const release = (frame: Frame): void => {
   freeBytes += length
 }
 
-/** Storage may have the batch for as long as it needs it. */
-export const lendRecords = (records: Buffer): void => {
+/** Storage may have the batch for as long as it needs it. If the batch is in a frame, the caller must be one of the frame's users. */
+export const lendRecords = (records: Uint8Array): void => {
   const frame = frameOf(records)
   if (frame === undefined) return
   frame.users++

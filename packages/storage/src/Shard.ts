@@ -123,6 +123,8 @@ export interface Shard {
    * the backlog grows much larger.
    */
   isCongested?(): boolean
+  /** True if the shard stores a copy of each batch, so that a writer gains nothing by moving the batch to pooled memory first. */
+  copiesBatches?(): boolean
   /**
    * Assigns offsets to the batch and starts to store it. The shard then owns `batch`, which the caller must not modify. Returns the base
    * offset, or -1 if the batch was refused, in which case `done` receives the error. `done` is never called before `append` returns.

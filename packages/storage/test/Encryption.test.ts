@@ -14,6 +14,7 @@ import { batchOverheadBytes, envelopeFormat, envelopeLayout, generationOf } from
 import * as FileMasterKey from "@effectmq/storage/FileMasterKey"
 import { asLent } from "@effectmq/storage/FrameMemory"
 import { Keyring, type KeyringService } from "@effectmq/storage/Keyring"
+import { lend } from "@effectmq/storage/LentBatch"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
 import { ObjectStore, type ObjectStoreService } from "@effectmq/storage/ObjectStore"
@@ -432,5 +433,17 @@ it("gives readers intact records while the memory of encrypted batches is reused
   }
   expect(recordsOf(held).map(({ value }) => value)).toEqual(values)
   expect((await readAll(shard)).map(({ value }) => value)).toEqual(values)
+  await close()
+})
+
+it("does not keep the plain form of a journal's entries", async () => {
+  const disk = newDisk()
+  const { close, open } = await start(under(await keyringOn(disk), fileLayer(disk)))
+  const journal = await open("journal", { ...plainOptions, syncsAlone: true })
+  const entry = batchOf([{ key: "0/1", value: "entry" }])
+  lend(entry, () => entry.fill(0))
+  await appendBatch(journal, entry)
+  expect(entry.every((byte) => byte === 0)).toBe(true)
+  expect((await readAll(journal)).map(({ value }) => value)).toEqual(["entry"])
   await close()
 })

@@ -1,5 +1,8 @@
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { expect, it } from "vitest"
+import { ReadAhead } from "../src/internal/file/ReadAhead.js"
+import { Segment } from "../src/internal/file/Segment.js"
+import type { SegmentReader } from "../src/internal/file/SegmentReader.js"
 import { append, readAll, recordsOf, run, seeded, startBare, until } from "./Support.js"
 
 it("reads ahead for a reader of large pieces, and forgets what nobody asks for", async () => {
@@ -82,3 +85,28 @@ it("does not read the beginning of a large batch that will not fit", async () =>
   expect((await readAll(shard, { bytesMax: 250_000 })).map(({ value }) => value)).toEqual(values)
   await close()
 })
+
+it.each([
+  { before: "small", firstBytes: 1000, begun: 20 },
+  { before: "as large", firstBytes: 8 * 2 ** 20, begun: 4 }
+])(
+  "holds at most 32 MiB of batches that exceed the readers' limit, after a batch that is $before",
+  async ({ begun, firstBytes }) => {
+    const memory = [new Uint8Array(firstBytes), new Uint8Array(8 * 2 ** 20)]
+    let reads = 0
+    const read: SegmentReader["read"] = async (_, offset) => {
+      reads += offset
+      return { batches: [memory[offset]], nextOffset: offset + 1 }
+    }
+    const readAhead = new ReadAhead({ read } as SegmentReader)
+    const segments = Array.from({ length: 20 }, (_, number) => Object.assign(new Segment(number, 0, 0, 0), { endOffset: 2 }))
+    const readEach = (offset: number) =>
+      Promise.all(segments.map((segment) => readAhead.read(segment, offset, { bytesMax: 256 * 1024 })))
+    await readEach(0)
+    await new Promise(setImmediate)
+    expect(reads).toBe(begun)
+    await readEach(1)
+    const held = segments.length - (reads - begun)
+    expect(held).toBe(4)
+  }
+)

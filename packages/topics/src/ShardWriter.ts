@@ -46,7 +46,7 @@ export class ShardWriter<T> {
     if (this.items.length === 0) return
     const items = this.items
     this.items = []
-    const batch = asLent(this.builder.finish(this.batchOptions))
+    const batch = asLent(this.builder.finish(this.batchOptions), this.shard)
     const given = this.shard.append(batch, (error, baseOffset) => this.onCommitted(items, baseOffset, error))
     this.onAppended?.(items, given)
   }

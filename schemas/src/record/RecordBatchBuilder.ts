@@ -16,6 +16,8 @@ export interface RecordBatchBuilderOptions {
   readonly sizeBytes?: number
   /** Most bytes a batch may have; a record that would pass it throws `BytesError` and leaves the batch as it was. */
   readonly sizeBytesMax?: number
+  /** Memory for the first slab. A batch that fills more than three quarters of it is a view of it. */
+  readonly slab?: Buffer | undefined
 }
 
 export interface FinishOptions {
@@ -51,6 +53,7 @@ export class RecordBatchBuilder {
     this.#slabSizeBytes = Math.max(options.sizeBytes ?? 16384, 256)
     this.#sizeBytesMax = options.sizeBytesMax ?? 0x7fffffff
     this.#nextSizeBytes = this.#slabSizeBytes
+    if (options.slab !== undefined) this.#writer.buffer = options.slab
     this.#writer.position = batchHeaderSizeBytes
   }
 

@@ -7,17 +7,23 @@ import { epochAt } from "./Quorum.js"
 
 export interface TailEntry {
   readonly index: number
-  readonly bytes: Buffer
+  /** Empty once the tail has forgotten the entry. */
+  bytes: Buffer
   /** Bytes of all entries up to this one. */
   readonly throughBytes: number
   /** Where the stored log goes on after it; -1 until it is stored. */
   nextOffset: number
+  /** The same bytes in pooled memory, from when the entry is logged until it is applied. Only `JournalStore` changes it. */
+  logged: Buffer | undefined
+  /** This process has built the entry from batches that it validated. */
+  readonly isOwn: boolean
 }
 
 /** What an entry costs besides its bytes. */
 const overheadBytes = 256
 /** Before the base. A replica that has missed more epochs is copied. */
 const olderEpochsMax = 8
+const noBytes = Buffer.alloc(0)
 
 export class EntryTail {
   base: number
@@ -61,7 +67,7 @@ export class EntryTail {
     )
   }
 
-  push(bytes: Buffer, nextOffset = -1): void {
+  push(bytes: Buffer, { isOwn = false, nextOffset = -1 } = {}): void {
     const index = entryIndex(bytes)
     const epoch = entryEpoch(bytes)
     if (index !== this.last + 1) throw new Error(`journal entry ${index} does not follow ${this.last}`)
@@ -70,7 +76,7 @@ export class EntryTail {
       this.epochs = [...this.epochs.slice(Math.max(0, oldest)), { epoch, index }]
     }
     const throughBytes = (this.at(index - 1)?.throughBytes ?? this.baseBytes) + bytes.length + overheadBytes
-    this.entries.set(index, { index, bytes, throughBytes, nextOffset })
+    this.entries.set(index, { index, bytes, throughBytes, nextOffset, logged: undefined, isOwn })
   }
 
   cutAfter(index: number): void {
@@ -81,7 +87,10 @@ export class EntryTail {
   }
 
   forgetOldest(): void {
-    this.baseBytes = (this.at(++this.base) as TailEntry).throughBytes
+    const entry = this.at(++this.base) as TailEntry
+    this.baseBytes = entry.throughBytes
+    // The map's discarded hash tables still refer to the entry, and would keep its bytes until a full collection.
+    entry.bytes = noBytes
     this.entries.delete(this.base)
   }
 }

@@ -95,6 +95,10 @@ export class JournalShard implements Shard {
     return this.writer.isCongested()
   }
 
+  copiesBatches(): boolean {
+    return true
+  }
+
   append(batch: Uint8Array, done: AppendCallback): number {
     return this.take(batch, done, "fresh")
   }

@@ -13,6 +13,8 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { type Destination, setEmbedded } from "@effectmq/storage/EmbeddedBatches"
+import { lendRecords, takeLent } from "@effectmq/storage/FrameMemory"
+import { giveBack } from "@effectmq/storage/LentBatch"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -92,7 +94,10 @@ export class JournalStore {
     )
   }
 
-  /** Resolves when they are synced. */
+  /**
+   * Resolves when they are synced. The log's batch is a replica's only copy of an entry that lives long, so it is made in pooled memory.
+   * That memory is reused once the log, the entry (`release`) and every batch that was applied from it have given it back.
+   */
   write(entries: ReadonlyArray<TailEntry>): Promise<void> {
     const writes = new Writes()
     for (const entry of entries) {
@@ -100,18 +105,33 @@ export class JournalStore {
       const count = Math.ceil(entry.bytes.length / this.pieceBytes)
       for (let piece = 0; piece < count; piece++) {
         const bytes = entry.bytes.subarray(piece * this.pieceBytes, (piece + 1) * this.pieceBytes)
-        const batch = batchOf(`${piece}/${count}`, bytes)
-        this.markEmbedded(batch, bytes, appends)
-        if (!writes.append(this.log, batch)) return writes.settled()
+        const slab = takeLent(batchOverheadBytes + bytes.length)
+        const batch = batchOf(`${piece}/${count}`, bytes, slab)
+        // The piece is the value of the batch's only record, and is followed by the count of its headers.
+        const start = batch.length - 1 - bytes.length
+        this.markEmbedded(batch, start, bytes, appends)
+        if (slab !== undefined) {
+          lendRecords(batch)
+          if (count === 1) lendRecords((entry.logged = batch.subarray(start, -1)))
+          giveBack(slab)
+        }
+        if (!writes.append(this.log, batch, { isChecked: true })) return writes.settled()
       }
       entry.nextOffset = this.log.endOffset()
     }
     return writes.settled()
   }
 
-  /** Lets the engine store the batches of these appends once. `piece` is the value of the batch's only record, which has no headers. */
-  private markEmbedded(batch: Buffer, piece: Buffer, appends: ReadonlyArray<Operation>): void {
-    const shift = batch.length - 1 - piece.length
+  /** The entries are applied, and need their pooled copies no more. */
+  release(entries: ReadonlyArray<TailEntry>): void {
+    for (const entry of entries) {
+      if (entry.logged !== undefined) giveBack(entry.logged)
+      entry.logged = undefined
+    }
+  }
+
+  /** Lets the engine store the batches of these appends once. The batch has a copy of `piece` at `shift`. */
+  private markEmbedded(batch: Buffer, shift: number, piece: Buffer, appends: ReadonlyArray<Operation>): void {
     const ranges = appends.flatMap(({ key, payload }) => {
       const at = payload.byteOffset - piece.byteOffset
       if (at < 0 || at + payload.length > piece.length) return []
@@ -148,8 +168,8 @@ export class JournalStore {
   }
 }
 
-const batchOf = (key: string, value: Buffer | undefined): Buffer => {
-  const builder = new RecordBatchBuilder({ sizeBytes: batchOverheadBytes + key.length + (value?.length ?? 0) })
+const batchOf = (key: string, value: Buffer | undefined, slab?: Buffer): Buffer => {
+  const builder = new RecordBatchBuilder({ sizeBytes: batchOverheadBytes + key.length + (value?.length ?? 0), slab })
   builder.append(Date.now(), key, value)
   return builder.finish()
 }

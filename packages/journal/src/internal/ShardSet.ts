@@ -11,10 +11,12 @@ import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/j
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
+import { lendRecords } from "@effectmq/storage/FrameMemory"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
 import { withoutCompaction } from "@effectmq/storage/TopicShard"
+import type { TailEntry } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
 
@@ -24,6 +26,8 @@ export interface HeldShard extends Catalogued {
 
 /** Whether it is certain that the entry at `index`, or a later one, removes the shard that the entry `born` has created. */
 export type IsRemovedLater = (key: string, at: { readonly born: number; readonly index: number }) => boolean
+
+type AppliedEntry = Pick<TailEntry, "bytes"> & Partial<Pick<TailEntry, "logged" | "isOwn">>
 
 /** What the engines may remove by themselves. */
 export type Cleaning = "none" | "retention" | "all"
@@ -152,12 +156,13 @@ export class ShardSet {
   }
 
   /** Index 0 is a piece of a copy, for the shards as they are now. Other entries come with `isRemovedLater`. */
-  async apply(entries: ReadonlyArray<Buffer>, isRemovedLater?: IsRemovedLater): Promise<void> {
+  async apply(entries: ReadonlyArray<AppliedEntry>, isRemovedLater?: IsRemovedLater): Promise<void> {
     const writes = new Writes()
     try {
-      for (const entry of entries) {
-        const index = entryIndex(entry) || Number.POSITIVE_INFINITY
-        for (const operation of entryOperations(entry)) {
+      for (const { bytes, isOwn, logged } of entries) {
+        const index = entryIndex(bytes) || Number.POSITIVE_INFINITY
+        // The batches wait in the engines until a checkpoint, so they are views of the pooled copy, and `bytes` can die young.
+        for (const operation of entryOperations(logged ?? bytes)) {
           const { key, kind, payload } = operation
           const held = this.held.get(key)
           // A later entry has created it anew.
@@ -172,7 +177,8 @@ export class ShardSet {
               continue
             }
             if (this.store !== undefined) setDestination(payload, this.store.destinationOf(key))
-            if (!writes.append(held.shard, payload)) return
+            lendRecords(payload)
+            if (!writes.append(held.shard, payload, { isChecked: isOwn })) return
           }
         }
       }

@@ -3,6 +3,7 @@
  */
 import type { Failure } from "@effectmq/schemas/journal/RemoteShards"
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { withChecked } from "@effectmq/storage/CheckedBatch"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
@@ -44,11 +45,12 @@ export class Writes {
   private error: unknown
   private wake: (() => void) | undefined
 
-  /** False if it was refused: nothing may be appended after it. */
-  append(shard: Shard, batch: Uint8Array): boolean {
+  /** False if it was refused: nothing may be appended after it. `isChecked`: this process has sealed or validated the batch. */
+  append(shard: Shard, batch: Uint8Array, { isChecked = false } = {}): boolean {
     this.open++
     const done: AppendCallback = this.done
-    return (shard.appendStored === undefined ? shard.append(batch, done) : shard.appendStored(batch, done)) >= 0
+    const append = () => (shard.appendStored === undefined ? shard.append(batch, done) : shard.appendStored(batch, done))
+    return (isChecked ? withChecked(batch, append) : append()) >= 0
   }
 
   add(write: Promise<void>): void {

@@ -310,7 +310,7 @@ class Production {
     this.left++
     setPartitionLeaderEpoch(records, partition.batchEpoch)
     passed?.appending()
-    partition.producers.append(asLent(records), (error, baseOffset) => {
+    partition.producers.append(asLent(records, partition.shard), (error, baseOffset) => {
       outcome.logStartOffset = partition.shard.startOffset()
       if (error !== undefined) this.notAppended(attempt, error)
       else {

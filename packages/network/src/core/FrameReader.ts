@@ -1,7 +1,7 @@
 /**
  * Finds frames in chunks: u32 length (big endian), then so many bytes. A frame of length 0 is a sign of life.
  *
- * Invariant: what is held is less than one frame of `bytesMax`, in one buffer of at most twice what has come of it, however small
+ * Invariant: what is held is less than one frame of `bytesMax`, in one buffer of at most `growth` times what has come of it, however small
  * the chunks are. Frames are slices of what came in: they are not copied where a chunk holds them whole.
  */
 import { Buffer } from "node:buffer"
@@ -23,41 +23,60 @@ export class FrameReader {
   /** The beginning of a frame is in the first `heldBytes` of it; what is behind them is free. */
   private held: Buffer = nothing
   private heldBytes = 0
-  /** Bytes that must be there before it is worth looking again. */
+  /** The size of the held frame; the size of a header until that is whole. */
   private wanted = frameHeaderBytes
 
-  constructor(public bytesMax: number) {}
+  /** A large `growth` saves copies, but lets the sender reserve more memory with fewer bytes. */
+  constructor(
+    public bytesMax: number,
+    private readonly growth = 2
+  ) {}
 
   /** Calls back for every frame that is whole; stops for good when the callback answers false. @throws FrameTooLarge */
   read(chunk: Buffer, onFrame: (frame: Buffer) => boolean): void {
-    const bytes = this.heldBytes === 0 ? chunk : this.append(chunk)
     let at = 0
-    while (bytes.length - at >= this.wanted) {
-      const length = bytes.readUInt32BE(at)
-      if (length > this.bytesMax) throw new FrameTooLarge(length, this.bytesMax)
-      const end = at + frameHeaderBytes + length
-      if (end > bytes.length) {
-        this.wanted = frameHeaderBytes + length
-        break
-      }
-      this.wanted = frameHeaderBytes
-      if (!onFrame(bytes.subarray(at + frameHeaderBytes, end))) return
+    while (this.heldBytes > 0) {
+      at = this.append(chunk, at)
+      if (this.heldBytes < this.wanted) return
+      this.wanted = this.sizeAt(this.held, 0)
+      if (this.heldBytes < this.wanted) continue
+      const frame = this.held.subarray(frameHeaderBytes, this.wanted)
+      this.hold(nothing)
+      if (!onFrame(frame)) return
+    }
+    while (chunk.length - at >= frameHeaderBytes) {
+      const end = at + this.sizeAt(chunk, at)
+      if (end > chunk.length) break
+      if (!onFrame(chunk.subarray(at + frameHeaderBytes, end))) return
       at = end
     }
-    this.heldBytes = bytes.length - at
-    // Where nothing was taken from the buffer it goes on growing in place.
-    if (bytes === chunk || at > 0) this.held = bytes.subarray(at)
+    if (at < chunk.length) this.hold(chunk.subarray(at))
   }
 
-  /** What is held with the chunk behind it. The buffer grows in doubles, up to the frame that it waits for. */
-  private append(chunk: Buffer): Buffer {
-    const bytes = this.heldBytes + chunk.length
+  /** The size of the frame that begins there, with its header. */
+  private sizeAt(bytes: Buffer, at: number): number {
+    const length = bytes.readUInt32BE(at)
+    if (length > this.bytesMax) throw new FrameTooLarge(length, this.bytesMax)
+    return frameHeaderBytes + length
+  }
+
+  private hold(beginning: Buffer): void {
+    this.held = beginning
+    this.heldBytes = beginning.length
+    this.wanted = beginning.length < frameHeaderBytes ? frameHeaderBytes : this.sizeAt(beginning, 0)
+  }
+
+  /** Takes only the bytes that are wanted, so that the next frame does not make the buffer grow again. Returns where they end in the chunk. */
+  private append(chunk: Buffer, at: number): number {
+    const bytes = Math.min(this.wanted, this.heldBytes + chunk.length - at)
     if (bytes > this.held.length) {
-      const grown = Buffer.allocUnsafeSlow(Math.max(bytes, Math.min(this.wanted, bytes * 2)))
+      const grown = Buffer.allocUnsafeSlow(Math.min(this.wanted, bytes * this.growth))
       this.held.copy(grown, 0, 0, this.heldBytes)
       this.held = grown
     }
-    chunk.copy(this.held, this.heldBytes)
-    return this.held.subarray(0, bytes)
+    const end = at + bytes - this.heldBytes
+    chunk.copy(this.held, this.heldBytes, at, end)
+    this.heldBytes = bytes
+    return end
   }
 }

@@ -36,6 +36,9 @@ const reasonTexts: Partial<Record<CloseReason, string>> = {
   drain: "the node stops"
 }
 
+/** One full chunk of a socket is enough to allocate a journal's entry of 1 MiB, which is then copied once. */
+const frameGrowth = 32
+
 /** A frame of no bytes: a sign of life. */
 const signOfLife = Buffer.alloc(0)
 
@@ -44,7 +47,7 @@ export class FramedLink implements NodeLink, ConnectionHandler {
   channel = ""
   heardCount = 0
   private handler: NodeLinkHandler | undefined
-  private readonly reader = new FrameReader(handshakeFrameBytesMax)
+  private readonly reader = new FrameReader(handshakeFrameBytesMax, frameGrowth)
   private endReason: string | undefined
 
   constructor(

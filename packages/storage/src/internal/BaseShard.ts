@@ -5,11 +5,11 @@
  */
 import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { isChecked } from "../CheckedBatch.js"
 import { batchOverheadBytes, isEncryptedBatch } from "../Envelope.js"
 import type { AppendCallback, ShardOptions } from "../Shard.js"
 import { OffsetOutOfRange, StorageError } from "../StorageError.js"
 import { guard } from "./guard.js"
-import { appending } from "./Handover.js"
 
 /** `stored`: out of another shard, where compaction may have taken records. */
 type BatchKind = "fresh" | "stored"
@@ -75,7 +75,7 @@ export abstract class BaseShard {
     if (batch.length > this.batchBytesMax + (isEncryptedBatch(batch) ? batchOverheadBytes : 0)) {
       return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
     }
-    if (batch === appending.sealed) return undefined
+    if (isChecked(batch)) return undefined
     const problem = validateBatch(batch, 0, batch.length, kind)
     return problem && new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
   }

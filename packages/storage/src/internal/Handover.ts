@@ -1,10 +1,7 @@
 /**
- * What `EncryptedShard` and the engine directly below it tell each other, to save a pass over a batch. Nothing depends on it but speed.
+ * Lets `EncryptedShard` decrypt in place the batches that the engine directly below it has read. Nothing depends on it but speed.
  */
 import type { ReadResult, Shard } from "../Shard.js"
-
-/** The batch that is being appended, if its checksum was computed in the same call. */
-export const appending: { sealed: Uint8Array | undefined } = { sealed: undefined }
 
 const readerByResult = new WeakMap<ReadResult, Shard>()
 

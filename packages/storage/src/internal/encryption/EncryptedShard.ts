@@ -3,14 +3,16 @@
  */
 import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
+import { isChecked, withChecked } from "../../CheckedBatch.js"
 import { batchOverheadBytes, isEncryptedBatch } from "../../Envelope.js"
 import { ForwardingShard } from "../../ForwardingShard.js"
 import { takeLent } from "../../FrameMemory.js"
 import { withKeyTest } from "../../KeyPatterns.js"
+import { giveBack } from "../../LentBatch.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { offsetInBatch } from "../BatchTail.js"
-import { appending, isHandedOver } from "../Handover.js"
+import { isHandedOver } from "../Handover.js"
 import { type Decrypt, type KeyIndexes, KeySearch } from "./KeySearch.js"
 import { RecentBatch, type RecentBatches } from "./RecentBatches.js"
 import type { ShardCipher } from "./ShardCipher.js"
@@ -24,7 +26,8 @@ export class EncryptedShard extends ForwardingShard {
     stored: Shard,
     private readonly cipher: ShardCipher,
     private readonly indexes: KeyIndexes,
-    private readonly recent: RecentBatches
+    /** undefined for a shard that has no readers at its end. */
+    private readonly recent: RecentBatches | undefined
   ) {
     super(stored, stored.id)
   }
@@ -57,7 +60,7 @@ export class EncryptedShard extends ForwardingShard {
   }
 
   private store(plain: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
-    const problem = validateBatch(plain, 0, plain.length, kind)
+    const problem = isChecked(plain) ? undefined : validateBatch(plain, 0, plain.length, kind)
     if (problem !== undefined) {
       const error = new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
       queueMicrotask(() => done(error, -1))
@@ -67,15 +70,13 @@ export class EncryptedShard extends ForwardingShard {
     const batch = this.cipher.encrypt(plain, takeLent(plain.length + batchOverheadBytes))
     const recent = batch === plain ? undefined : new RecentBatch(this.cipher, batch, plain)
     const answered: AppendCallback = (error, baseOffset) => {
-      if (error === undefined && recent !== undefined) this.recent.add(recent)
+      if (error === undefined && recent !== undefined) {
+        if (this.recent === undefined) giveBack(plain)
+        else this.recent.add(recent)
+      }
       done(error, baseOffset)
     }
-    appending.sealed = batch
-    try {
-      return kind === "fresh" ? super.append(batch, answered) : super.appendStored(batch, answered)
-    } finally {
-      appending.sealed = undefined
-    }
+    return withChecked(batch, () => (kind === "fresh" ? super.append(batch, answered) : super.appendStored(batch, answered)))
   }
 
   private readonly decrypt: Decrypt = (result) => this.decryptRest(result, [])
@@ -86,7 +87,7 @@ export class EncryptedShard extends ForwardingShard {
     try {
       while (batches.length < result.batches.length) {
         const batch = result.batches[batches.length]
-        const plain = this.recent.plainOf(this.cipher, batch) ?? this.cipher.decryptNow(batch, mayOverwrite)
+        const plain = this.recent?.plainOf(this.cipher, batch) ?? this.cipher.decryptNow(batch, mayOverwrite)
         if (plain === undefined) {
           return Effect.tryPromise({ try: () => this.cipher.decrypt(batch), catch: (error) => error }).pipe(
             Effect.catchAll(asFailure),

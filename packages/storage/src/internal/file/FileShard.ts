@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { withKeyTest } from "../../KeyPatterns.js"
+import { giveBack } from "../../LentBatch.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { handOver } from "../Handover.js"
@@ -74,6 +75,8 @@ export class FileShard extends BaseShard implements Shard {
   unsynced = 0
   /** Wall-clock ms since which the tail has held batches. */
   tailSinceMs = 0
+  /** Batches that were trimmed while a flush may have been writing them. */
+  #trimmed: Array<Uint8Array> | undefined
 
   constructor(
     readonly host: ShardHost,
@@ -200,8 +203,25 @@ export class FileShard extends BaseShard implements Shard {
     const whole = count > 0 && !this.segments[count - 1].sealed ? count - 1 : count
     if (whole > 0) this.host.discard(this.segments.splice(0, whole))
     if (this.start <= this.stored) return
-    this.tail.dropFirst(this.tail.indexOf(this.start))
+    this.releaseTail(this.start)
     this.stored = this.tail.firstOffset(Math.max(this.start, this.stored))
+  }
+
+  /** Drops the batches of the tail that end at `offset` or before, and gives their memory back as soon as no flush uses it. */
+  releaseTail(offset: number): void {
+    const count = this.tail.indexOf(offset)
+    for (let index = 0; index < count; index++) {
+      if (this.flushed === undefined) giveBack(this.tail.at(index))
+      else (this.#trimmed ??= []).push(this.tail.at(index))
+    }
+    this.tail.dropFirst(count)
+  }
+
+  /** The writes to `flushed` have ended, with or without success. */
+  endFlush(): void {
+    this.flushed = undefined
+    for (const batch of this.#trimmed ?? []) giveBack(batch)
+    this.#trimmed = undefined
   }
 
   /** Whole segments go. After a crash they may be back: whoever dropped them knows what in them counts. */

@@ -15,6 +15,8 @@
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { DiskError, type DiskService, writevFully } from "../../Disk.js"
+import { lendRecords } from "../../FrameMemory.js"
+import { giveBack, keep } from "../../LentBatch.js"
 import { type BatchPlace, type PlaceQuery, placeOf } from "./BatchPlace.js"
 import { type BatchReference, baseOffsetOf, encodeReference, endPositionOf, headOf } from "./BatchReference.js"
 import type { Catalog } from "./Catalog.js"
@@ -32,7 +34,7 @@ export interface StagedBatch {
   /** The shard of the entry that contains the batch, and the offset at which that entry ends. */
   readonly journal: FileShard
   readonly entryEnd: number
-  /** The batch, until its own shard has adopted it. */
+  /** The batch, until its own shard has adopted it. It is lent, so it stays equal to the file even if the entry is given back first. */
   bytes: Uint8Array | undefined
 }
 
@@ -119,6 +121,8 @@ export class LargeBatches {
       for (const { references, segment, staged } of files) {
         const ends = [...references, ...staged.map(({ reference }) => reference)].map(endPositionOf)
         const unadopted = staged.flatMap(({ bytes, reference: { position } }) => (bytes === undefined ? [] : { position, bytes }))
+        // The copy reads them at its own pace.
+        keep(unadopted.map(({ bytes }) => bytes))
         if (ends.length > 0) yield { segment, sizeBytes: ends.reduce((left, right) => Math.max(left, right)), unadopted }
       }
     }
@@ -141,6 +145,7 @@ export class LargeBatches {
     const file = this.#put(query.shard, place, batch)
     if (file === undefined) return undefined
     const reference = referenceTo(batch, place, entry)
+    lendRecords(batch)
     file.staged.push({ reference, journal: entry.shard, entryEnd: entry.endOffset, bytes: batch })
     return reference
   }
@@ -154,6 +159,7 @@ export class LargeBatches {
     const file = this.#find(shard.number, segmentBase)
     const staged = file?.staged.findLast(({ reference }) => reference.position === position)
     if (staged?.bytes === undefined || Buffer.compare(staged.bytes, batch) !== 0) return undefined
+    giveBack(staged.bytes)
     staged.bytes = undefined
     return file
   }

@@ -3,9 +3,12 @@
  * of the read and its checksums would else be added to every round trip.
  *
  * When the memory for it is taken nothing more is read ahead, so many readers do not push each other's batches out.
+ *
+ * Invariant: the results that wait for their readers take at most `heldBytesMax`. A read returns at least one whole batch, so its size is only
+ * an estimate until it ends. A result that then does not fit is dropped.
  */
 import type { ReadOptions, ReadResult } from "../../Shard.js"
-import { RecentReads } from "./RecentReads.js"
+import { RecentReads, sizeOf } from "./RecentReads.js"
 import type { Segment } from "./Segment.js"
 import type { SegmentReader } from "./SegmentReader.js"
 
@@ -14,7 +17,8 @@ const readBytesMin = 256 * 1024
 const heldBytesMax = 32 * 1024 * 1024
 
 interface Ahead {
-  readonly bytesMax: number
+  /** Its share of the held bytes. */
+  sizeBytes: number
   /** undefined: it failed, and the reader will find out why. */
   readonly result: Promise<ReadResult | undefined>
   isOld: boolean
@@ -34,7 +38,9 @@ export class ReadAhead {
     const { bytesMax } = options
     if (bytesMax < readBytesMin || options.keyFilter !== undefined) return this.reader.read(segment, offset, options)
     const result = this.#recent.get(segment, keyOf(segment, offset, bytesMax)) ?? (await this.#fetch(segment, offset, bytesMax))
-    if (result.batches.length > 0 && result.nextOffset < segment.endOffset) this.#begin(segment, result.nextOffset, bytesMax)
+    if (result.batches.length > 0 && result.nextOffset < segment.endOffset) {
+      this.#begin(segment, result.nextOffset, bytesMax, Math.max(bytesMax, sizeOf(result)))
+    }
     return result
   }
 
@@ -45,22 +51,29 @@ export class ReadAhead {
     return result
   }
 
-  #begin(segment: Segment, offset: number, bytesMax: number): void {
+  #begin(segment: Segment, offset: number, bytesMax: number, expectedBytes: number): void {
     const key = keyOf(segment, offset, bytesMax)
-    if (this.#heldBytes + bytesMax > heldBytesMax || this.#aheadByKey.has(key)) return
+    if (this.#heldBytes + expectedBytes > heldBytesMax || this.#aheadByKey.has(key)) return
     if (this.#recent.get(segment, key) !== undefined) return
     // The answer at hand is sent first.
     const result = new Promise((resolve) => setImmediate(resolve))
       .then(() => (segment.dropped || this.#isClosed ? undefined : this.reader.read(segment, offset, { bytesMax })))
       .catch(() => undefined)
-    this.#aheadByKey.set(key, { bytesMax, result, isOld: false })
-    this.#heldBytes += bytesMax
+    const ahead = { sizeBytes: expectedBytes, result, isOld: false }
+    this.#aheadByKey.set(key, ahead)
+    this.#heldBytes += expectedBytes
+    void result.then((read) => {
+      if (this.#aheadByKey.get(key) !== ahead) return
+      this.#heldBytes += sizeOf(read) - ahead.sizeBytes
+      ahead.sizeBytes = sizeOf(read)
+      if (this.#heldBytes > heldBytesMax) this.#take(key)
+    })
   }
 
   #take(key: string): Ahead | undefined {
     const ahead = this.#aheadByKey.get(key)
     this.#aheadByKey.delete(key)
-    this.#heldBytes -= ahead?.bytesMax ?? 0
+    this.#heldBytes -= ahead?.sizeBytes ?? 0
     return ahead
   }
 

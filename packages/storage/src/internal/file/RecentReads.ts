@@ -20,7 +20,7 @@ interface RecentRead {
 }
 
 /** The batches are views of one buffer, which may be larger than they are. */
-const sizeOf = (result: ReadResult | undefined): number => result?.batches[0].buffer.byteLength ?? 0
+export const sizeOf = (result: ReadResult | undefined): number => result?.batches.at(0)?.buffer.byteLength ?? 0
 
 export class RecentReads {
   /** Oldest first. */

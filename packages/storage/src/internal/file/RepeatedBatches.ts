@@ -6,21 +6,19 @@
  */
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
 import type { EmbeddedRange } from "../../EmbeddedBatches.js"
+import { lendRecords } from "../../FrameMemory.js"
+import { giveBack } from "../../LentBatch.js"
 
 interface Written {
-  readonly outer: Uint8Array
-  readonly range: EmbeddedRange
-  /** The position of the range in the file. */
+  /** It is lent, so it stays equal to the file even if the entry is trimmed and given back first. */
+  readonly bytes: Uint8Array
+  /** The position of the batch in the file. */
   readonly position: number
 }
 
-const checksumAt = (bytes: Uint8Array, start: number): number => {
-  const at = start + batchLayout.crc
-  return (
-    ((bytes[at] << 24) | (bytes[at + 1] << 16) | (bytes[at + 2] << 8) | bytes[at + 3]) ^
-    bytes[start + 7] ^
-    (bytes[start + 6] << 8)
-  )
+const checksumOf = (batch: Uint8Array): number => {
+  const at = batchLayout.crc
+  return ((batch[at] << 24) | (batch[at + 1] << 16) | (batch[at + 2] << 8) | batch[at + 3]) ^ batch[7] ^ (batch[6] << 8)
 }
 
 export class RepeatedBatches {
@@ -29,22 +27,24 @@ export class RepeatedBatches {
 
   /** The log goes on in another file, or has taken back a write. */
   clear(): void {
+    for (const { bytes } of this.#writtenByChecksum.values()) giveBack(bytes)
     this.#writtenByChecksum.clear()
   }
 
   note(outer: Uint8Array, range: EmbeddedRange, position: number): void {
-    this.#writtenByChecksum.set(checksumAt(outer, range.start), { outer, range, position })
+    const bytes = outer.subarray(range.start, range.end)
+    lendRecords(bytes)
+    this.#writtenByChecksum.set(checksumOf(bytes), { bytes, position })
   }
 
   /** The payload of the frame that repeats the batch; undefined if the file does not have it. */
   take(batch: Uint8Array): Buffer | undefined {
     if (this.#writtenByChecksum.size === 0) return undefined
-    const checksum = checksumAt(batch, 0)
+    const checksum = checksumOf(batch)
     const written = this.#writtenByChecksum.get(checksum)
-    if (written === undefined) return undefined
-    const { start, end } = written.range
-    if (Buffer.compare(written.outer.subarray(start, end), batch) !== 0) return undefined
+    if (written === undefined || Buffer.compare(written.bytes, batch) !== 0) return undefined
     this.#writtenByChecksum.delete(checksum)
+    giveBack(written.bytes)
     const payload = Buffer.allocUnsafe(8)
     payload.writeUInt32BE(written.position, 0)
     payload.writeUInt32BE(batch.length, 4)

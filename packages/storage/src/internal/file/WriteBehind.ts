@@ -5,7 +5,6 @@
  * where it began. A crash at any moment leaves the last catalog and the log from its point on, which is enough.
  */
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { giveBack } from "../../LentBatch.js"
 import { compacts } from "../../Shard.js"
 import { rollMsOf } from "../compaction/CompactionPolicy.js"
 import type { FileShard } from "./FileShard.js"
@@ -108,19 +107,17 @@ export class WriteBehind {
       }
       shard.flushed = segment
       const growth = await this.#write(shard, segment, run, limit).catch((error) => {
-        shard.flushed = undefined
+        shard.endFlush()
         throw error
       })
-      shard.flushed = undefined
+      shard.endFlush()
       if (shard.removed) {
         if (isNew) shard.host.discard([segment])
         break
       }
       this.writer.publish(growth)
       if (isNew) shard.segments.push(segment)
-      const count = shard.tail.indexOf(growth.endOffset)
-      for (let index = 0; index < count; index++) giveBack(shard.tail.at(index))
-      shard.tail.dropFirst(count)
+      shard.releaseTail(growth.endOffset)
       shard.tailSinceMs = this.options.now()
       shard.stored = Math.max(shard.stored, growth.endOffset)
     }

@@ -1,0 +1,73 @@
+/**
+ * When the file engine gives back the memory of batches that are trimmed.
+ */
+import type { DiskFile } from "@effectmq/storage/Disk"
+import { embeddedIn, setDestination, setEmbedded } from "@effectmq/storage/EmbeddedBatches"
+import { asLent, takeLent, trimFrames } from "@effectmq/storage/FrameMemory"
+import { lend } from "@effectmq/storage/LentBatch"
+import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { expect, it } from "vitest"
+import { appendBatch, batchOf, entryOf, plainOptions, run, seeded, startBare } from "./Support.js"
+
+class WatchedDisk extends SimulatedDisk {
+  onSegmentWrite = () => {}
+
+  override writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number {
+    if (file.path.endsWith(".log")) this.onSegmentWrite()
+    return super.writev(file, buffers, position)
+  }
+}
+
+it("a trim gives a batch back at once, or after the flush that is writing it", async () => {
+  const disk = new WatchedDisk(seeded(1))
+  const { close, engine, open } = await startBare(disk)
+  const shard = await open("a")
+  const events: Array<string> = []
+  for (const value of ["first", "second", "third"]) {
+    const batch = batchOf([{ key: "k", value }])
+    lend(batch, () => events.push(value))
+    await appendBatch(shard, batch)
+  }
+  await run(shard.trim(1))
+  expect(events).toEqual(["first"])
+  disk.onSegmentWrite = () => {
+    void run(shard.trim(2))
+    events.push(`writes while the start is ${shard.startOffset()}`)
+  }
+  await run(engine.clean)
+  expect(events).toEqual(["first", "writes while the start is 2", "second", "third"])
+  await close()
+})
+
+it.each([
+  { where: "staged", largeBatchBytes: 1000 },
+  { where: "in the write-ahead log", largeBatchBytes: 100_000 }
+])("a trimmed entry is not reused while the engine compares appends with its batch that is $where", async (options) => {
+  // Empties the pool, which other tests may have filled.
+  trimFrames()
+  trimFrames()
+  const { close, engine, open } = await startBare(new SimulatedDisk(seeded(2)), { ...options, walFileBytes: 65_536 })
+  const journal = await open("journal", { ...plainOptions, syncsAlone: true })
+  const shard = await open("a")
+  const destination = {}
+  const logAndTrim = async () => {
+    const batch = batchOf([{ key: "k", value: "v".repeat(3000) }])
+    batch.writeBigInt64BE(BigInt(shard.endOffset()))
+    setDestination(batch, destination)
+    const built = entryOf(batch)
+    const entry = asLent(built)
+    const ranges = (embeddedIn(built) ?? []).map((range) => ({ ...range, destination }))
+    setEmbedded(entry, ranges)
+    await appendBatch(journal, entry)
+    await run(journal.trim(journal.endOffset()))
+    return { batch, isFree: () => takeLent(entry.length)?.buffer === entry.buffer }
+  }
+  // The first entry raises the catalog's format.
+  await appendBatch(shard, (await logAndTrim()).batch)
+  await run(engine.clean)
+  const { batch, isFree } = await logAndTrim()
+  expect(isFree()).toBe(false)
+  await appendBatch(shard, batch)
+  expect(isFree()).toBe(true)
+  await close()
+})
