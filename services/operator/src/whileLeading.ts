@@ -6,6 +6,7 @@ import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import { type Lease, leaseSeconds, mayTake, type Sighting, sighted } from "./core/Lease.js"
 import { Kubernetes } from "./Kubernetes.js"
+import { raceAndAwait } from "./raceAndAwait.js"
 
 const name = "effectmq-operator"
 const renewMs = 2000
@@ -55,13 +56,18 @@ export const whileLeading = <R>(
       { duration: renewDeadlineMs, onSuccess: (isHeld) => isHeld, onTimeout: () => false }
     )
     const untilLost = Effect.repeat(Effect.delay(renew, renewMs), { while: (isHeld) => isHeld === true })
-    const release = Effect.flatMap(read, (lease) => (lease?.spec.holderIdentity === identity ? write(lease, "") : Effect.void))
+    const release = read.pipe(
+      Effect.flatMap((lease) => (lease?.spec.holderIdentity === identity ? write(lease, "") : Effect.void)),
+      // An interrupted renewal may still be applied between the read and the write.
+      Effect.retry({ while: ({ status }) => status === 409, times: 1 }),
+      Effect.catchAll(({ message }) => Effect.logWarning(`the lease was not released: ${message}`))
+    )
 
     return yield* attemptUntil((isHeld) => isHeld === true).pipe(
       Effect.zipRight(Effect.logInfo("this operator is the leader")),
-      Effect.zipRight(Effect.raceFirst(work, untilLost)),
+      Effect.zipRight(raceAndAwait(work, untilLost)),
       Effect.zipRight(Effect.logWarning("this operator has lost its lease, and waits")),
       Effect.forever,
-      Effect.onInterrupt(() => Effect.ignore(release))
+      Effect.onInterrupt(() => release)
     )
   })

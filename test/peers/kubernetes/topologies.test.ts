@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { connectAsync, type IClientOptions } from "mqtt"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, onTestFinished } from "vitest"
 import { until } from "../../support/Until.js"
 import type { Json } from "./ControlPlane.js"
 import { conditionOf, patient, Stage } from "./Stage.js"
@@ -96,7 +96,15 @@ describe("one node", () => {
   })
 
   it("has an operator that gives its lease back when it is stopped", async () => {
-    stage.kubelet.matching({ "app.kubernetes.io/name": "effectmq-operator" })[0]?.child?.kill("SIGTERM")
+    const { kubelet } = stage
+    const { isStuck } = kubelet
+    const [operator] = kubelet.matching({ "app.kubernetes.io/name": "effectmq-operator" })
+    // A restarted operator would take the lease again.
+    kubelet.isStuck = (pod) => pod.metadata.uid === operator?.pod.metadata.uid
+    onTestFinished(() => {
+      kubelet.isStuck = isStuck
+    })
+    operator?.child?.kill("SIGTERM")
     await stage.until("leases/effectmq-operator", ({ spec }) => !spec.holderIdentity)
   })
 
