@@ -13,6 +13,7 @@ import { frameLeadBytes, frameTailBytes, QueueMessage } from "./QueueMessage.js"
 import type { Time } from "./Time.js"
 
 const batchBytesMax = 128 * 1024
+const keptBytesMax = 4 * batchBytesMax
 
 export interface WireHandler<In> {
   control(received: In, message: QueueMessage | undefined): void
@@ -190,7 +191,10 @@ export class Wire<Out, In> implements NodeLinkHandler {
   }
 
   private flush(): void {
-    if (this.writer.position > 0 && !this.isClosed) this.stream.send(this.writer.copy())
-    this.writer.reset(4 * batchBytesMax)
+    const { writer } = this
+    // The reset replaces a larger buffer, so a large message needs no second copy, which would block the process.
+    const isReplaced = writer.position > keptBytesMax
+    if (writer.position > 0 && !this.isClosed) this.stream.send(isReplaced ? writer.view() : writer.copy())
+    writer.reset(keptBytesMax)
   }
 }

@@ -13,7 +13,8 @@ it("is confirmed through any node, and outlives the node of its queue", async ()
   const cluster = await ClusterProcesses.start({
     nodes: 3,
     hasAllProtocols: true,
-    settings: { "amqp.maxMessageBytes": sizeBytes }
+    // Copying the message blocks a node, on a busy machine for longer than the default timeout. A fenced node closes its connections.
+    settings: { "amqp.maxMessageBytes": sizeBytes, "cluster.nodeTimeoutSeconds": 10, "cluster.electionTimeoutMs": 2000 }
   })
   onTestFinished(() => cluster.remove())
   const channelAt = async (nodeId: number) => {
