@@ -5,6 +5,7 @@
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { scopedTime } from "@effectmq/messaging/groupTime"
+import { groupOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -80,7 +81,8 @@ export interface QueuesOptions {
 
 const ofGroup = (
   options: QueuesOptions,
-  ofNode: WritePressure
+  ofNode: WritePressure,
+  groupId: number
 ): Effect.Effect<QueuesService, StorageError, ShardEngines | Scope> =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
@@ -96,6 +98,7 @@ const ofGroup = (
     const metadata = transport === undefined ? undefined : Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
     const queues = yield* NodeQueues.open({
       isCutOff: metadata && (() => metadata.isStale()),
+      isReplicated: metadata && (() => (groupOf(metadata.image(), groupId)?.replicas.length ?? 0) > 1),
       engine,
       engines: engines.all,
       durability: options.durability,
@@ -125,7 +128,7 @@ export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageE
       const pressure = new WritePressure()
       return perGroup(
         Queues,
-        () => ofGroup(options, pressure),
+        ({ groupId }) => ofGroup(options, pressure, groupId),
         (groups) => ({
           pressure,
           declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),

@@ -49,6 +49,8 @@ export interface StoredQueuesOptions {
   readonly pressure: WritePressure
   /** Whether this node hears no metadata leader. Absent where no other node can take the queues over. */
   readonly isCutOff?: (() => boolean) | undefined
+  /** Whether the shard group has other replicas, from which it can continue without this node. Default: it has none. */
+  readonly isReplicated?: (() => boolean) | undefined
 }
 
 /** Options that follow a setting: a shard looks at its durability with each append. */
@@ -97,7 +99,7 @@ export class StoredQueues {
   }
 
   static open(options: StoredQueuesOptions): Effect.Effect<StoredQueues, StorageError> {
-    const { durability, engine, isCutOff, run, turns } = options
+    const { durability, engine, isCutOff, isReplicated = () => false, run, turns } = options
     return Effect.gen(function* () {
       const open = (topic: string, shardOptions: ShardOptions) =>
         engine.open({ tenant: journalTenant, topic, partition: 0 }, shardOptions)
@@ -108,7 +110,7 @@ export class StoredQueues {
       const barrier = yield* open(barrierTopic, { durability: "fsync", cleanup: "compact" })
       const journal = yield* Effect.orDie(SettledJournal.open(shard, barrier, turns.time as Time, run))
       if (isCutOff !== undefined)
-        turns.lease = new OwnerLease({ time: turns.time, isCutOff, write: (done) => journal.writeBarrier(done) })
+        turns.lease = new OwnerLease({ time: turns.time, isCutOff, isReplicated, write: (done) => journal.writeBarrier(done) })
       const stored = new StoredQueues(options, journal)
       yield* stored.found.find(options.engines ?? [])
       return stored

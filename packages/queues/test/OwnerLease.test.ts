@@ -9,7 +9,12 @@ import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.
 
 const make = (settings: Partial<QueueSettings> = {}) => {
   const world = new QueueWorld()
-  const node = { isCutOff: false, pausedMs: 0, writes: [] as Array<(error: StorageError | undefined) => void> }
+  const node = {
+    isCutOff: false,
+    isReplicated: false,
+    pausedMs: 0,
+    writes: [] as Array<(error: StorageError | undefined) => void>
+  }
   const { time } = world
   world.turns.lease = new OwnerLease({
     time: {
@@ -19,6 +24,7 @@ const make = (settings: Partial<QueueSettings> = {}) => {
       after: (delayMs, task) => time.after(delayMs, task)
     },
     isCutOff: () => node.isCutOff,
+    isReplicated: () => node.isReplicated,
     write: (done) => void node.writes.push(done)
   })
   const queue = world.queue(settings)
@@ -74,6 +80,20 @@ it.each([
   node.writes.shift()?.(new StorageError({ reason, message }))
   pass(800)
   expect([consumer.ids, node.writes.length]).toEqual([[], 1])
+})
+
+it("a full disk allows no delivery if other replicas can take the queue over", () => {
+  const { consumer, node, pass, publish, queue } = make()
+  queue.consume(consumer, plainConsume)
+  node.isCutOff = node.isReplicated = true
+  pass(500)
+  publish(1)
+  node.writes.shift()?.(new StorageError({ reason: "full", message: "the disk is full", isDeviceFault: true }))
+  pass(800)
+  expect(consumer.ids).toEqual([])
+  node.isCutOff = false
+  pass(1500)
+  expect(consumer.ids).toEqual([1])
 })
 
 it("a late answer to a write allows no delivery, but a group that is only slow still delivers", () => {

@@ -34,6 +34,8 @@ export interface NodeQueuesOptions {
   readonly streams?: StreamTopics | undefined
   /** As in `StoredQueuesOptions`. It needs a `time` whose timers end with the queues. */
   readonly isCutOff?: (() => boolean) | undefined
+  /** As in `StoredQueuesOptions`. */
+  readonly isReplicated?: (() => boolean) | undefined
 }
 
 export { streamTopicOf }
@@ -57,12 +59,19 @@ export class NodeQueues {
   }
 
   static open(options: NodeQueuesOptions): Effect.Effect<NodeQueues, StorageError> {
-    const { durability = "fsync", engine, engines, isCutOff, memoryBytesMax, run, time = systemTime } = options
+    const { durability = "fsync", engine, engines, isCutOff, isReplicated, memoryBytesMax, run, time = systemTime } = options
     const pressure = options.pressure ?? new WritePressure()
     const turns = new Turns(time, pressure)
-    return StoredQueues.open({ engine, engines, turns, durability: liveOf(durability), run, pressure, isCutOff }).pipe(
-      Effect.map((stored) => new NodeQueues(options, turns, new MemoryBudget(memoryBytesMax), stored, pressure))
-    )
+    return StoredQueues.open({
+      engine,
+      engines,
+      turns,
+      durability: liveOf(durability),
+      run,
+      pressure,
+      isCutOff,
+      isReplicated
+    }).pipe(Effect.map((stored) => new NodeQueues(options, turns, new MemoryBudget(memoryBytesMax), stored, pressure)))
   }
 
   /** To be run once no client is connected. Without it all stored messages count as redelivered at the next start. */

@@ -13,6 +13,7 @@ import type { Time } from "../Time.js"
 export interface OwnerLeaseParts {
   readonly time: Time
   isCutOff(): boolean
+  isReplicated(): boolean
   /** Appends a record to a shard of the group. */
   write(done: (error: StorageError | undefined) => void): void
 }
@@ -53,8 +54,8 @@ export class OwnerLease {
     this.isWriting = true
     this.parts.write((error) => {
       this.isWriting = false
-      // Consumers must be able to empty a disk that takes no writes.
-      if (error !== undefined && error.isDeviceFault !== true) return
+      // Consumers must be able to empty a disk that takes no writes. A replicated group fails over instead, so there the refusal proves nothing.
+      if (error !== undefined && (error.isDeviceFault !== true || this.parts.isReplicated())) return
       // A pause or a partition may have held the answer back during a failover. One repetition is enough, so that a slow group still delivers.
       if (error === undefined && !isRepeat && this.uptimeMs() - beganAtMs > doubtMs) return this.write(true)
       this.sureUntilMs = this.uptimeMs() + leaseMs
