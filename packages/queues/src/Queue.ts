@@ -32,7 +32,7 @@ export interface Delivery {
   readonly failures?: number
   /** In a stream: of its record. */
   readonly offset?: number
-  /** Its queue is elsewhere and was out of reach since. Settling it has no effect, and the message comes again. */
+  /** Its queue is elsewhere, and has been out of reach since or has timed its consumer out. Settling it has no effect, and the message comes again. */
   readonly isLost?: boolean
 }
 

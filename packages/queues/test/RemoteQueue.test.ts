@@ -415,3 +415,44 @@ it("answers a publish whose dead letter was in flight when the queue was deleted
   await world.settle()
   expect([world.letters, world.refused]).toEqual([[], [1]])
 })
+
+it.each([
+  { isCancelled: false, isLate: true },
+  { isCancelled: true, isLate: true },
+  { isCancelled: true, isLate: false }
+])(
+  "knows by the time of the confirmation whether an acknowledgement came after the timeout: %o",
+  async ({ isCancelled, isLate }) => {
+    const world = new LinkedWorld()
+    const queue = world.remote({ consumerTimeoutMs: 1000 })
+    const consumer = new TestConsumer()
+    const subscription = queue.consume(consumer, plainConsume)
+    queue.publish(messageOf(1), undefined, 0)
+    await world.settle()
+    if (isCancelled) subscription.cancel()
+    await world.settle()
+    // The notice of the timeout and the acknowledgement cross on the link.
+    world.time.advance(isLate ? 1000 : 0)
+    world.time.endTick()
+    const delivery = consumer.take(1)
+    const losses = [delivery.isLost]
+    queue.ack(delivery)
+    queue.whenSettled(() => void losses.push(delivery.isLost))
+    await world.settle()
+    expect(losses).toEqual([false, isLate])
+    expect(world.server.queue("one")?.counts()).toMatchObject({ ready: isLate ? 1 : 0, unacknowledged: 0 })
+    expect(world.link.session?.formerConsumers.size).toBe(0)
+  }
+)
+
+it("does not overwrite a large message that the link has not carried yet", async () => {
+  const world = new LinkedWorld()
+  const queue = world.remote()
+  const consumer = new TestConsumer()
+  queue.consume(consumer, plainConsume)
+  await world.settle()
+  for (const [id, bodySize] of [600_000, 600_000, 400_000, 400_000, 8].entries())
+    queue.publish(messageOf(id, { bodySize }), undefined, 0)
+  await world.settle()
+  expect(consumer.ids).toEqual([0, 1, 2, 3, 4])
+})

@@ -17,6 +17,27 @@ export const coordinator = async (wire: Wire) => {
 
 const ready = async (wire: Wire, address: string) => (await wire.manage("GET", address)).body.message_count
 
+const timedOutRule =
+  (when: "before" | "after"): Rule =>
+  async ({ name, wire }) => {
+    const [{ declare, discharge }, address] = [await coordinator(wire), await wire.queue(name)]
+    const [id, results] = [await declare(), await wire.queue(`${name}-results`)]
+    await wire.publish(await wire.sender(results), "result", { state: inTransaction(id) })
+    await fill(wire, address, "work")
+    const slow = await wire.receiver(address, 1, { properties: { "rabbitmq:consumer-timeout": 200 } })
+    const taken = await wire.take(slow)
+    const accept = () => wire.settle(taken.id, inTransaction(id, outcomes.accepted()))
+    if (when === "after") accept()
+    expect(await wire.ending(slow)).toBe("detach amqp:precondition-failed")
+    if (when === "before") accept()
+    const next = await wire.receiver(address, 1)
+    expect((await wire.take(next)).text).toBe("work")
+    // The condition depends on which came first, and on a busy machine the timeout always can.
+    expect(await discharge(id)).toMatch(/^rejected amqp:(precondition-failed|transaction:rollback)$/)
+    await wire.detach(next)
+    expect([await ready(wire, address), await ready(wire, results)]).toEqual([1, 0])
+  }
+
 export const transactionRules: Record<string, Rule> = {
   "messages count at the commit, each with its own transaction": async ({ name, wire }) => {
     const [{ declare, discharge }, address] = [await coordinator(wire), await wire.queue(name)]
@@ -107,6 +128,9 @@ export const transactionRules: Record<string, Rule> = {
     const { state } = (await wire.next("disposition", (told) => !told.role && told.first === id)).fields
     expect([state.descriptor.value, JSON.stringify(state).includes("ballast")]).toEqual([0x27, false])
   },
+
+  "a commit fails if its consumer timed out after the outcome": timedOutRule("after"),
+  "a commit fails if its consumer timed out before the outcome": timedOutRule("before"),
 
   "a commit that a full queue refuses fails, and settles nothing": async ({ name, wire }) => {
     const [{ declare, discharge }, address] = [await coordinator(wire), await wire.queue(name)]

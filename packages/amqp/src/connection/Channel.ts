@@ -239,10 +239,7 @@ export class Channel {
 
   /** The queue has ended the subscription. After a time-out the consumer no longer holds its messages, so acknowledging them has no effect. */
   consumerCancelled(consumer: ChannelConsumer, reason: "deleted" | "timeout"): void {
-    if (reason === "timeout") {
-      this.unacked.disown(consumer)
-      this.transaction?.disown(consumer)
-    }
+    if (reason === "timeout") this.unacked.disown(consumer)
     if (this.consumersByTag.get(consumer.tag) !== consumer) return
     this.removeConsumer(consumer)
     if (this.isClosing) return

@@ -23,6 +23,7 @@ interface ConsumingChannel {
 
 export class ChannelConsumer implements Consumer, Holder {
   readonly isConsumer = true
+  hasTimedOut = false
   subscription: Subscription | undefined = undefined
   options: ConsumeOptions | undefined = undefined
   /** As `Channel.servedAt`. */
@@ -59,6 +60,7 @@ export class ChannelConsumer implements Consumer, Holder {
   }
 
   cancelled(reason: "deleted" | "timeout"): void {
+    this.hasTimedOut ||= reason === "timeout"
     this.channel.consumerCancelled(this, reason)
   }
 }

@@ -59,6 +59,10 @@ export const settle = (queue: Queue, delivery: Delivery, how: Settling): void =>
   else queue.release(delivery, how === "retry")
 }
 
+/** A consumer can time out at any moment, even during a commit. Its settlements must then not affect the messages' next consumer. */
+const current = (one: Settled): Settled =>
+  one.holder.hasTimedOut === true ? { ...one, delivery: disowned, holder: { queue: one.holder.queue, isConsumer: false } } : one
+
 export class Transaction {
   private publishes: Array<Publish> = []
   private diverts: Array<() => Promise<unknown>> = []
@@ -88,24 +92,19 @@ export class Transaction {
     this.grow(128)
   }
 
-  /** The queue has taken back what this consumer held, and another consumer may hold it now. If any of it was settled here, the commit fails. */
-  disown(consumer: Holder): void {
-    const holder: Holder = { queue: consumer.queue, isConsumer: false }
-    this.settled = this.settled.map((one) => (one.holder === consumer ? { ...one, delivery: disowned, holder } : one))
-    this.consumed = this.settled.filter((one) => one.holder.isConsumer).length
-  }
-
   commit(done: (error?: AmqpError) => void): void {
     const { diverts, publishes, settled, channel, sizeBytes } = this
     this.clear()
-    const isLost = () => settled.some(({ delivery }) => delivery.isLost === true)
+    const isLost = () => settled.some((one) => current(one).delivery.isLost === true)
     const finish = (isWhole: boolean): void => {
       channel.connection.budget.memory.give(sizeBytes)
-      done(isWhole && !isLost() ? undefined : new AmqpError("preconditionFailed", "partial tx completion", "tx.commit"))
+      // A queue on another node reports a timeout that preceded a settlement before it confirms the settlements.
+      const isApplied = isWhole && !settled.some(({ delivery }) => delivery.isLost === true)
+      done(isApplied ? undefined : new AmqpError("preconditionFailed", "partial tx completion", "tx.commit"))
     }
     const published = (isAccepted: boolean): void => {
       if (isAccepted && !isLost()) return this.settleAll(settled, finish)
-      for (const { delivery, holder } of settled) holder.queue.release(delivery, false)
+      for (const { delivery, holder } of settled.map(current)) holder.queue.release(delivery, false)
       finish(false)
     }
     if (isLost()) published(false)
@@ -137,13 +136,17 @@ export class Transaction {
   private settleAll(settled: ReadonlyArray<Settled>, done: (isDurable: boolean) => void): void {
     const queues = new Set(settled.map(({ holder }) => holder.queue))
     const all = new Gathering(queues.size + 1, { settled: (_, isDurable) => done(isDurable) }, 0)
+    let isInTime = true
     this.inTurns(
       settled,
-      ({ delivery, holder, how }) => settle(holder.queue, delivery, how),
+      ({ delivery, holder, how }) => {
+        if (holder.hasTimedOut === true) isInTime = false
+        else settle(holder.queue, delivery, how)
+      },
       () => {
         this.channel.resumeConsumers?.()
         for (const queue of queues) queue.whenSettled((isDurable) => all.settled(0, isDurable))
-        all.settled(0, true)
+        all.settled(0, isInTime)
       }
     )
   }
@@ -165,7 +168,7 @@ export class Transaction {
     const { settled } = this
     this.channel.connection.budget.memory.give(this.sizeBytes)
     this.clear()
-    if (settled.length > 0) this.channel.unacked.putBack(settled)
+    if (settled.length > 0) this.channel.unacked.putBack(settled.map(current))
   }
 
   private clear(): void {

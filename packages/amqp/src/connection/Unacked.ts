@@ -12,6 +12,8 @@ export interface Holder {
   readonly queue: Queue
   /** False for what basic.get took: that counts towards no prefetch. */
   readonly isConsumer: boolean
+  /** The queue has taken back all deliveries of this consumer, and another consumer may hold them now. */
+  readonly hasTimedOut?: boolean
 }
 
 /** Stands for a delivery that its queue has taken back. */

@@ -20,6 +20,8 @@ export class LinkedDelivery implements Delivery {
   isSettled = false
   /** Until its consumer has it. */
   message: QueueMessage | undefined = undefined
+  /** Undefined for a get, and until its consumer has it. */
+  holder: LinkedConsumer | undefined = undefined
 
   constructor(
     readonly session: LinkSession,
@@ -30,7 +32,7 @@ export class LinkedDelivery implements Delivery {
   ) {}
 
   get isLost(): boolean {
-    return this.session.wire.isClosed
+    return this.session.wire.isClosed || this.holder?.hasTimedOut === true
   }
 
   settle(settlement: number): void {
@@ -39,11 +41,14 @@ export class LinkedDelivery implements Delivery {
     const writer = this.session.wire.begin(QueueOperation.settle)
     writer.varlong(settlement)
     writer.varlong(this.id)
+    this.holder?.settled(this)
   }
 }
 
 export interface LinkedConsumer {
+  readonly hasTimedOut: boolean
   arrived(delivery: LinkedDelivery): void
+  settled(delivery: LinkedDelivery): void
   cancelled(reason: "deleted" | "timeout"): void
 }
 
@@ -65,6 +70,8 @@ export const publishBytes = 128
 export class LinkSession implements WireHandler<QueueNotice> {
   readonly wire: Wire<QueueRequest, QueueNotice>
   readonly consumers = new Map<number, LinkedConsumer>()
+  /** Cancelled consumers whose deliveries the queue can still time out. */
+  readonly formerConsumers = new Map<number, LinkedConsumer>()
   private readonly sent = new Fifo<Sent>()
   private firstSent = 0
   private readonly calls = new Map<number, Answered>()
@@ -97,8 +104,11 @@ export class LinkSession implements WireHandler<QueueNotice> {
       const answered = this.calls.get(notice.call)
       if (notice.hasMore !== true) this.calls.delete(notice.call)
       answered?.(notice, message)
-    } else if (notice.is === "cancelled") this.consumers.get(notice.consumer)?.cancelled(notice.reason)
-    else if (notice.is === "alarm") this.pressure.alarm = notice.reason
+    } else if (notice.is === "cancelled") {
+      const consumer = this.consumers.get(notice.consumer) ?? this.formerConsumers.get(notice.consumer)
+      consumer?.cancelled(notice.reason)
+      if (notice.reason === "timeout") this.formerConsumers.delete(notice.consumer)
+    } else if (notice.is === "alarm") this.pressure.alarm = notice.reason
     else this.owner.notice(notice, message)
   }
 

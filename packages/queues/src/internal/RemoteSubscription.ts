@@ -20,8 +20,11 @@ export interface RemoteSubscriptionOwner {
 
 export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTaker {
   position: number | undefined = undefined
+  hasTimedOut = false
   private session: LinkSession | undefined
   private waiting = new Fifo<LinkedDelivery>()
+  /** Deliveries of this session that the consumer has not settled. */
+  private heldCount = 0
   private takenCount = 0
   private takenBytes = 0
   private toldCount = 0
@@ -47,7 +50,7 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
       filter: filter && { ...filter, values: [...filter.values] }
     }
     this.session = session
-    this.takenCount = this.toldCount = this.takenBytes = this.countLimit = this.bytesLimit = 0
+    this.takenCount = this.toldCount = this.takenBytes = this.countLimit = this.bytesLimit = this.heldCount = 0
     session.consumers.set(this.number, this)
     session.call({ is: "consume", handle, consumer: this.number, options }, (answer) => {
       if (answer === undefined) return
@@ -99,6 +102,12 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.resume()
   }
 
+  settled({ session }: LinkedDelivery): void {
+    if (--this.heldCount > 0 || this.isActive) return
+    // The notice of a timeout may be on its way. It arrives before the answer to this call, which has no other effect.
+    session.call({ is: "drain", consumer: this.number }, () => void session.formerConsumers.delete(this.number))
+  }
+
   resume(): void {
     if (this.isMarked) return
     this.isMarked = true
@@ -115,12 +124,14 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     if (!this.isActive) return
     this.isActive = false
     this.session?.consumers.delete(this.number)
+    if (this.heldCount > 0) this.session?.formerConsumers.set(this.number, this)
     this.session?.wire.control({ is: "cancel", consumer: this.number, taken: this.takenCount })
     this.lost()
     this.owner.left(this)
   }
 
   cancelled(reason: "deleted" | "timeout"): void {
+    this.hasTimedOut ||= reason === "timeout"
     if (!this.isActive) return
     this.accepted(true)
     this.cancel()
@@ -131,6 +142,8 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     const message = delivery.message as QueueMessage
     const { noAck } = this.options
     delivery.message = undefined
+    delivery.holder = this
+    if (!noAck) this.heldCount++
     this.takenCount++
     this.takenBytes += message.sizeBytes
     if (delivery.offset >= 0) this.position = delivery.offset + 1

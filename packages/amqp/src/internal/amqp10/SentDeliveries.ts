@@ -30,6 +30,7 @@ export const settlingOf = (state: Composite | undefined): Settling | undefined =
 }
 
 const released = composite("released", {})
+const timedOutIdsMax = 1024
 
 /** Without the client's error and annotations: it is kept until a commit, and repeated for each delivery of a range. */
 const outcomeValue = (outcome: Composite): Value => {
@@ -40,6 +41,8 @@ const outcomeValue = (outcome: Composite): Value => {
 
 export class SentDeliveries {
   private readonly sentById = new DeliveryTable<Sent & { readonly deliveryId: number }>()
+  /** Deliveries of the latest consumer timeouts. The client may give them an outcome before it notices that their link has ended. */
+  private timedOutIds: ReadonlyArray<number> = []
 
   constructor(
     private readonly peer: Peer,
@@ -61,6 +64,8 @@ export class SentDeliveries {
     work.units += this.sentById.capacity >> 3
     const taken = this.sentById.all((sent) => sent.sender === sender)
     for (const { deliveryId } of taken) this.take(deliveryId)
+    if (sender.hasTimedOut === true)
+      this.timedOutIds = [...taken.map(({ deliveryId }) => deliveryId), ...this.timedOutIds].slice(0, timedOutIdsMax)
     return taken
   }
 
@@ -75,6 +80,11 @@ export class SentDeliveries {
       throw new Amqp10Error("amqp:transaction:unknown-id", "this connection has no such transaction", "session")
     const { sentById } = this
     const span = (last - first) >>> 0
+    if (transaction !== undefined && this.takeTimedOut(first, span))
+      transaction.failure ??= new Amqp10Error(
+        "amqp:precondition-failed",
+        "a message was not settled within the consumer time-out"
+      )
     const told = settled || outcome === undefined ? undefined : outcomeValue(outcome)
     const awaited: Array<Sent> | undefined = told === undefined || transaction !== undefined ? undefined : []
     const found = span < sentById.size ? undefined : sentById.all(({ deliveryId }) => (deliveryId - first) >>> 0 <= span)
@@ -102,6 +112,15 @@ export class SentDeliveries {
     sent.sender.unsettledCount--
     this.peer.unsettledCount--
     return sent
+  }
+
+  /** Returns whether the range has a delivery that timed out, and forgets those that it has. */
+  private takeTimedOut(first: number, span: number): boolean {
+    const { length } = this.timedOutIds
+    if (length === 0) return false
+    work.units += length >> 3
+    this.timedOutIds = this.timedOutIds.filter((deliveryId) => (deliveryId - first) >>> 0 > span)
+    return this.timedOutIds.length < length
   }
 
   private enlist(transaction: OpenTransaction, sent: Sent, how: Settling, unsettled: Unsettled | undefined): void {

@@ -34,6 +34,7 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
   readonly defaultSettling: Settling
   readonly subscription: Subscription
   unsettledCount = 0
+  hasTimedOut = false
   traces: ChannelTraces | undefined = undefined
 
   /** @throws Amqp10Error where another consumer has the queue for itself */
@@ -72,8 +73,8 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
         : new Amqp10Error("amqp:precondition-failed", `a message of queue '${name}' was not settled within the consumer time-out`)
     // After a time-out the queue has taken its messages back, and another consumer may hold them already.
     if (reason === "timeout") {
+      this.hasTimedOut = true
       this.takeHeld()
-      for (const transaction of this.session.peer.transactionsById.values()) transaction.work.disown(this)
     }
     this.session.fail(this, error)
   }

@@ -1,0 +1,75 @@
+/**
+ * Consumer timeouts at each step of a commit.
+ */
+import { expect, it } from "vitest"
+import { ChannelConsumer } from "../src/connection/ChannelConsumer.js"
+import { Transaction } from "../src/connection/Transaction.js"
+import { Unacked } from "../src/connection/Unacked.js"
+import type { Delivery, Publisher } from "../src/queue/Queue.js"
+import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+
+/** A transaction has acknowledged two messages and published a third. Each step of its commit takes a turn. */
+const make = () => {
+  const world = new QueueWorld()
+  const queue = world.queue({ consumerTimeoutMs: 1000 })
+  const steps: Array<() => void> = []
+  const publish = (_exchange: unknown, _message: unknown, _hasHeaders: boolean, publisher: Publisher) => {
+    steps.push(() => publisher.settled(0, true))
+    return 1
+  }
+  const unacked = new Unacked()
+  const channel = {
+    id: 1,
+    unacked,
+    lastDeliveryTag: 0,
+    host: { router: { publish } },
+    connection: {
+      budget: { charge: () => true, memory: { give: () => {} } },
+      intake: { later: (step: () => void) => steps.push(step) },
+      context: { options: { transactionBytesMax: 10_000 }, counters: { delivered: 0 } },
+      takeMemory: () => {},
+      deliver: () => {}
+    },
+    hasRoom: () => true,
+    traceDelivery: () => {},
+    consumerCancelled: () => {}
+  }
+  queue.consume(new ChannelConsumer(channel as never, "slow", queue), plainConsume)
+  for (const id of [1, 2]) queue.publish(messageOf(id), undefined, 0)
+  world.time.endTick()
+  const transaction = new Transaction(channel as never)
+  unacked.takeUpTo(0, (delivery, holder, tag) => transaction.settle(tag, delivery, holder, "ack"))
+  transaction.publish({ name: "results" } as never, messageOf(3), false, false)
+  const next = new TestConsumer()
+  queue.consume(next, plainConsume)
+  const timeOut = () => {
+    world.time.advance(1000)
+    world.time.endTick()
+    world.time.endTick()
+  }
+  return { next, queue, steps, timeOut, transaction, unacked }
+}
+
+it.each([
+  { stepCount: 0, again: [1, 2] },
+  { stepCount: 1, again: [1, 2] },
+  { stepCount: 2, again: [2] },
+  { stepCount: 3, again: [] }
+])("a commit fails exactly if a timeout after $stepCount steps has redelivered a message", async ({ again, stepCount }) => {
+  const { next, queue, steps, timeOut, transaction } = make()
+  const isCommitted = new Promise((resolve) => transaction.commit((error) => resolve(error === undefined)))
+  for (let count = 0; count < stepCount; count++) steps.shift()?.()
+  timeOut()
+  while (steps.length > 0) steps.shift()?.()
+  expect([await isCommitted, next.ids]).toEqual([again.length === 0, again])
+  expect(queue.counts()).toMatchObject({ ready: 0, unacknowledged: again.length })
+})
+
+it("a rollback after a timeout returns tags that do not settle the next consumer's deliveries", () => {
+  const { queue, timeOut, transaction, unacked } = make()
+  timeOut()
+  transaction.rollback()
+  expect([unacked.size, unacked.consumed]).toEqual([2, 0])
+  unacked.takeUpTo(0, (delivery: Delivery) => queue.ack(delivery))
+  expect(queue.counts().unacknowledged).toBe(2)
+})
