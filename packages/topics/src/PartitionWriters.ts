@@ -1,7 +1,8 @@
 /**
  * Appends records to partitions, wherever they are: one batch for each partition and tick. The records of one call stay together.
  *
- * Invariant: the appends to a partition are stored in the order of their calls, also if the topic changes between them.
+ * Invariant: the appends to a partition are stored in the order of their calls, also if the topic changes or an append is refused
+ * between them. So only one writer of a partition has appends under way.
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -21,15 +22,21 @@ import type { LogRecord } from "./LogRecord.js"
 export type Appended = (error: StorageError | undefined, offset: number) => void
 
 interface Append {
-  readonly topic: Topic
   readonly records: ReadonlyArray<LogRecord>
   readonly done: Appended
-  /** Opens the partition for later appends, which use another writer. */
-  openNext: (() => void) | undefined
 }
 
-/** The appends that wait while the partition opens, then its writer. */
-type Slot = Array<Append> | ShardWriter<Append>
+/** The appends to a partition that use one version of its topic. */
+interface Lane {
+  /** The appends that wait while the partition opens, then its writer. */
+  target: Array<Append> | ShardWriter<Append>
+  /** A count, because a refusal may come before the answers to earlier appends. */
+  unansweredCount: number
+  /** An append has failed, so the partition is opened anew once all appends are answered. */
+  hasFailed: boolean
+  /** Opens the partition for the lane that waits behind this one. */
+  openNext: (() => void) | undefined
+}
 
 const encode = (builder: RecordBatchBuilder, { records }: Append): void => {
   for (const { headers, key, timestampMs, value } of records) builder.append(timestampMs, key, value, headers)
@@ -39,9 +46,9 @@ const keyOf = ({ topicId }: Topic, partition: number): number => topicId * 2 ** 
 
 export class PartitionWriters {
   /** A topic that changes is another object, and is opened anew. */
-  private readonly slotsByTopic = new WeakMap<Topic, Array<Slot | undefined>>()
-  /** The newest append to each partition, until it has finished. */
-  private readonly newestByPartition = new Map<number, Append>()
+  private readonly lanesByTopic = new WeakMap<Topic, Array<Lane | undefined>>()
+  /** The newest lane of each partition that has unanswered appends. */
+  private readonly busyByPartition = new Map<number, Lane>()
 
   constructor(
     private readonly openShard: (topic: Topic, partition: number) => Effect.Effect<Shard, StorageError>,
@@ -49,25 +56,27 @@ export class PartitionWriters {
   ) {}
 
   /** There must be at least one record. */
-  append(given: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended): void {
-    const key = keyOf(given, partition)
-    const previous = this.newestByPartition.get(key)
-    // A caller may still have an earlier version of the topic, whose writer would overtake the unfinished appends.
-    const topic = previous !== undefined && this.slotsByTopic.get(given)?.[partition] !== undefined ? previous.topic : given
-    const slots = this.slotsByTopic.get(topic) ?? []
-    const slot = slots[partition]
-    const append: Append = { topic, records, done, openNext: undefined }
-    this.newestByPartition.set(key, append)
-    if (slot instanceof ShardWriter) slot.append(append)
-    else if (slot !== undefined) slot.push(append)
-    else {
-      const waiting = [append]
-      slots[partition] = waiting
-      this.slotsByTopic.set(topic, slots)
-      // The former writer may be repeating its appends, as it does while the partition moves.
-      if (previous === undefined) this.open(topic, partition, slots, waiting)
-      else previous.openNext = () => this.open(topic, partition, slots, waiting)
+  append(topic: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended): void {
+    const key = keyOf(topic, partition)
+    const busy = this.busyByPartition.get(key)
+    const lanes = this.lanesByTopic.get(topic) ?? []
+    const known = lanes[partition]
+    if (known !== undefined) {
+      // A caller may still have an earlier version of the topic, whose lane would overtake the unanswered appends.
+      const lane = busy ?? known
+      if (lane.unansweredCount++ === 0) this.busyByPartition.set(key, lane)
+      if (lane.target instanceof ShardWriter) lane.target.append({ records, done })
+      else lane.target.push({ records, done })
+      return
     }
+    const waiting = [{ records, done }]
+    const lane: Lane = { target: waiting, unansweredCount: 1, hasFailed: false, openNext: undefined }
+    lanes[partition] = lane
+    this.lanesByTopic.set(topic, lanes)
+    this.busyByPartition.set(key, lane)
+    // The former writer may be repeating its appends, as it does while the partition moves.
+    if (busy === undefined) this.open(topic, partition, lane, waiting)
+    else busy.openNext = () => this.open(topic, partition, lane, waiting)
   }
 
   appendOne(topic: Topic, partition: number, record: LogRecord): Effect.Effect<void, StorageError> {
@@ -76,27 +85,32 @@ export class PartitionWriters {
     )
   }
 
-  private open(topic: Topic, partition: number, slots: Array<Slot | undefined>, waiting: Array<Append>): void {
+  private open(topic: Topic, partition: number, lane: Lane, waiting: ReadonlyArray<Append>): void {
     const key = keyOf(topic, partition)
+    const lanes = this.lanesByTopic.get(topic) ?? []
     const finish = (appends: ReadonlyArray<Append>, baseOffset: number, error: StorageError | undefined) => {
-      if (error !== undefined && !Array.isArray(slots[partition])) slots[partition] = undefined
-      let offset = baseOffset
-      for (const append of appends) {
-        if (this.newestByPartition.get(key) === append) this.newestByPartition.delete(key)
-        append.done(error, offset)
-        append.openNext?.()
-        offset += append.records.length
+      lane.hasFailed ||= error !== undefined
+      lane.unansweredCount -= appends.length
+      let openNext: Lane["openNext"]
+      if (lane.unansweredCount === 0) {
+        if (lane.hasFailed) lanes[partition] = undefined
+        if (this.busyByPartition.get(key) === lane) this.busyByPartition.delete(key)
+        openNext = lane.openNext
+        lane.openNext = undefined
       }
+      let offset = baseOffset
+      for (const { done, records } of appends) {
+        done(error, offset)
+        offset += records.length
+      }
+      openNext?.()
     }
     this.run(
       Effect.match(this.openShard(topic, partition), {
-        onFailure: (error) => {
-          slots[partition] = undefined
-          finish(waiting, -1, error)
-        },
+        onFailure: (error) => finish(waiting, -1, error),
         onSuccess: (shard) => {
           const writer = new ShardWriter(shard, systemTime, encode, finish)
-          slots[partition] = writer
+          lane.target = writer
           for (const append of waiting) writer.append(append)
         }
       })
