@@ -6,12 +6,15 @@
  * - Every change is appended in its tick and answered once, also while storage refuses writes.
  * - A refused change is reported to its caller. If memory still holds it and the fault may pass, the key is written again every second,
  *   with the value that it has by then. So a restart does not bring back a value that was replaced or removed.
+ * - If memory still holds a refused change and it is not retried, the change is lost. So the owner of a table whose values may exceed the
+ *   engine's limit takes a change back when its caller gets `too-large`.
  * - A key whose newest record is unreadable has no value, whether or not compaction has removed its older records. See `replayState`.
  */
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
 import { keyOf, type ReplayError, replayState } from "./replayState.js"
 import type { StateCodec } from "./StateCodec.js"
 import { StateWriter, type WriterTime } from "./StateWriter.js"
@@ -57,6 +60,8 @@ export class StateTable<V> {
   private waiters: Array<{ count: number; readonly done: Written }> = []
   /** The error of the first refused change that will not be retried. */
   private loss: StorageError | undefined
+  /** The runtime of the replay, which has the node's logger. */
+  private runtime = Runtime.defaultRuntime
 
   constructor(
     private readonly shard: Shard,
@@ -78,7 +83,7 @@ export class StateTable<V> {
 
   /** Fills the rows from the shard. To be run once, before the first change. */
   replay(): Effect.Effect<void, ReplayError> {
-    return replayState(this.shard, (record) => {
+    const replay = replayState(this.shard, (record) => {
       const key = keyOf(record)
       if (record.valueEnd < record.valueStart) {
         this.rows.delete(key, record.timestampMs)
@@ -90,6 +95,10 @@ export class StateTable<V> {
         this.rows.delete(key)
         throw error
       }
+    })
+    return Effect.flatMap(Effect.runtime(), (runtime) => {
+      this.runtime = runtime
+      return replay
     })
   }
 
@@ -184,7 +193,16 @@ export class StateTable<V> {
   private retryLater(key: string, atMs: number | undefined, error: StorageError): void {
     const mayPass = error.reason === "full" || error.reason === "io"
     if (mayPass && this.refusedAtMsByKey.size < refusedKeysMax) this.refusedAtMsByKey.set(key, atMs)
-    else this.loss ??= error
+    else if (this.loss === undefined) this.lose(error)
+  }
+
+  private lose(error: StorageError): void {
+    this.loss = error
+    const { tenant, topic } = this.shard.id
+    // A shutdown or a failover ends the table too, and is logged elsewhere.
+    const log = error.reason === "closed" || error.reason === "not-owner" ? Effect.logDebug : Effect.logWarning
+    const line = log(`a change of ${topic} was refused, and is not written again`)
+    Runtime.runFork(this.runtime, Effect.annotateLogs(line, { tenant, reason: error.reason, cause: error.message }))
   }
 
   private wake(wasRefused: boolean): void {

@@ -2,9 +2,12 @@
  * Keeps the newest state of many things in one compacted shard. What has changed by the end of a tick is written in one round; what changes
  * while that is on its way waits for the next, which has the newest state of it.
  *
- * Invariant: what a round could not write is written again, before anything newer of the same thing.
+ * Invariants
+ * - What a round could not write is written again, before anything newer of the same thing.
+ * - The records of a large thing have a batch of their own. If the engine refuses that as too large, no other thing is refused with it.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 
@@ -100,9 +103,19 @@ export class StateWriter<W> {
       })
       if (baseOffset >= 0) state.appended?.(batch, baseOffset)
     }
+    let { count, sizeBytes } = builder
     for (const write of state.records(builder, this.time.nowMs())) {
+      // The size is known only once the records are in the builder, so the batch is built again in two parts.
+      if (count > 0 && builder.sizeBytes - sizeBytes >= batchBytesMax) {
+        forEachRecord(builder.finish(), (record) => {
+          if (record.offset === count) append()
+          builder.append(record.timestampMs, record.key, record.value, record.encodedHeaders())
+        })
+      }
       writes.push(write)
       if (builder.sizeBytes >= batchBytesMax) append()
+      count = builder.count
+      sizeBytes = builder.sizeBytes
     }
     append()
     finish()

@@ -104,6 +104,16 @@ describe("a refused change", () => {
     table.whenDurable(durable)
     expect([linesOf(shard), durable.mock.calls]).toEqual(["", [[shard.failure], [shard.failure]]])
   })
+
+  it("is logged if it is the first that is lost", () => {
+    const { refuse, shard, table, warnings } = open()
+    shard.failure = new StorageError({ reason: "too-large", message: "over the limit" })
+    table.set("a", 1)
+    table.set("b", 1)
+    refuse()
+    const message = ["a change of t was refused, and is not written again"]
+    expect(warnings).toEqual([{ message, tenant: "default", reason: "too-large", cause: "over the limit" }])
+  })
 })
 
 describe("`setWhenDurable`", () => {

@@ -5,6 +5,7 @@
  * - What memory holds is what a replay of the shard gives, save for what is still on its way into the log and for `$SYS/`.
  * - An empty payload removes [MQTT-3.3.1-6]. So does one that a bound refuses, unless its publisher is told (`refuses`): an old value would pass
  *   for the newest.
+ * - A message that is too large for the storage engine is taken back, and its topic keeps what it had before.
  * - A value may replace another up to an eighth past the bound in bytes: topics that are there stay up to date when no more come in.
  * - Below `$SYS/` stand figures that the broker publishes again and again: they are kept in memory alone, and do not count
  *   against the bounds.
@@ -62,6 +63,8 @@ export class Retained {
   private lastSequence = 0
   /** The topics whose time `replace` has advanced in one millisecond. */
   private advanced: { readonly atMs: number; readonly topics: Set<string> } | undefined
+  /** For each message that was too large to store, what its topic had before. */
+  private readonly replacedByOversized = new WeakMap<Message, Message | number>()
   private swept: TopicCursor<RetainedEntry> | undefined
   /** Messages refused because a bound was reached. */
   refusedCount = 0
@@ -164,8 +167,13 @@ export class Retained {
       this.table.write({ key: message.topic, value: undefined, atMs, done })
       return true
     }
+    const replaced = this.entries.get(message.topic)?.message ?? this.removals?.atMs(message.topic) ?? 0
     const entry = this.put(ownCopy(message), -1)
-    this.table.write({ key: message.topic, value: entry, atMs, done })
+    const written = (error: StorageError | undefined) => {
+      if (error?.reason === "too-large") this.takeBack(entry.message, replaced)
+      done?.(error)
+    }
+    this.table.write({ key: message.topic, value: entry, atMs, done: written })
     return true
   }
 
@@ -351,6 +359,19 @@ export class Retained {
     if (this.advanced.topics.has(message.topic)) return message.with({ publishedAtMs: newest.publishedAtMs - 1 })
     this.advanced.topics.add(message.topic)
     return newest
+  }
+
+  /** `replaced` is the topic's previous message, or the time of its removal. */
+  private takeBack(oversized: Message, replaced: Message | number): void {
+    const { topic } = oversized
+    const restored = typeof replaced === "number" ? replaced : (this.replacedByOversized.get(replaced) ?? replaced)
+    this.replacedByOversized.set(oversized, restored)
+    if (this.entries.get(topic)?.message !== oversized) return
+    // The previous content is written again, because the refused change may have taken the place of its retry.
+    if (typeof restored === "number") {
+      this.remove(topic, restored)
+      this.table.write({ key: topic, value: undefined, atMs: restored })
+    } else this.table.write({ key: topic, value: this.put(restored, -1) })
   }
 
   private has({ payload, publishedAtMs, publisher, topic }: Message): boolean {
