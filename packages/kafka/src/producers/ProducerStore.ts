@@ -203,7 +203,7 @@ export class ProducerStore implements ProducerTableHost {
       this.keptByKey.delete(key)
       if (wasStored) this.builder.append(this.time.nowMs(), key, undefined)
     }
-    // One that is lost costs a few bytes: the snapshot of another topic is known by its number.
+    // A refused removal only leaves a few bytes behind. A later topic of this name has another id, so `rebuild` ignores the old snapshot.
     if (this.builder.count > 0) this.shard.append(this.builder.finish(), () => {})
   }
 

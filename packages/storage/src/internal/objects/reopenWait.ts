@@ -1,6 +1,8 @@
 /**
  * How long an owner whose log was ended waits before it claims its shards again. Meanwhile the other owner finishes its takeover.
  */
+import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+
 const waitMsMax = 60_000
 
 interface Ending {
@@ -14,6 +16,6 @@ interface Ending {
 
 export const reopenWaitMs = ({ ageMs, isArbitrated, lastWaitMs, reopenMs }: Ending): number => {
   const calmMs = isArbitrated ? lastWaitMs + reopenMs : 2 * waitMsMax
-  const firstMs = isArbitrated ? reopenMs / 4 : reopenMs
-  return Math.min(waitMsMax, lastWaitMs === 0 || ageMs > calmMs ? firstMs : lastWaitMs * 2)
+  if (lastWaitMs > 0 && ageMs <= calmMs) return backoffMs({ firstMs: lastWaitMs, maxMs: waitMsMax }, 1)
+  return Math.min(waitMsMax, isArbitrated ? reopenMs / 4 : reopenMs)
 }
