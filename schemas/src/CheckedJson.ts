@@ -69,8 +69,9 @@ export const predicateOf = (ast: AST.AST): Predicate => {
       const elements = ast.elements.map(({ type }) => predicateOf(type))
       const [rest, ...after] = ast.rest.map(({ type }) => predicateOf(type))
       if (after.length > 0) return () => false
+      const lengthMin = ast.elements.filter(({ isOptional }) => !isOptional).length
       return (value) =>
-        Array.isArray(value) && value.length >= elements.length && value.every((one, at) => (elements[at] ?? rest)?.(one))
+        Array.isArray(value) && value.length >= lengthMin && value.every((one, at) => (elements[at] ?? rest)?.(one))
     }
     default:
       return () => false

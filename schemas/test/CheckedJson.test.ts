@@ -1,5 +1,5 @@
 /**
- * The JSON messages between nodes. Each line of the golden files is the name of a schema and a message in the form of release 0.6.0.
+ * The JSON messages between nodes. Each line of the golden files is the name of a schema and a message in a released form.
  */
 import { readFileSync } from "node:fs"
 import * as Schema from "effect/Schema"
@@ -7,8 +7,14 @@ import { expect, it } from "vitest"
 import { parseChecked, predicateOf } from "../src/CheckedJson.js"
 import { OwnerMessage, ReplicaMessage } from "../src/journal/JournalMessage.js"
 import { PrimaryMessage, RemoteOwnerMessage } from "../src/journal/RemoteShards.js"
+import { DirectoryGrants, DirectoryRequests } from "../src/rpc/ClientDirectory.js"
+import { GroupLinkHello } from "../src/rpc/GroupLink.js"
 import { FromHome, FromMirror } from "../src/rpc/HostLink.js"
+import { CarriedReaders } from "../src/rpc/PartitionCopies.js"
+import { PeerWord, SharedChoices } from "../src/rpc/PeerMessages.js"
 import { QueueNotice, QueueRequest } from "../src/rpc/QueueLink.js"
+import { RelayOpening } from "../src/rpc/RelayFrames.js"
+import { RetainedWord } from "../src/rpc/RetainedMessages.js"
 
 const unions = {
   OwnerMessage,
@@ -18,11 +24,14 @@ const unions = {
   QueueRequest,
   QueueNotice,
   FromMirror,
-  FromHome
+  FromHome,
+  PeerWord,
+  RetainedWord
 }
-const schemas = unions as unknown as Record<string, Schema.Schema<unknown>>
+const withoutKinds = { DirectoryRequests, DirectoryGrants, GroupLinkHello, RelayOpening, SharedChoices, CarriedReaders }
+const schemas = { ...unions, ...withoutKinds } as unknown as Record<string, Schema.Schema<unknown>>
 
-const samples = ["journal", "queue"].flatMap((name) =>
+const samples = ["journal", "queue", "peer"].flatMap((name) =>
   readFileSync(new URL(`../golden/${name}-messages-1.txt`, import.meta.url), "utf8")
     .trimEnd()
     .split("\n")
@@ -52,10 +61,17 @@ const mutationsOf = (value: unknown): ReadonlyArray<unknown> => {
 
 it("reads every golden message unchanged, also with a field of a later release", () => {
   for (const { json, schema } of samples) {
-    for (const text of [json, `${json.slice(0, -1)},"later":[1]}`]) {
+    const hasFields = json.startsWith("{") && schema !== schemas.SharedChoices
+    for (const text of hasFields ? [json, `${json.slice(0, -1)},"later":[1]}`] : [json]) {
       expect(JSON.stringify(parseChecked(schema, Buffer.from(text)))).toBe(text)
     }
   }
+})
+
+it("reads the opening of a relayed connection without a word, and with a certificate that has no common name", () => {
+  const addresses = { remoteAddress: "", remotePort: 0, localPort: 0 }
+  const opening = { protocol: "mqtt", transport: "tls", ...addresses, peerCertificate: { subject: "", fingerprint256: "AB" } }
+  expect(parseChecked(RelayOpening, JSON.stringify(opening))).toEqual(opening)
 })
 
 it("needs Effect's parser for no message but AMQP definitions", () => {

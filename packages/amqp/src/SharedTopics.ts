@@ -12,13 +12,17 @@ import type { PendingTake, StreamBinding } from "@effectmq/messaging/core/RouteT
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { Diverted } from "@effectmq/schemas/state/DelayedState"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
+import type { Schema } from "effect/Schema"
 import { type AmqpMessage, framedMessage } from "./AmqpMessage.js"
 import { shortened } from "./codec/FieldTable.js"
 import { decodeDelayed, encodeDelayed } from "./DelayedMessage.js"
-import type { Binder, Binding } from "./exchanges/Binding.js"
+import type { Binding } from "./exchanges/Binding.js"
 import type { Exchange } from "./exchanges/Exchange.js"
 import { type Admission, admitsQueue, findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
 import { RoutedMessage } from "./exchanges/RoutedMessage.js"
@@ -47,10 +51,6 @@ const divertedAt = "diverted-at"
 
 /** The user property of a waiting message that names its publisher: a `Binder` as JSON. */
 const publishedBy = "published-by"
-
-interface Diverted extends Origin {
-  readonly destination: Destination
-}
 
 const nameOf = ({ kind, name }: Destination): string => `${kind}/${name}`
 
@@ -286,7 +286,16 @@ class Joined implements SharedTopics {
       pending.done(undefined)
     }
     if (host === undefined || given === undefined || exchange === undefined || isGone) return drop()
-    if (isRevoked(host, waiting, exchange.name)) {
+    let actor: Binder | undefined
+    let diverted: Diverted | undefined
+    try {
+      actor = jsonOf(waiting, publishedBy, Binder)
+      diverted = jsonOf(waiting, divertedAt, Diverted)
+    } catch (error) {
+      this.warn("a delayed message cannot be read, and stays stored", { cause: (error as SyntaxError).message })
+      return answered("unreadable")
+    }
+    if (actor !== undefined && !host.mayPublish(actor, exchange.name)) {
       if (isSynced || metadata === undefined) {
         this.warn("a delayed message is dropped, because its publisher has lost the right to the exchange", {
           exchange: exchange.name
@@ -300,9 +309,7 @@ class Joined implements SharedTopics {
       }
       return this.run(Effect.match(metadata.sync, { onSuccess, onFailure: () => answered("metadata") }))
     }
-    const [text] = valuesOf(waiting, divertedAt)
-    if (text !== undefined) {
-      const diverted = JSON.parse(text) as Diverted
+    if (diverted !== undefined) {
       this.retryDiverted(host, waiting, withKey(given, keyOfTopic(diverted.topic)), diverted, (isDone) => {
         answered(isDone ? undefined : nameOf(diverted.destination))
         if (isDone) pending.done(undefined)
@@ -395,8 +402,8 @@ const toWaiting = (
 const valuesOf = ({ properties }: Message, wanted: string): ReadonlyArray<string> =>
   properties?.userProperties?.flatMap(([name, value]) => (name === wanted ? [value] : [])) ?? []
 
-const isRevoked = (host: VirtualHost, waiting: Message, exchange: string): boolean =>
-  valuesOf(waiting, publishedBy).some((actor) => !host.mayPublish(JSON.parse(actor) as Binder, exchange))
+const jsonOf = <A>(waiting: Message, name: string, schema: Schema<A>): A | undefined =>
+  valuesOf(waiting, name).map((text) => parseChecked(schema, text))[0]
 
 /** Where a message that has waited goes, and what its readers see. */
 const routeOfDue = (

@@ -7,6 +7,15 @@
 import * as Schema from "effect/Schema"
 import { ExternalIdentity } from "./ExternalIdentity.js"
 
+/** A client on whose rights a binding or a delayed message depends. */
+export const Binder = Schema.Struct({
+  /** Absent for an anonymous client. */
+  user: Schema.optional(Schema.String),
+  clientId: Schema.String,
+  external: Schema.optional(ExternalIdentity)
+})
+export type Binder = typeof Binder.Type
+
 const kind = <Kind extends string>(name: Kind) => Schema.Literal(name)
 
 export const AmqpExchange = Schema.Struct({
@@ -33,15 +42,7 @@ export const AmqpBinding = Schema.Struct({
   routingKey: Schema.String,
   arguments: Schema.String,
   /** Of a binding of `amq.topic`: the clients on whose rights it depends. */
-  binders: Schema.optional(
-    Schema.Array(
-      Schema.Struct({
-        user: Schema.optional(Schema.String),
-        clientId: Schema.String,
-        external: Schema.optional(ExternalIdentity)
-      })
-    )
-  )
+  binders: Schema.optional(Schema.Array(Binder))
 })
 const policyFields = {
   name: Schema.String,

@@ -6,8 +6,8 @@
 import * as Rpc from "@effect/rpc/Rpc"
 import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
-import { ExternalIdentity } from "../metadata/ExternalIdentity.js"
 import type { Topic } from "../metadata/Topic.js"
+import { RecordOwner } from "../state/DelayedState.js"
 
 const { Int, String: Text } = Schema
 
@@ -16,7 +16,9 @@ export class ConsumerRefused extends Schema.TaggedError<ConsumerRefused>()("Cons
   reason: Schema.Literal("elsewhere", "unavailable", "full", "inUse"),
   message: Text,
   /** A write of the call may turn out to be stored. Version 0.6.0 does not send this. */
-  isOutcomeUnknown: Schema.optional(Schema.Boolean)
+  isOutcomeUnknown: Schema.optional(Schema.Boolean),
+  /** The record of a `Hold` exceeds the storage engine's limit, so a retry cannot succeed. Version 0.6.0 does not send this. */
+  isTooLarge: Schema.optional(Schema.Boolean)
 }) {}
 
 export const refused = (reason: ConsumerRefused["reason"], message: string) => new ConsumerRefused({ reason, message })
@@ -95,8 +97,7 @@ export const Settle = call(
   Schema.Array(Schema.Boolean)
 )
 
-export const RecordOwner = Schema.Struct({ user: Text, clientId: Text, external: Schema.optional(ExternalIdentity) })
-export type RecordOwner = typeof RecordOwner.Type
+export { RecordOwner }
 
 /**
  * Keeps a record out of its partition. With a `producer` it waits for `Resolve`, and is dropped at `dueMs`; else it is appended then.

@@ -4,6 +4,8 @@
  * On `groups/2`, one connection carries all links that a node opens to another node. Each frame starts with a `SharedFrame` byte and the link's number as an
  * unsigned varint.
  */
+import * as Schema from "effect/Schema"
+
 export const sharedLinksChannel = "groups/2"
 /** To and from release 0.6.0: one connection for each link. */
 export const groupLinkChannel = "groups/1"
@@ -20,10 +22,11 @@ export const SharedFrame = {
   close: 4
 } as const
 
-export interface GroupLinkHello {
-  readonly channel: string
-  readonly from: number
+export const GroupLinkHello = Schema.Struct({
+  channel: Schema.String,
+  from: Schema.Number,
   /** Of the calling group. The link ends with it. */
-  readonly epoch: number
-  readonly to: number
-}
+  epoch: Schema.Number,
+  to: Schema.Number
+})
+export type GroupLinkHello = typeof GroupLinkHello.Type

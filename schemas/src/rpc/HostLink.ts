@@ -3,8 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 import { kind, orLaterKinds, SentNumber } from "../CheckedJson.js"
-import { AmqpDefinition } from "../metadata/AmqpDefinition.js"
-import { ExternalIdentity } from "../metadata/ExternalIdentity.js"
+import { AmqpDefinition, Binder } from "../metadata/AmqpDefinition.js"
 import { QueuePlacement, type WithoutCall } from "./QueueLink.js"
 
 export const hostLinkChannel = "amqp-host/1"
@@ -43,13 +42,7 @@ export const FromMirror = orLaterKinds(
       delayMs: SentNumber,
       deniedKeys: Schema.Array(Schema.String),
       /** The publisher, whose rights are checked again when the message is due. Version 0.6.0 does not send it. */
-      actor: Schema.optional(
-        Schema.Struct({
-          user: Schema.optional(Schema.String),
-          clientId: Schema.String,
-          external: Schema.optional(ExternalIdentity)
-        })
-      )
+      actor: Schema.optional(Binder)
     }),
     /** The connection has ended. */
     kind("release", { owner: Schema.Number }),

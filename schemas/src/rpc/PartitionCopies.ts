@@ -31,3 +31,6 @@ export const CopyEnd = Schema.Union(
   Schema.Struct({ problem: Schema.String })
 )
 export type CopyEnd = typeof CopyEnd.Type
+
+/** The carried state `readers`, in JSON: the positions of rules and connectors in a partition that moves, by the reader's name. */
+export const CarriedReaders = Schema.Array(Schema.Tuple(Schema.String, Schema.Number))

@@ -42,6 +42,9 @@ export const WillChange = Schema.Tuple(
 )
 export type WillChange = typeof WillChange.Type
 
+/** For each shared subscription with members in several shard groups, the group that was chosen for a message. */
+export const SharedChoices = Schema.Record({ key: Text, value: Int })
+
 const copy = { tenant: Text, position: Int, log: optional(Text) }
 
 export const PeerWord = orLaterKinds(

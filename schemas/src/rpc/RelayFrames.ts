@@ -7,16 +7,34 @@
  *
  * | kind | body | from |
  * | --- | --- | --- |
- * | open | JSON: protocol, transport, the client's addresses and certificate, and a `word` of the protocol | who has the client |
+ * | open | a `RelayOpening` in JSON | who has the client |
  * | data | bytes of the connection | both |
  * | credit | 4 bytes: so many more may be sent | both |
  * | close | why, as text: there is nothing more behind it | both |
  * | destroy | why, as text: nothing counts any more | both |
  * | shutdown | nothing: who has the client stops | who has the client |
  */
+import * as Schema from "effect/Schema"
+
 export const relayChannel = "relay/1"
 
 export const RelayKind = { open: 1, data: 2, credit: 3, close: 4, destroy: 5, shutdown: 6 } as const
+
+export const RelayOpening = Schema.Struct({
+  protocol: Schema.String,
+  transport: Schema.Literal("tcp", "tls", "ws", "wss"),
+  isQuic: Schema.optional(Schema.Boolean),
+  remoteAddress: Schema.String,
+  remotePort: Schema.Number,
+  localPort: Schema.Number,
+  localAddress: Schema.optional(Schema.String),
+  peerCertificate: Schema.optional(
+    Schema.Struct({ commonName: Schema.UndefinedOr(Schema.String), subject: Schema.String, fingerprint256: Schema.String })
+  ),
+  /** What the protocol already knows of the client. */
+  word: Schema.Unknown
+})
+export type RelayOpening = typeof RelayOpening.Type
 
 /** What may be sent before the first credit, in each direction. */
 export const relayWindowBytes = 512 * 1024

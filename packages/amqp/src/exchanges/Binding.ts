@@ -1,17 +1,11 @@
 /**
  * From an exchange to a queue or to another exchange.
  */
-import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import type { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { type Field, type FieldTable, isInteger, writeTable } from "../codec/FieldTable.js"
 
-/** A client by whose rights a binding was made. */
-export interface Binder {
-  readonly external?: ExternalIdentity | undefined
-  /** Absent for an anonymous client. */
-  readonly user?: string | undefined
-  readonly clientId: string
-}
+export type { Binder }
 
 export interface Binding {
   readonly source: string

@@ -10,7 +10,7 @@ import type { Queue } from "../queue/Queue.js"
 import type { WritePressure } from "../queue/WritePressure.js"
 import { PacedTasks } from "./PacedTasks.js"
 
-/** A full queue, or a name for a destination whose dead letters cannot be stored, or for metadata that cannot be synced. */
+/** A full queue, or the name of another cause: a destination whose dead letters cannot be stored, stale metadata or an unreadable message. */
 export type Obstacle = Queue | string
 
 /** Routes one message, and answers with its obstacle, if any. */

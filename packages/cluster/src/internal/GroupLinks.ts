@@ -14,8 +14,9 @@ import {
   type NodeTransportService,
   NodeUnreachable
 } from "@effectmq/network/NodeTransport"
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
-import { type GroupLinkHello, groupLinkChannel, scaleOutSince } from "@effectmq/schemas/rpc/GroupLink"
+import { GroupLinkHello, groupLinkChannel, scaleOutSince } from "@effectmq/schemas/rpc/GroupLink"
 import * as Effect from "effect/Effect"
 import { LocalLink } from "./LocalLink.js"
 import { NodeConnections } from "./NodeConnections.js"
@@ -60,7 +61,7 @@ export class GroupLinks {
     let handler: NodeLinkHandler | undefined
     return {
       onFrame: (frame) => {
-        if (handler === undefined) handler = this.host(link, JSON.parse(Buffer.from(frame).toString()))
+        if (handler === undefined) handler = this.onHello(link, frame)
         else handler.onFrame(frame)
       },
       onDrain: () => handler?.onDrain?.(),
@@ -132,6 +133,17 @@ export class GroupLinks {
       this.nodes.connect({ nodeId: peer.owner, address }, isPlain ? channel : groupLinkChannel, greet),
       () => made as NodeLink
     )
+  }
+
+  private onHello(link: NodeLink, frame: Uint8Array): NodeLinkHandler {
+    let hello: GroupLinkHello
+    try {
+      hello = parseChecked(GroupLinkHello, frame)
+    } catch (error) {
+      link.close(`the first frame of a link cannot be read: ${(error as SyntaxError).message}`)
+      return ignoring
+    }
+    return this.host(link, hello)
   }
 
   private host(link: NodeLink, { channel, epoch, from, to }: GroupLinkHello): NodeLinkHandler {

@@ -55,6 +55,7 @@ const invalid = (message: string, index?: number): BatchProblem => ({
 })
 const damaged = { errorCode: ErrorCode.corruptMessage, message: "the batch has an invalid checksum" }
 const full = { errorCode: ErrorCode.policyViolation, message: "too many delayed records are waiting" }
+const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: "a delayed record is too large for the storage engine" }
 /** Producers retry. */
 const notStored = { errorCode: ErrorCode.kafkaStorageError, message: "a delayed record was not stored" }
 const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory budget has no room for the delayed records" }
@@ -170,7 +171,10 @@ export const makeHoldDelayed = (engineName: EngineName, nodeId: number) =>
           heldBatches.delete(heldBatches.keys().next().value as string)
         return undefined
       }).pipe(
-        Effect.catchAll((error) => Effect.succeed(error._tag === "ConsumerRefused" && error.reason === "full" ? full : notStored))
+        Effect.catchAll((error) => {
+          const isOverLimit = error._tag === "ConsumerRefused" && error.reason === "full"
+          return Effect.succeed(isOverLimit ? (error.isTooLarge === true ? tooLarge : full) : notStored)
+        })
       )
 
     const holdDelayed: HoldDelayed = async (batch, topic, partition, call) => {

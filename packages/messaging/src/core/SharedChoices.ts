@@ -1,6 +1,8 @@
 /**
  * For each shared subscription with members in several shard groups, the group that was chosen for a message. The key is `groupKey`.
  */
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import * as PeerMessages from "@effectmq/schemas/rpc/PeerMessages"
 import { interned } from "./interned.js"
 
 export type SharedChoices = Readonly<Record<string, number>>
@@ -11,7 +13,7 @@ export const unknownSubscriptions = "*"
 const textByChoices = new WeakMap<SharedChoices, string>()
 
 export const parseChoices = interned((text): SharedChoices => {
-  const choices = JSON.parse(text) as SharedChoices
+  const choices = parseChecked(PeerMessages.SharedChoices, text)
   textByChoices.set(choices, text)
   return choices
 })

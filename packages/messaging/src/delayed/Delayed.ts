@@ -10,7 +10,8 @@
  */
 import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
-import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import * as Effect from "effect/Effect"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -47,6 +48,9 @@ export interface DelayedEntry {
   /** undefined where an older release has stored it. */
   readonly scheduling?: Scheduling | undefined
 }
+
+/** Throws `SyntaxError` for a stored message that the owner cannot read. The replay then skips its record. */
+export type MessageCheck = (message: Message) => unknown
 
 /** What the ids of delayed messages begin with. */
 export const delayedPrefix = "d:"
@@ -97,19 +101,25 @@ export class Delayed {
     shard: Shard,
     private readonly time: Time,
     /** May be replaced; what is over a bound that was lowered stays. */
-    public limits: DelayedLimits
+    public limits: DelayedLimits,
+    check: MessageCheck | undefined
   ) {
     this.life = shard.endOffset()
-    this.table = new StateTable(shard, time, codec, {
+    this.table = new StateTable(shard, time, codecOf(check), {
       get: (id) => this.entriesById.get(id),
       set: (_id, entry) => this.remember(entry),
       delete: (id) => this.forget(id)
     })
   }
 
-  static open(shard: Shard, time: Time, limits: DelayedLimits): Effect.Effect<Delayed, StorageError | OffsetOutOfRange> {
+  static open(
+    shard: Shard,
+    time: Time,
+    limits: DelayedLimits,
+    check?: MessageCheck
+  ): Effect.Effect<Delayed, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const delayed = new Delayed(shard, time, limits)
+      const delayed = new Delayed(shard, time, limits, check)
       yield* delayed.table.replay()
       for (const { dueMs, id } of delayed.entriesById.values()) delayed.queue.push(dueMs, id)
       return delayed
@@ -369,13 +379,17 @@ const schedulingOf = (record: RecordCursor): Scheduling | undefined => {
   let receivedAtMs: number | undefined
   for (const { name, value } of record.headers()) {
     if (name === headerName.user) user = value?.toString("utf8") || undefined
-    else if (name === headerName.external && value) external = JSON.parse(value.toString("utf8"))
+    else if (name === headerName.external && value) external = parseChecked(ExternalIdentity, value)
     else if (name === headerName.received) receivedAtMs = Number(value?.toString("latin1"))
   }
   return receivedAtMs === undefined ? undefined : { user, external, receivedAtMs }
 }
 
-const codec: StateCodec<DelayedEntry> = {
+const codecOf = (check: MessageCheck | undefined): StateCodec<DelayedEntry> => ({
   append: (builder, id, entry) => appendMessage(builder, entry.message, id, entry.dueMs, headersOf(entry)),
-  read: (record, id) => ({ id, dueMs: record.timestampMs, message: messageAt(record, id), scheduling: schedulingOf(record) })
-}
+  read: (record, id) => {
+    const message = messageAt(record, id)
+    check?.(message)
+    return { id, dueMs: record.timestampMs, message, scheduling: schedulingOf(record) }
+  }
+})

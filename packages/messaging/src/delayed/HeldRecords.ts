@@ -8,15 +8,17 @@
  */
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import {
   type AnswerOf,
   type CallOf,
-  type ConsumerRefused,
+  ConsumerRefused,
   type RecordOwner,
   refused,
   unavailable
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { HeldTarget } from "@effectmq/schemas/state/DelayedState"
 import { Actor } from "@effectmq/security/Actor"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -32,9 +34,6 @@ import type { PublishRules } from "../core/PublishRules.js"
 import { streamTopicOf } from "../core/StreamTopic.js"
 import { streamKeyOf } from "../bound/StreamRecord.js"
 import { mayWriteTopic } from "../publisher/TopicRights.js"
-
-/** Stored as JSON in place of the delayed message's topic. Its payload is the packed record. */
-type Target = Pick<CallOf<"Hold">, "topic" | "topicId" | "partition" | "producer" | "owner">
 
 export interface HeldRules {
   /** Whether the user who sent a delayed record may still write it. Absent: yes. */
@@ -68,7 +67,8 @@ const countMax = 1_000_000
 const committedMin = 10_000
 const answerBytesMax = 2 * 1024 * 1024
 
-const targetOf = ({ topic }: Message): Target => JSON.parse(topic)
+/** The target is stored in place of the delayed message's topic. The payload is the packed record. */
+const targetOf = ({ topic }: Message): HeldTarget => parseChecked(HeldTarget, topic)
 
 export class HeldRecords {
   /** Of those that have a producer, by id. */
@@ -90,7 +90,7 @@ export class HeldRecords {
   /** Until the scope closes. */
   static open(tenant: string, shard: Shard, ports: HeldPorts) {
     return Effect.gen(function* () {
-      const delayed = yield* Delayed.open(shard, systemTime, { countMax, bytesMax: ports.rules.heldBytesMax() })
+      const delayed = yield* Delayed.open(shard, systemTime, { countMax, bytesMax: ports.rules.heldBytesMax() }, targetOf)
       const held = new HeldRecords(tenant, delayed, ports)
       for (const { id, message, scheduling } of delayed.list()) held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
       delayed.start((message, acknowledger) => held.fire(message, acknowledger), new Set())
@@ -107,11 +107,13 @@ export class HeldRecords {
   hold(call: CallOf<"Hold">): Effect.Effect<void, ConsumerRefused> {
     return Effect.async((resume) => {
       const { dueMs, id, owner, partition, producer, record, topic, topicId, user } = call
-      const target: Target = { topic, topicId, partition, producer, owner }
+      const target: HeldTarget = { topic, topicId, partition, producer, owner }
       const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
       const nowMs = systemTime.nowMs()
       const message = new Message(JSON.stringify(target), bytes, 0, bytes.length, 1, false, undefined, nowMs, 0, "", id)
       const acknowledged: Acknowledger["acknowledged"] = (_, error) => {
+        if (error?.reason === "too-large")
+          return resume(Effect.fail(new ConsumerRefused({ reason: "full", message: error.message, isTooLarge: true })))
         if (error !== undefined) return resume(Effect.fail(unavailable(error)))
         this.expect(delayedPrefix + id, target, nowMs)
         resume(Effect.void)
@@ -162,7 +164,7 @@ export class HeldRecords {
     this.committed = new Set()
   }
 
-  private expect(id: string, { producer }: Target, receivedAtMs: number): void {
+  private expect(id: string, { producer }: HeldTarget, receivedAtMs: number): void {
     if (producer !== undefined)
       this.checks.set(id, { producer, atMs: receivedAtMs + (this.ports.rules.checkTimes?.().afterMs ?? 0) })
   }

@@ -3,24 +3,10 @@
  */
 import { Buffer } from "node:buffer"
 import { RelayKind } from "@effectmq/schemas/rpc/RelayFrames"
-import type { PeerCertificate, TransportKind } from "../Connection.js"
 
-export { RelayKind, relayChannel, relayWindowBytes } from "@effectmq/schemas/rpc/RelayFrames"
+export { RelayKind, RelayOpening, relayChannel, relayWindowBytes } from "@effectmq/schemas/rpc/RelayFrames"
 
 const headerBytes = 5
-
-export interface RelayOpening {
-  readonly protocol: string
-  readonly transport: TransportKind
-  readonly isQuic?: boolean
-  readonly remoteAddress: string
-  readonly remotePort: number
-  readonly localPort: number
-  readonly localAddress?: string | undefined
-  readonly peerCertificate?: PeerCertificate | undefined
-  /** Of the protocol: what it knows of the client already. */
-  readonly word: unknown
-}
 
 export interface RelayFrame {
   readonly kind: number

@@ -1,8 +1,9 @@
 /**
  * Client connections that another node has given to this one: to the protocols they are connections like those of a listener.
  */
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import type { CloseReason } from "../Connection.js"
-import { creditFrame, readRelayFrame, RelayKind, type RelayOpening, relayWindowBytes, textFrame } from "../core/RelayFrame.js"
+import { creditFrame, readRelayFrame, RelayKind, RelayOpening, relayWindowBytes, textFrame } from "../core/RelayFrame.js"
 import type { NodeLink, NodeLinkHandler } from "../NodeTransport.js"
 import type { Carrier } from "./Carrier.js"
 import { closeReasonOf } from "./closeReasonOf.js"
@@ -115,7 +116,7 @@ export class RelayHost implements NodeLinkHandler {
     const frame = readRelayFrame(bytes)
     if (frame === undefined) return this.link.close("a frame of a relay that cannot be read")
     const { body, connection: number, kind } = frame
-    if (kind === RelayKind.open) return this.open(number, JSON.parse(body.toString()) as RelayOpening)
+    if (kind === RelayKind.open) return this.open(number, body)
     const hosted = this.hostedByNumber.get(number)
     // It was ended here meanwhile.
     if (hosted === undefined) return
@@ -126,7 +127,13 @@ export class RelayHost implements NodeLinkHandler {
     } else hosted.received(closeReasonOf(body.toString()))
   }
 
-  private open(number: number, opening: RelayOpening): void {
+  private open(number: number, body: Buffer): void {
+    let opening: RelayOpening
+    try {
+      opening = parseChecked(RelayOpening, body)
+    } catch (error) {
+      return this.link.close(`the opening of a relayed connection cannot be read: ${(error as SyntaxError).message}`)
+    }
     const hosted = new HostedConnection(number, this)
     this.hostedByNumber.set(number, hosted)
     const connection = this.accept(opening, relayCarrier, hosted)

@@ -14,9 +14,11 @@ import { haveGroupsChanged, runsSingleJobs } from "@effectmq/metadata/core/Group
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { CarriedReaders } from "@effectmq/schemas/rpc/PartitionCopies"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
@@ -167,7 +169,10 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         Effect.gen(function* () {
           if (state === undefined && !isRead(topic)) return
           const kept = yield* positions.open
-          const carried = new Map<string, number>(state === undefined ? [] : JSON.parse(Buffer.from(state).toString()))
+          const carried = yield* Effect.try({
+            try: () => new Map(state === undefined ? [] : parseChecked(CarriedReaders, state)),
+            catch: (error) => ({ message: `the positions of rules cannot be read: ${(error as SyntaxError).message}` })
+          })
           if (topic.engine === "memory") (yield* witness.open).set(topic.topicId, partition, carried.get(witnessTopic), lifeKey)
           carried.delete(witnessTopic)
           const readers = new Set([...kept.byReader(topic.topicId, partition).keys(), ...carried.keys()])

@@ -46,9 +46,13 @@ export const refuse = (kind: Refusal["kind"], message: string, summary?: string)
 }
 
 /** Of a failure of storage, the metadata or another node. */
-export const refusalOf = (error: { readonly message: string; readonly reason?: unknown }): Refusal => {
+export const refusalOf = (error: {
+  readonly message: string
+  readonly reason?: unknown
+  readonly isTooLarge?: unknown
+}): Refusal => {
   if (error instanceof Refusal) return error
-  if (error.reason === "too-large") return new Refusal("tooLarge", error.message)
+  if (error.reason === "too-large" || error.isTooLarge === true) return new Refusal("tooLarge", error.message)
   return new Refusal(error.reason === "full" ? "busy" : "unavailable", error.message)
 }
 
