@@ -5,6 +5,7 @@ import { expect, it } from "vitest"
 import { isFull } from "../support/Full.js"
 import { buildRelease, hasRelease } from "../support/Releases.js"
 import { until } from "../support/Until.js"
+import { RetainedLoad } from "./RetainedLoad.js"
 import { underLoad } from "./underLoad.js"
 
 it("groups with one replica are balanced, drained and then replicated", async () => {
@@ -86,10 +87,12 @@ it.runIf(isFull && hasRelease("2d22d7e"))(
   "a replicated cluster of 0.6.0 is upgraded node by node, with a failover while both releases run",
   { timeout: 900_000 },
   async () => {
-    const { cluster, load, settled, without } = await underLoad({ nodes: 3, bin: await buildRelease("2d22d7e") })
+    const { cluster, load, settled, well, without } = await underLoad({ nodes: 3, bin: await buildRelease("2d22d7e") })
+    const retained = new RetainedLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
     for (const nodeId of cluster.nodeIds) {
       const node = cluster.node(nodeId)
       await settled()
+      await retained.progress()
       node.bin = undefined
       await without(
         nodeId,
@@ -105,6 +108,7 @@ it.runIf(isFull && hasRelease("2d22d7e"))(
       )
     }
     await settled()
+    await retained.verify()
     await load.verify()
   }
 )
