@@ -20,6 +20,7 @@ const { values: options, positionals } = parseArgs({
     scale: { type: "string" },
     slow: { type: "string" },
     processes: { type: "boolean" },
+    "per-node": { type: "boolean" },
     set: { type: "string", multiple: true }
   }
 })
@@ -59,6 +60,7 @@ const benchmarksByOption = {
   scale: ["scale"],
   slow: ["scale"],
   processes: ["scale"],
+  "per-node": ["scale"],
   set: ["scale"]
 }
 const [runs, seconds] = [Number(options.runs), Number(options.seconds)]

@@ -16,7 +16,9 @@ export interface Cost {
   readonly bytes: number
 }
 
-export type OperationCosts = Readonly<Record<"connect" | "subscribe" | "sessionMessage" | "retainedPublish", Cost>>
+export type OperationCosts = Readonly<
+  Record<"connect" | "persistentConnect" | "subscribe" | "sessionMessage" | "retainedPublish", Cost>
+>
 
 /** Operations are so far apart that few of them share a frame or a write, which would hide their cost in a small cluster. */
 const gapMs = 3
@@ -110,6 +112,7 @@ const measureAll = async (run: Run, count: number, counted: () => Cost): Promise
   const devices: Array<MqttConnection> = []
   return {
     connect: await measure(async (index) => (devices[index] = await open(`device-${index}`, index))),
+    persistentConnect: await measure((index) => open(`kept-${index}`, index, true)),
     subscribe: await measure((index) => subscribe(devices[index] as MqttConnection, `devices/${index}/commands`)),
     sessionMessage: await measure(async (index) => {
       const session = sessions[index] as MqttConnection

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { countBacklog } from "./log/BacklogCount.js"
 import { noDestinations } from "./core/Destinations.js"
-import { isForMembersHere } from "./core/GroupNodes.js"
+import { ChosenRoutes, groupsFor } from "./core/ChosenRoutes.js"
 import { receivedRoute, type Route, type RouteTable } from "./core/RouteTable.js"
 import { type PublishRuleOptions, PublishRules } from "./core/PublishRules.js"
 import type { Delayed } from "./delayed/Delayed.js"
@@ -76,8 +76,7 @@ export class TenantSpace implements StreamReaders {
   /** Of all feeds. */
   private readonly feedLimits: FeedLimits
   private readonly writes: PublishWrites
-  /** The route of the last received message with shared choices. Such messages come in runs. */
-  private lastShared: { readonly of: Route; readonly shared: Message["shared"]; readonly route: Route } | undefined
+  private readonly chosenRoutes = new ChosenRoutes()
 
   constructor(
     readonly tenant: string,
@@ -142,19 +141,7 @@ export class TenantSpace implements StreamReaders {
     const route = this.routes.route(message.topic)
     const received = isStoredOnly ? { ...receivedRoute(route), live: [] } : receivedRoute(route)
     if (message.shared === undefined || route.groups.length === 0) return this.take(message, received, acknowledger, token)
-    const { shared } = message
-    if (this.lastShared?.shared !== shared || this.lastShared.of !== received) {
-      this.lastShared = { of: received, shared, route: { ...received, groups: this.groupsOf(message, route) } }
-    }
-    return this.take(message, this.lastShared.route, acknowledger, token)
-  }
-
-  /** Those whose members here are to get the message. */
-  private groupsOf(message: Message, { groups }: Route): ReadonlyArray<SharedGroup> {
-    const nodeId = this.peers?.nodeId
-    return nodeId === undefined || groups.length === 0
-      ? groups
-      : groups.filter((group) => isForMembersHere(message, group, nodeId))
+    return this.take(message, this.chosenRoutes.of(message, received, route.groups, this.peers?.nodeId), acknowledger, token)
   }
 
   private take(message: Message, known: Route, acknowledger: Acknowledger | undefined, token: number): number {
@@ -401,7 +388,7 @@ export class TenantSpace implements StreamReaders {
       if (subscriber.readsAgain === false || offset < (since[source] ?? 0)) continue
       if (!noLocal || subscriber.clientId !== message.publisher) subscriber.deliverLogged(entry, match)
     }
-    for (const group of this.groupsOf(message, route)) group.feed?.offer(entry, group)
+    for (const group of groupsFor(message, route.groups, this.peers?.nodeId)) group.feed?.offer(entry, group)
   }
 
   /** Somebody else has appended a message to the log: subscribers get it as if it had been published here. */

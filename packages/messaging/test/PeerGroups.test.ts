@@ -26,6 +26,20 @@ it("take turns although each message has another topic", async () => {
   expect(await shares((index) => cluster.publish(1, `jobs/${index}`, "x"))).toEqual([4, 4])
 })
 
+it("prepare their choices once for all topics of a fleet", async () => {
+  await shares((index) => cluster.publish(1, `jobs/${index}`, "x"))
+  const { routes } = cluster.space(1)
+  expect(routes.route("jobs/1").peers).toBeDefined()
+  expect(routes.route("jobs/2").peers).toBe(routes.route("jobs/1").peers)
+})
+
+it("keep apart topics that differ only in a subscription whose members are all on the publisher's node", async () => {
+  const members = [member(2, "two"), cluster.subscriber(1, "near").subscribe("jobs/a", { group: "h" })]
+  await Promise.all([cluster.routed(1), cluster.routed(2)])
+  for (const name of ["a", "b", "a", "b"]) await cluster.send(1, `jobs/${name}`, name)
+  expect(members.map(({ received }) => received.join(""))).toEqual(["abab", "aa"])
+})
+
 it("give no turns to members that are away", async () => {
   for (const clientId of ["away", "gone"]) member(1, clientId).online = false
   expect(await shares(() => cluster.publish(1, "jobs/a", "x"))).toEqual([4, 4])

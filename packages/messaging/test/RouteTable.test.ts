@@ -26,8 +26,8 @@ const subscription = (filter: string, options: Partial<Subscription> = {}): Subs
 
 describe("RouteTable", () => {
   it("routes as a scan of all subscriptions says, whatever is cached", () => {
-    const filter = fc.constantFrom("a", "a/b", "a/+", "+/b", "#", "a/#", "$s/+", "b")
-    const topic = fc.constantFrom("a", "a/b", "b", "$s/x", "a/c")
+    const filter = fc.constantFrom("a", "a/b", "a/+", "+/b", "#", "a/#", "$s/+", "b", "a/b/#", "a/b/+", "a//#", "/b/#")
+    const topic = fc.constantFrom("a", "a/b", "b", "$s/x", "a/c", "a/b/c", "a/", "a//c", "/b")
     const step = fc.record({ add: fc.boolean(), who: fc.integer({ min: 0, max: 4 }), filter, topic })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
@@ -53,6 +53,13 @@ describe("RouteTable", () => {
       }),
       { numRuns: 500 }
     )
+  })
+
+  it("keeps the cached routes of other devices when a device subscribes to a wildcard of its own", () => {
+    const table = new RouteTable(1)
+    const before = table.route("devices/16/state")
+    table.subscribe(subscriber("c"), subscription("devices/17/#"))
+    expect(table.route("devices/16/state")).toBe(before)
   })
 
   it("makes overlapping subscriptions one delivery with all identifiers [MQTT-3.3.4-2] [MQTT-3.3.4-4]", () => {

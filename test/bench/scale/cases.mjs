@@ -113,22 +113,19 @@ const idle = async ({ cluster, note, profiled }) => {
 }
 
 /** The less the brokers do when idle, the smaller the correction for it. */
-export const fewHeartbeats = { "cluster.heartbeatMs": 300 }
-
-export const connect = devices("clean")
-export const stored = pairs("QoS 1 into sessions", { qos: 1, clean: false, count: 150_000 })
+const fewHeartbeats = { "cluster.heartbeatMs": 300 }
 
 export const rounds = [
   { isIdle: true, settings: {}, workloads: { idle } },
   {
     settings: fewHeartbeats,
     workloads: {
-      connect,
+      connect: devices("clean"),
       qos0: pairs("QoS 0", { qos: 0, count: 1_000_000 }),
       qos1: pairs("QoS 1", { qos: 1, count: 400_000 }),
       single: pairs("QoS 1, one in flight", { qos: 1, count: 20_000, pairCount: 324, window: 1 }),
       shared: shared("shared subscription, QoS 1"),
-      stored,
+      stored: pairs("QoS 1 into sessions", { qos: 1, clean: false, count: 150_000 }),
       sessions: devices("persistent"),
       amqp
     }

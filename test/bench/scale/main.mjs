@@ -4,6 +4,7 @@
  *   --sizes 1,3,6,9  numbers of nodes; capacities are relative to the first. The case `simulated` takes 3,9,25 unless sizes are given
  *   --cases a,b      only these cases; --list names them
  *   --scale 0.5      multiplies the number of operations of every case
+ *   --per-node       every node gets the operations and the MQTT clients that the whole cluster gets otherwise
  *   --processes      a size is the number of processes of one node
  *   --slow 8         for a busy machine: the brokers' clocks and timers run this many times slower, except in the case `idle`
  *   --set key=value  a setting for all brokers (repeatable)
@@ -87,7 +88,8 @@ export const benchScale = async ({ chosen = names, list, write, say, machine, fl
       const workloads = Object.fromEntries(Object.entries(all).filter(([name]) => chosen.includes(name)))
       if (Object.keys(workloads).length === 0) continue
       const brokers = { size, processes: flags.processes, slow: isIdle ? 1 : slow, settings: { ...settings, ...overrides } }
-      const round = await runRound({ workloads, isIdle, scale, profiles, say, ...brokers }).catch((error) => ({
+      const load = flags["per-node"] ? { scale: scale * size, clientsFactor: size } : { scale }
+      const round = await runRound({ workloads, isIdle, ...load, profiles, say, ...brokers }).catch((error) => ({
         costs: [],
         notes: [],
         failures: [`${Object.keys(workloads).join(", ")} failed at size ${size}: ${error.message}`]

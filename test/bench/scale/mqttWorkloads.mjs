@@ -1,6 +1,6 @@
 /**
  * The MQTT workloads. Each receives the `cluster`, `scaled(count)`, `measure(name, warmUp, work)` and `note(name, unit, valuesByProcess)`.
- * `warmUp` and `work` return their number of operations.
+ * `warmUp` and `work` return their number of operations. `clientsFactor` multiplies the number of clients that are active at once.
  */
 import { once } from "node:events"
 import { Consumer } from "../Consumer.mjs"
@@ -71,12 +71,13 @@ class Quota {
 /** Devices connect 150 at a time, and then each subscribes to a topic of its own. */
 export const devices =
   (kind) =>
-  async ({ cluster, scaled, measure }) => {
+  async ({ cluster, clientsFactor, scaled, measure }) => {
     const clean = kind === "clean"
     const [warm, count] = clean ? [scaled(2000), scaled(3000)] : [scaled(1000), scaled(2000)]
     const ids = range(warm + count).map(() => `device-${serial++}`)
     const clients = []
-    const each = (from, length, task) => async () => (await pooled(length, 150, (index) => task(from + index))).length
+    const width = 150 * clientsFactor
+    const each = (from, length, task) => async () => (await pooled(length, width, (index) => task(from + index))).length
     const measureEach = (name, task) => measure(name, each(0, warm, task), each(warm, count, task))
     await measureEach(`${kind} connect`, async (index) => {
       clients[index] = await connect(cluster.port(index), ids[index], clean)
@@ -93,8 +94,9 @@ export const devices =
 
 /** Pairs of a publisher and a subscriber, over all combinations of nodes. */
 export const pairs =
-  (name, { qos, count, clean = true, pairCount = 108, window = 100 }) =>
-  async ({ cluster, scaled, measure }) => {
+  (name, { qos, count, clean = true, pairCount: basePairCount = 108, window = 100 }) =>
+  async ({ cluster, clientsFactor, scaled, measure }) => {
+    const pairCount = basePairCount * clientsFactor
     const run = serial++
     const clients = []
     const quotas = await pooled(pairCount, 54, async (index) => {
@@ -121,17 +123,17 @@ export const pairs =
 /** 108 sensors publish to one shared subscription with 18 members. */
 export const shared =
   (name) =>
-  async ({ cluster, scaled, measure }) => {
+  async ({ cluster, clientsFactor, scaled, measure }) => {
     // A `Consumer` needs messages of one size.
-    const topicOf = (index) => `telemetry/${String(index).padStart(3, "0")}`
+    const topicOf = (index) => `telemetry/${String(index).padStart(clientsFactor < 10 ? 3 : 5, "0")}`
     const delivered = { received: 0, pump: () => {} }
-    const members = await pooled(18, 18, async (index) => {
+    const members = await pooled(18 * clientsFactor, 18, async (index) => {
       const member = await connect(cluster.port(index), `member-${index}`)
       await member.subscribe("$share/ingest/telemetry/#", 1)
       new Consumer(member, delivered, { topic: topicOf(0), size: packets.publish(topicOf(0), payload, 1).length, qos: 1 })
       return member
     })
-    const sensors = await pooled(108, 54, (index) => connect(cluster.port(index), `sensor-${index}`))
+    const sensors = await pooled(108 * clientsFactor, 54, (index) => connect(cluster.port(index), `sensor-${index}`))
     const quotas = sensors.map(
       (sensor, index) => new Quota(sensor, { topic: topicOf(index), qos: 1, window: 50, undeliveredMax: Infinity })
     )
@@ -188,7 +190,8 @@ export const fleet = async ({ cluster, scaled, note }) => {
   await closeAll(clients)
 }
 
-const connectHolders = (cluster) => pooled(90, 30, (index) => connect(cluster.port(index), `holder-${index}`))
+const connectHolders = ({ cluster, clientsFactor }) =>
+  pooled(90 * clientsFactor, 30, (index) => connect(cluster.port(index), `holder-${index}`))
 
 const measureRetained = (clients, { scaled, measure }) => {
   const send = (total) => async () =>
@@ -196,17 +199,11 @@ const measureRetained = (clients, { scaled, measure }) => {
   return measure("retained publish, QoS 1", send(scaled(20_000)), send(scaled(30_000)))
 }
 
-export const retained = async (context) => {
-  const clients = await connectHolders(context.cluster)
-  await measureRetained(clients, context)
-  await closeAll(clients)
-}
-
 /** Adds 50,000 filters and then 50,000 retained messages, and compares the live heap and buffers before and after. */
 export const state = async (context) => {
   const { cluster, scale, scaled, note } = context
   const growth = (before, after) => after.map((usage, index) => (liveBytes(usage) - liveBytes(before[index])) / mebibyte / scale)
-  const clients = await connectHolders(cluster)
+  const clients = await connectHolders(context)
   const empty = await cluster.probe("memory")
   const filtersOf = (batch) => range(100).map((index) => `fleet/${batch * 100 + index}/commands`)
   // A client has one SUBSCRIBE in flight.

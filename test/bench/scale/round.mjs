@@ -7,8 +7,7 @@
 import { join } from "node:path"
 import { sleep } from "../processes.mjs"
 import { Cluster } from "./Cluster.mjs"
-import { connect, fewHeartbeats, stored } from "./cases.mjs"
-import { openLinks, retained } from "./mqttWorkloads.mjs"
+import { openLinks } from "./mqttWorkloads.mjs"
 import { sum } from "./tasks.mjs"
 
 const spread = (values) => ({ total: sum(values), busiest: Math.max(...values) })
@@ -34,6 +33,7 @@ export const runRound = async ({
   workloads,
   isIdle = false,
   scale = 1,
+  clientsFactor = 1,
   pauseMs = 4000,
   profiles,
   say = () => {},
@@ -56,7 +56,7 @@ export const runRound = async ({
     say(`size ${cluster.size}: ${name}: ${usage.count} in ${usage.seconds.toFixed(1)} s`)
     measured.push({ name, per, ...usage })
   }
-  const context = { cluster, scale, scaled: (count) => Math.ceil(count * scale), measure, note, profiled }
+  const context = { cluster, clientsFactor, scale, scaled: (count) => Math.ceil(count * scale), measure, note, profiled }
   try {
     if (!isIdle) await openLinks(cluster)
     for (const [name, workload] of Object.entries(workloads)) {
@@ -71,20 +71,5 @@ export const runRound = async ({
     return { costs: measured.map((usage) => costOf(usage, pauses)), notes, failures }
   } finally {
     await cluster.stop()
-  }
-}
-
-/** For tests: the bytes that all nodes together write to files and sockets for one operation. */
-export const bytesPerOperation = async ({ size, scale, slow, settings }) => {
-  const workloads = { connect, stored, retained }
-  const options = { workloads, size, scale, slow, settings: { ...fewHeartbeats, ...settings }, pauseMs: 1000 }
-  const { costs, failures } = await runRound(options)
-  if (failures.length > 0) throw new Error(failures.join("\n"))
-  const bytesOf = (name) => costs.find((cost) => cost.name === name).writtenBytes
-  return {
-    connect: bytesOf("clean connect"),
-    subscribe: bytesOf("clean subscribe"),
-    sessionMessage: bytesOf("QoS 1 into sessions"),
-    retainedPublish: bytesOf("retained publish, QoS 1")
   }
 }

@@ -5,6 +5,7 @@ import { bundleSimulation } from "../../sim/bundle.mjs"
 
 const labels = {
   connect: "clean connect",
+  persistentConnect: "persistent connect",
   subscribe: "clean subscribe",
   sessionMessage: "QoS 1 into a session on another node",
   retainedPublish: "retained publish, QoS 1"

@@ -19,3 +19,10 @@ export const isForMembersHere = (message: Message, group: NamedGroup, groupId: n
   if (chosen !== undefined) return groupId === undefined || chosen === groupId
   return !wasReceived(message) || message.shared?.[unknownSubscriptions] !== undefined
 }
+
+/** Whether both lists have the same shared subscriptions in the same order, as the routes of a fleet's topics do. */
+export const areSameGroups = (left: ReadonlyArray<NamedGroup>, right: ReadonlyArray<NamedGroup>): boolean => {
+  if (left.length !== right.length) return false
+  for (let at = 0; at < left.length; at++) if (left[at] !== right[at]) return false
+  return true
+}

@@ -3,7 +3,7 @@
  *
  * Invariants
  * - One subscription per subscriber and filter; one shared group per group name and filter.
- * - A `Route` is immutable. A cached one is used while neither its topic's exact subscriptions nor any wildcard changed.
+ * - A `Route` is immutable. A cached one is used while neither its topic's exact subscriptions nor a wildcard that may match it changed.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Message } from "../Message.js"
@@ -12,6 +12,7 @@ import type { SharedGroup } from "../shared/SharedGroup.js"
 import type { Destinations } from "./Destinations.js"
 import { FilterTree } from "./FilterTree.js"
 import { matchOf, mergeMatch } from "./Match.js"
+import { bucketOf, RouteVersions } from "./RouteVersions.js"
 import { hasWildcard } from "./TopicFilter.js"
 import { topicHash } from "./topicHash.js"
 
@@ -77,8 +78,9 @@ export interface Route {
   readonly isReceived: boolean
   /** This route for such messages, once it was asked for. */
   received: Route | undefined
-  /** The wildcard version it was made at. */
+  /** The version of its bucket in `RouteVersions` when it was made. */
   readonly version: number
+  readonly bucket?: number
 }
 
 /** The route of a message that another node has passed on: that one has seen to groups and stored topics. */
@@ -125,12 +127,12 @@ export class RouteTable {
   private recent: Route | undefined = undefined
   private readonly matched: Array<Entry> = []
   private readonly collect = (entry: Entry) => void this.matched.push(entry)
-  private version = 0
+  private readonly versions = new RouteVersions()
   private count = 0
   private sysFilters = 0
   watcher: RouteWatcher | undefined = undefined
-  /** Finds the other nodes that have a match. */
-  elsewhere: ((topic: string) => PeerMatches | undefined) | undefined = undefined
+  /** Finds the other shard groups that have a match. `groups` are the matching shared subscriptions with members in this one. */
+  elsewhere: ((topic: string, groups?: ReadonlyArray<SharedGroup>) => PeerMatches | undefined) | undefined = undefined
 
   constructor(
     private readonly sourceCount: number,
@@ -239,7 +241,7 @@ export class RouteTable {
 
   /** Forgets what is cached: a subscriber became durable, or stopped being so. */
   invalidate(): void {
-    this.version++
+    this.versions.allChanged()
     this.recent = undefined
   }
 
@@ -258,15 +260,19 @@ export class RouteTable {
 
   private find(topic: string): Route {
     let route = this.routes.get(topic)
-    if (route !== undefined && route.version === this.version) return route
+    if (route !== undefined && this.isCurrent(route)) return route
     route = this.olderRoutes.get(topic)
-    if (route === undefined || route.version !== this.version) route = this.computeTimed(topic)
+    if (route === undefined || !this.isCurrent(route)) route = this.computeTimed(topic)
     if (this.routes.size >= cachedRoutesMax / 2) {
       this.olderRoutes = this.routes
       this.routes = new Map()
     }
     this.routes.set(topic, route)
     return route
+  }
+
+  private isCurrent({ bucket = 0, version }: Route): boolean {
+    return version === this.versions.of(bucket)
   }
 
   /** The subscription that the subscriber has there, if any, goes. */
@@ -296,7 +302,7 @@ export class RouteTable {
   changed(filter: string): void {
     this.recent = undefined
     if (hasWildcard(filter)) {
-      this.version++
+      this.versions.filterChanged(filter)
     } else {
       this.routes.delete(filter)
       this.olderRoutes.delete(filter)
@@ -330,6 +336,7 @@ export class RouteTable {
       if (entry.streams !== undefined) streams = [...streams, ...entry.streams.values()]
     }
     const loggedCount = matches.reduce((count, match) => count + (isLogged(match) ? 1 : 0), 0)
+    const bucket = bucketOf(topic)
     return {
       topic,
       source: topicHash(topic) % this.sourceCount,
@@ -338,10 +345,11 @@ export class RouteTable {
       logged: loggedCount === 0 ? none : loggedCount === matches.length ? matches : matches.filter(isLogged),
       groups,
       streams,
-      peers: this.elsewhere?.(topic),
+      peers: this.elsewhere?.(topic, groups),
       isReceived: false,
       received: undefined,
-      version: this.version
+      version: this.versions.of(bucket),
+      bucket
     }
   }
 }

@@ -1,11 +1,11 @@
 /**
- * The other shard groups that have a match for one topic, and how a message goes to each.
+ * The other shard groups that have a match for a topic, and how a message goes to each. Topics with the same shared subscriptions use one object.
  *
  * A QoS 2 message goes by way of this group's log if it is for a stored subscription, so that it keeps its identity through a crash of either
  * group. So does one with an origin: a crash may make its client publish it again, and the log then knows that it was received.
  */
 import { type Destinations, destinationsOf, noDestinations } from "../../core/Destinations.js"
-import { groupKey } from "../../core/GroupNodes.js"
+import { areSameGroups, groupKey } from "../../core/GroupNodes.js"
 import type { PeerMatches, Route } from "../../core/RouteTable.js"
 import { parseChoices, type SharedChoices, unknownSubscriptions } from "../../core/SharedChoices.js"
 import type { Message } from "../../Message.js"
@@ -25,19 +25,31 @@ export interface RouteContext {
   prepared(): void
 }
 
-/** A tree with one level for each shared subscription. Its leaves hold the route for that series of choices. */
+/** A tree with one level for each shared subscription. Its leaves hold the outcome of that series of choices. */
 interface Prepared {
   readonly parent: Prepared | undefined
   readonly chosen: number
   readonly next: Array<Prepared | undefined>
-  route?: Route
-  shared?: SharedChoices
+  outcome: Outcome | undefined
+}
+
+/** What one series of choices comes to, for every topic. */
+interface Outcome {
+  readonly shared: SharedChoices
+  /** The shared subscriptions whose members in this group get the message. */
+  readonly groups: ReadonlyArray<SharedGroup>
+  readonly peers: PeerRoute | undefined
+  /** The topic's route that was asked for last, and that route with these choices. */
+  base: Route | undefined
+  route: Route | undefined
 }
 
 const goesByLog = ({ isStored }: PeerMatch, { origin, qos }: Message): boolean => qos === 2 && (isStored || origin !== undefined)
 
 export class PeerRoute implements PeerMatches {
   private root: Prepared | undefined
+  /** The shared subscriptions with members in this group for which `root` was prepared. */
+  private groups: ReadonlyArray<SharedGroup> = []
   /** This group's members for each of `choices`. */
   private own: ReadonlyArray<SharedGroup | undefined> = []
   private stored: Destinations | undefined
@@ -54,18 +66,23 @@ export class PeerRoute implements PeerMatches {
   share(message: Message, route: Route): Route {
     const { choices } = this
     if (choices.length === 0 && !this.isGuess) return route
-    if (this.root === undefined) {
-      this.root = { parent: undefined, chosen: 0, next: [] }
+    if (this.root === undefined || !areSameGroups(route.groups, this.groups)) {
+      this.root = { parent: undefined, chosen: 0, next: [], outcome: undefined }
+      this.groups = route.groups
       this.own = choices.map(({ key }) => route.groups.find((group) => groupKey(group) === key))
     }
     let node = this.root
     for (let at = 0; at < choices.length; at++) {
       const chosen = (choices[at] as SharedChoice).choose(message, this.own[at])
-      node = node.next[chosen + 1] ??= { parent: node, chosen, next: [] }
+      node = node.next[chosen + 1] ??= { parent: node, chosen, next: [], outcome: undefined }
     }
-    const prepared = node.route ?? this.prepare(node, route)
-    message.shared = node.shared
-    return prepared
+    const outcome = (node.outcome ??= this.prepare(node))
+    message.shared = outcome.shared
+    if (outcome.base !== route) {
+      outcome.base = route
+      outcome.route = { ...route, groups: outcome.groups, peers: outcome.peers }
+    }
+    return outcome.route as Route
   }
 
   get count(): number {
@@ -104,10 +121,10 @@ export class PeerRoute implements PeerMatches {
     }
   }
 
-  private prepare(leaf: Prepared, route: Route): Route {
+  private prepare(leaf: Prepared): Outcome {
     const { choices, context } = this
     const matches = [...this.matches]
-    let { groups } = route
+    let { groups } = this
     const shared: Record<string, number> = this.isGuess ? { [unknownSubscriptions]: 0 } : {}
     if (this.isGuess) for (const group of groups) shared[groupKey(group)] = context.groupId
     for (let node = leaf, at = choices.length - 1; node.parent !== undefined; node = node.parent, at--) {
@@ -121,8 +138,7 @@ export class PeerRoute implements PeerMatches {
       else if (chosen.isStored) matches[index] = chosen
     }
     context.prepared()
-    leaf.shared = parseChoices(JSON.stringify(shared))
-    leaf.route = { ...route, groups, peers: matches.length === 0 ? undefined : new PeerRoute(matches, [], context) }
-    return leaf.route
+    const peers = matches.length === 0 ? undefined : new PeerRoute(matches, [], context)
+    return { shared: parseChoices(JSON.stringify(shared)), groups, peers, base: undefined, route: undefined }
   }
 }

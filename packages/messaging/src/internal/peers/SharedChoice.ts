@@ -53,6 +53,14 @@ export class SharedChoice {
     this.stored = new Weights(this.remote.map(({ isStored }) => (isStored ? 1 : 0)))
   }
 
+  /** Equal for two objects that make the same choices. */
+  get signature(): string {
+    const members = this.remote.map(({ forwarder, isStored }, at) =>
+      [forwarder.group.groupId, this.connected.each[at], this.near.each[at], isStored].join()
+    )
+    return `${members.join(" ")} ${this.key}`
+  }
+
   /** Returns an index of `remote`, or `ownMembers`. */
   choose(message: Message, own: SharedGroup | undefined): number {
     const strategy = this.space.sharedStrategy

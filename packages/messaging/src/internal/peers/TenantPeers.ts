@@ -2,6 +2,7 @@
  * One tenant of this shard group among the other groups: the routes to their subscribers, and what they are told of the subscribers here.
  */
 import type { Barrier } from "../../core/Barrier.js"
+import { groupKey } from "../../core/GroupNodes.js"
 import { exclusivePrefix, membersOf, OwnRoutes, storedKind } from "../../core/OwnRoutes.js"
 import {
   filterOfGroup,
@@ -25,7 +26,7 @@ import { OfflineFilters } from "./OfflineFilters.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./PeerInbox.js"
 import type { TenantWord } from "./PeerMessages.js"
-import { PeerRoute, type RouteContext } from "./PeerRoute.js"
+import { type PeerMatch, PeerRoute, type RouteContext } from "./PeerRoute.js"
 import type { PeerStore } from "./PeerStore.js"
 import { PeerWills } from "./PeerWills.js"
 import { RetainedCopy } from "./RetainedCopy.js"
@@ -51,6 +52,8 @@ export interface TenantHost {
 
 /** Routes that are prepared for choices among the members of shared subscriptions. At the limit, all routes are computed anew. */
 const preparedMax = 32_768
+/** A route with a longer signature is not shared between topics. */
+const signatureLengthMax = 2048
 
 export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   readonly own: OwnRoutes
@@ -61,6 +64,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   private readonly forwarders = new Map<number, Forwarder>()
   private readonly copies = new Map<PeerGroup, RetainedCopy>()
   private readonly turnsBySubscription = new WeakMap<SharedInterest, Turns>()
+  /** The topics of a fleet match the same shared subscriptions, and share what is prepared for them. */
+  private readonly routesBySignature = new Map<string, PeerRoute>()
   private preparedCount = 0
 
   constructor(
@@ -83,7 +88,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     )
     this.offline = new OfflineFilters(space, store, table, peers.barrier)
     space.routes.watcher = this.own
-    space.routes.elsewhere = (topic) => this.route(topic)
+    space.routes.elsewhere = (topic, own = []) => this.route(topic, own)
     table.listeners.add(this)
   }
 
@@ -261,16 +266,18 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   }
 
   invalidated(): void {
+    this.routesBySignature.clear()
     this.space.routes.invalidate()
   }
 
   prepared(): void {
     if (++this.preparedCount < preparedMax) return
     this.preparedCount = 0
+    this.routesBySignature.clear()
     this.space.routes.clear()
   }
 
-  private route(topic: string): PeerRoute | undefined {
+  private route(topic: string, own: Route["groups"]): PeerRoute | undefined {
     const { forwarders, offline, table } = this
     if (forwarders.size === 0) return undefined
     const matches: Array<{ readonly forwarder: Forwarder; isStored: boolean }> = []
@@ -290,7 +297,31 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const isGuess = offline.unknown.size > 0 && !isNodeFigure(topic)
     if (isGuess) for (const groupId of offline.unknown) add(groupId, storedKind)
     const choices = shared.length === 0 ? [] : this.choicesOf(shared)
-    return matches.length + choices.length === 0 ? undefined : new PeerRoute(matches, choices, this, isGuess)
+    if (choices.length > 0) return this.sharedRoute(matches, choices, own, isGuess)
+    return matches.length === 0 ? undefined : new PeerRoute(matches, choices, this, isGuess)
+  }
+
+  private sharedRoute(
+    matches: ReadonlyArray<PeerMatch>,
+    choices: ReadonlyArray<SharedChoice>,
+    own: Route["groups"],
+    isGuess: boolean
+  ): PeerRoute {
+    const groups = matches.map(({ forwarder, isStored }) => `${forwarder.group.groupId},${isStored}`)
+    // No filter contains a null character.
+    const signature = [
+      isGuess,
+      groups.join(" "),
+      own.length,
+      ...own.map(groupKey),
+      ...choices.map((choice) => choice.signature)
+    ].join("\0")
+    const known = this.routesBySignature.get(signature)
+    if (known !== undefined) return known
+    const route = new PeerRoute(matches, choices, this, isGuess)
+    this.prepared()
+    if (signature.length <= signatureLengthMax) this.routesBySignature.set(signature, route)
+    return route
   }
 
   private choicesOf(subscriptions: ReadonlyArray<SharedInterest>): ReadonlyArray<SharedChoice> {
