@@ -13,15 +13,16 @@ export const figureOf = (values) => {
   return `${number(median(values))}${range}`
 }
 
-/** `lead` is above 1 where our median is better, and exactly 1 where the ranges overlap. A loss is bold in `text`. */
+/** `lead` is above 1 where our median is better. A loss is bold in `text`. Overlapping ranges are level, but do not hide the medians. */
 export const compare = (ours, theirs, { isLower = false, words: [better, worse] }) => {
   if (ours.length === 0 || theirs.length === 0) return { lead: Number.NaN, text: "-" }
   const lead = isLower ? median(theirs) / median(ours) : median(ours) / median(theirs)
   const factor = Math.max(lead, 1 / lead)
   const overlaps = Math.min(...ours) <= Math.max(...theirs) && Math.min(...theirs) <= Math.max(...ours)
-  if (overlaps || factor < factorMin) return { lead: 1, text: "level" }
-  const text = `${factor.toFixed(factor < 10 ? 1 : 0)}x`
-  return { lead, text: lead > 1 ? `${text} ${better}` : `**${text} ${worse}**` }
+  if (factor < factorMin) return { lead: 1, text: "level" }
+  const ratio = `${factor.toFixed(factor < 10 ? 1 : 0)}x`
+  const text = lead > 1 ? `${ratio} ${better}` : `**${ratio} ${worse}**`
+  return { lead, text: overlaps ? `level, median ${text}` : text }
 }
 
 /** The best and the worst of some comparisons, each with its `name`. */

@@ -11,7 +11,8 @@ it("shows the median and the range", () => {
 })
 
 it("calls a ratio level when the ranges overlap or the medians are close", () => {
-  expect(compare([100, 150, 160], [90, 95, 101], rate).text).toBe("level")
+  expect(compare([100, 150, 160], [90, 95, 101], rate).text).toBe("level, median 1.6x faster")
+  expect(compare([90, 95, 101], [100, 150, 160], rate).text).toBe("level, median **1.6x slower**")
   expect(compare([103, 103, 103], [100, 100, 100], rate).text).toBe("level")
   expect(compare([102, 150, 160], [90, 100, 101], rate).text).toBe("1.5x faster")
 })

@@ -9,14 +9,14 @@
  *   --slow 8         for a busy machine: the brokers' clocks and timers run this many times slower, except in the case `idle`
  *   --set key=value  a setting for all brokers (repeatable)
  *   --profiles DIR   write a profile of each measurement and process there
- *   --write          replace the tables in docs/how-to/sizing.md. It needs all cases except `simulated`, and sizes that begin with 1
+ *   --write          replace those tables in docs/how-to/sizing.md whose cases were all run. It needs sizes that begin with 1
  */
 import { mkdirSync } from "node:fs"
 import { number, table } from "../report.mjs"
 import { rounds } from "./cases.mjs"
 import { runRound } from "./round.mjs"
 import { countSimulated } from "./simulated.mjs"
-import { writeSizingPage } from "./sizingPage.mjs"
+import { sectionsOf, writeSizingPage } from "./sizingPage.mjs"
 
 const names = [...rounds.flatMap(({ workloads }) => Object.keys(workloads)), "simulated"]
 
@@ -52,15 +52,15 @@ const report = (costs, notes, columns) => {
   ]
 }
 
-const problemOf = ({ chosen, sizes, scale, slow, assignments, write, processes }) => {
+const problemOf = ({ chosen, sizes, scale, slow, assignments, write, processes, sections }) => {
   const unknown = chosen.filter((name) => !names.includes(name))
   if (unknown.length > 0) return `unknown: ${unknown.join(", ")}; there are ${names.join(", ")}`
   if (!sizes.every((size) => Number.isInteger(size) && size >= 1)) return "--sizes takes positive whole numbers, such as 1,3,6"
   if (!(scale > 0)) return "--scale must be above 0"
   if (!Number.isInteger(slow) || slow < 1) return "--slow must be a positive whole number"
   if (!assignments.every((text) => text.includes("="))) return "--set takes key=value"
-  const isComplete = sizes[0] === 1 && !processes && names.every((name) => name === "simulated" || chosen.includes(name))
-  if (write && !isComplete) return "--write needs all cases except simulated, sizes that begin with 1, and no --processes"
+  const isComplete = sizes[0] === 1 && !processes && sections.length > 0
+  if (write && !isComplete) return "--write needs all cases of one table, sizes that begin with 1, and no --processes"
   return undefined
 }
 
@@ -71,7 +71,8 @@ export const benchScale = async ({ chosen = names, list, write, say, machine, fl
   }
   const sizes = (flags.sizes ?? "1,3,6,9").split(",").map(Number)
   const [scale, slow, assignments] = [Number(flags.scale ?? 1), Number(flags.slow ?? 1), flags.set ?? []]
-  const problem = problemOf({ chosen, sizes, scale, slow, assignments, write, processes: flags.processes })
+  const sections = sectionsOf(chosen, flags["per-node"])
+  const problem = problemOf({ chosen, sizes, scale, slow, assignments, write, processes: flags.processes, sections })
   if (problem !== undefined) {
     say(problem)
     return 2
@@ -119,6 +120,6 @@ export const benchScale = async ({ chosen = names, list, write, say, machine, fl
   if (failures.length > 0) return 1
   const conditions = [...(scale === 1 ? [] : [`--scale ${scale}`]), ...(slow === 1 ? [] : [`--slow ${slow}`])]
   const used = [...conditions, ...assignments.map((text) => `--set ${text}`)].join(" ")
-  if (write) writeSizingPage({ costs, notes, sizes }, used === "" ? machine : `with \`${used}\`; ${machine}`)
+  if (write) writeSizingPage(sections, { costs, notes, sizes }, used === "" ? machine : `with \`${used}\`; ${machine}`)
   return 0
 }

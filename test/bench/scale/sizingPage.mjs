@@ -18,8 +18,22 @@ const bySize = (sizes, cells) =>
     }))
   )
 
-/** Returns the tables by the names of their sections. It needs the results of all cases that run on real processes. */
-export const sizingTables = ({ costs, notes, sizes }) => {
+/** The cases whose results a table needs. */
+const casesBySection = {
+  idle: ["idle"],
+  devices: ["idle", "fleet", "state", "sessions"],
+  capacity: ["connect", "qos0", "qos1", "single", "shared", "stored", "sessions", "amqp", "local", "state", "kafka16k", "kafka1m"]
+}
+
+/** The sections that a run of these cases fills in. */
+export const sectionsOf = (chosen, isPerNode) => {
+  if (isPerNode) return ["capacity-per-node"]
+  const filled = Object.keys(casesBySection).filter((section) => casesBySection[section].every((name) => chosen.includes(name)))
+  return filled.includes("capacity") ? [...filled, "costs"] : filled
+}
+
+/** Returns how to make each table, by the name of its section. */
+const sizingTables = ({ costs, notes, sizes }) => {
   const find = (results, name, size) => results.findLast((result) => result.name === name && result.size === size)
   const noted = (name) => (size) => find(notes, name, size).busiest
   const micros = (name, size) => find(costs, name, size).mainThread.busiest
@@ -29,29 +43,39 @@ export const sizingTables = ({ costs, notes, sizes }) => {
     const labelOf = ({ name, per }) => (per === "operation" ? name : `${name}, per ${per}`)
     return bySize(sizes, Object.fromEntries(costs.map((cost) => [labelOf(cost), (size) => cell(cost.name, size)])))
   }
+  const capacity = () => ofCosts((name, size) => number(micros(name, sizes[0]) / micros(name, size)))
   return {
-    devices: bySize(sizes, {
-      "measured: memory of a node without clients": shown(emptyMebibytes, "MiB"),
-      "measured: idle load of a node": (size) => `${number(noted("idle")(size))}% of a core`,
-      "measured: live memory on the fullest node, for each device in the cluster": shown(deviceBytes, "bytes"),
-      "measured: live memory of 50,000 filters on that node": shown(noted("memory of 50,000 filters"), "MiB"),
-      "measured: live memory of 50,000 retained messages on that node": shown(noted("memory of 50,000 retained messages"), "MiB"),
-      "*extrapolated:* connections of a node": (size) => number(Math.ceil(devices / size)),
-      "*extrapolated:* live memory of a node": shown((size) => (devices * deviceBytes(size)) / gibibyte, "GiB"),
-      "*extrapolated:* memory to give a node": shown(
-        (size) => Math.ceil(emptyMebibytes(size) / 1024 + (3 * devices * deviceBytes(size)) / gibibyte),
-        "GiB"
-      ),
-      "*extrapolated:* time for all devices to reconnect": shown(
-        (size) => (devices * micros("persistent reconnect, any node", size)) / 1e6,
-        "s"
-      )
-    }),
-    capacity: ofCosts((name, size) => number(micros(name, sizes[0]) / micros(name, size))),
-    costs: ofCosts((name, size) => `${number(micros(name, size))} / ${number(find(costs, name, size).writtenBytes)}`)
+    idle: () =>
+      bySize(sizes, {
+        "memory of a node": shown(emptyMebibytes, "MiB"),
+        "load of a node": (size) => `${number(noted("idle")(size))}% of a core`
+      }),
+    devices: () =>
+      bySize(sizes, {
+        "measured: live memory on the fullest node, for each device in the cluster": shown(deviceBytes, "bytes"),
+        "measured: live memory of 50,000 filters on that node": shown(noted("memory of 50,000 filters"), "MiB"),
+        "measured: live memory of 50,000 retained messages on that node": shown(
+          noted("memory of 50,000 retained messages"),
+          "MiB"
+        ),
+        "*extrapolated:* connections of a node": (size) => number(Math.ceil(devices / size)),
+        "*extrapolated:* live memory of a node": shown((size) => (devices * deviceBytes(size)) / gibibyte, "GiB"),
+        "*extrapolated:* memory to give a node": shown(
+          (size) => Math.ceil(emptyMebibytes(size) / 1024 + (3 * devices * deviceBytes(size)) / gibibyte),
+          "GiB"
+        ),
+        "*extrapolated:* time for all devices to reconnect": shown(
+          (size) => (devices * micros("persistent reconnect, any node", size)) / 1e6,
+          "s"
+        )
+      }),
+    capacity,
+    "capacity-per-node": capacity,
+    costs: () => ofCosts((name, size) => `${number(micros(name, size))} / ${number(find(costs, name, size).writtenBytes)}`)
   }
 }
 
-export const writeSizingPage = (results, machine) => {
-  for (const [section, text] of Object.entries(sizingTables(results))) writeSection(section, [text], machine, sizingPage)
+export const writeSizingPage = (sections, results, machine) => {
+  const tables = sizingTables(results)
+  for (const section of sections) writeSection(section, [tables[section]()], machine, sizingPage)
 }
