@@ -39,6 +39,9 @@ export interface BrokerNodes {
   onChange(listener: (wasOffline?: boolean) => void): () => void
 }
 
+/** A shard group calls other groups through the transport of nodes, whose targets then carry the group's id as `nodeId`. */
+export const groupIdOf = (target: { readonly nodeId: number }): number => target.nodeId
+
 /** Releases before 0.4 share no clients. */
 const takesPart = ({ version, roles }: NodeState): boolean => roles.includes("broker") && !/^0\.[0-3]\./.test(version)
 

@@ -9,7 +9,7 @@ import type { Acknowledger, PendingPublish } from "./Publish.js"
 import type { RemoteCursor } from "./retained/RetainedEntry.js"
 import type { LogEntry, OpenPublish } from "./Subscriber.js"
 
-/** The will of a client, as another node publishes it. */
+/** The will of a client, as another group publishes it. */
 export interface KeptWill {
   /** Its times are of when it was given. */
   readonly message: Message
@@ -53,20 +53,20 @@ export interface SpacePeers {
   whenTold(callback: () => void): void
   /** While the cluster has nodes of release 0.6.0, sends a retained message to the groups that have no subscriber for it. */
   spread(publish: OpenPublish, known: PeerMatches | undefined): void
-  /** Whether a client of another node has the filter to itself. */
+  /** Whether a client of another group has the filter to itself. */
   isExclusive(filter: string): boolean
-  /** A client of this node has it, or has it no more. */
+  /** A client of this group has it, or has it no more. */
   setExclusive(filter: string, isHeld: boolean): void
-  /** What is published for a client should this node be lost; undefined: nothing any more. */
+  /** What is published for a client should this group be lost; undefined: nothing any more. */
   setWill(clientId: string, will: KeptWill | undefined): void
-  /** A client has come to this node or another. */
+  /** A client has come to this group or another. */
   clientCame(clientId: string, startsNew: boolean): void
   /**
-   * Called when the cluster went on without this node: clients that were connected before have missed messages. `areWillsPublished` says
+   * Called when the cluster went on without this group: clients that were connected before have missed messages. `areWillsPublished` says
    * whose wills another group has published. May be called again for the same time.
    */
   onFenced: (beforeMs: number, areWillsPublished: boolean | ((clientId: string) => boolean)) => void
-  /** Another client, of another node, has the filter to itself, which one of this node has too. */
+  /** Another client, of another group, has the filter to itself, which one of this group has too. */
   onExclusiveLost: (filter: string) => void
   /** Writes where the others stand. */
   save(): void

@@ -59,9 +59,9 @@ const nobody: Holder = { clientId: "", incarnation: 0, handOut: 0 }
 export class TenantSpace implements StreamReaders {
   readonly counters = new SpaceCounters()
   private readonly groups: DurableGroups
-  /** The tenant's subscribers on other nodes; undefined on a node alone. */
+  /** The tenant's subscribers in other shard groups; undefined on a node alone. */
   peers: SpacePeers | undefined = undefined
-  /** For the wills of other nodes' clients. */
+  /** For the wills of other shard groups' clients. */
   pipeline: Pipeline | undefined = undefined
   /** Who a connected MQTT client is; set by MQTT. */
   clientOf: ((clientId: string) => { readonly user: string | undefined; readonly address: string } | undefined) | undefined =
@@ -134,7 +134,7 @@ export class TenantSpace implements StreamReaders {
   }
 
   /**
-   * Another node has passed the message on: it is for the subscribers of this one alone. Otherwise as `publish`.
+   * Another shard group has passed the message on: it is for the subscribers of this one alone. Otherwise as `publish`.
    * `isStoredOnly`: the message is older than the subscriptions that are not stored.
    */
   receive(message: Message, acknowledger?: Acknowledger, token = 0, isStoredOnly = false): number {

@@ -1,5 +1,5 @@
 /**
- * What the subscribers of this node want, as the other nodes are told: per filter whether there is anybody, and whether any of them has
+ * What the subscribers of this shard group want, as the other groups are told: per filter whether there is anybody, and whether any of them has
  * what is published stored.
  *
  * Invariant: who was given `whole()` and every `take()` since knows what there is.

@@ -72,9 +72,9 @@ export interface Route {
   readonly logged: ReadonlyArray<Match>
   readonly groups: ReadonlyArray<SharedGroup>
   readonly streams: ReadonlyArray<StreamBinding>
-  /** Other nodes that have a match; undefined where there is none. */
+  /** Other shard groups that have a match; undefined where there is none. */
   readonly peers: PeerMatches | undefined
-  /** True where it is for messages that another node has passed on: they go no further. */
+  /** True where it is for messages that another shard group has passed on: they go no further. */
   readonly isReceived: boolean
   /** This route for such messages, once it was asked for. */
   received: Route | undefined
@@ -83,7 +83,7 @@ export interface Route {
   readonly bucket?: number
 }
 
-/** The route of a message that another node has passed on: that one has seen to groups and stored topics. */
+/** The route of a message that another shard group has passed on: that one has seen to groups and stored topics. */
 export const receivedRoute = (route: Route): Route =>
   (route.received ??= {
     ...route,

@@ -4,7 +4,7 @@
  *
  * A group that was away compares its sessions with those of the others. Of two sessions of one client, the one that was used last stays.
  */
-import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
+import { type BrokerNodes, groupIdOf } from "@effectmq/messaging/BrokerNodes"
 import { keepLinks } from "@effectmq/messaging/cluster/keepLinks"
 import type { Time } from "@effectmq/messaging/Time"
 import { streamed } from "@effectmq/network/NodeStream"
@@ -21,6 +21,7 @@ import { ClientIdKeeper, claimMsMax, silentMsMax } from "./ClientIdKeeper.js"
 import { OpenQuestions } from "./OpenQuestions.js"
 
 export interface ClientClaimsParts {
+  /** The shard groups that may have sessions. */
   readonly nodes: BrokerNodes
   readonly time: Time
   registries(): Iterable<readonly [tenant: string, registry: SessionRegistry]>
@@ -54,9 +55,9 @@ export interface ClientClaims {
 
 export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, never, Scope> =>
   Effect.gen(function* () {
-    const { nodes, time } = parts
+    const { nodes: groups, time } = parts
 
-    const own = nodes.transport.nodeId
+    const own = groupIdOf(groups.transport)
     const uptimeMs = () => time.uptimeMs?.() ?? time.nowMs()
 
     const answerTo: ClaimHandler = (word, from, answer) => {
@@ -95,39 +96,39 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         }
       }
     }
-    const ask = yield* claimCalls(nodes, answerTo)
-    const targetOf = (nodeId: number) => nodes.alive().find((node) => node.nodeId === nodeId)
+    const ask = yield* claimCalls(groups, answerTo)
+    const targetOf = (groupId: number) => groups.alive().find((target) => groupIdOf(target) === groupId)
     const open = new OpenQuestions(time)
     const keeper: ClientIdKeeper = new ClientIdKeeper({
-      alive: () => (isOver ? [] : nodes.alive()),
-      isAnyOffline: () => nodes.lost().length > 0,
+      alive: () => (isOver ? [] : groups.alive()),
+      isAnyOffline: () => groups.lost().length > 0,
       ask: (target, word, done) => {
-        if (target.nodeId === own) return ask(target, word, done)
+        if (groupIdOf(target) === own) return ask(target, word, done)
         const answered = (answer: unknown) => {
           const isGone = word.is === "find" && (answer as Found | undefined)?.seenAtMs === 0
-          if (isGone) directory.lacks(target.nodeId, keyOf(word.tenant, word.clientId))
+          if (isGone) directory.lacks(groupIdOf(target), keyOf(word.tenant, word.clientId))
           done(answer)
         }
-        ask(target, word, open.add(target.nodeId, silentMsMax, answered))
+        ask(target, word, open.add(groupIdOf(target), silentMsMax, answered))
       },
       uptimeMs,
       after: (delayMs, task) => time.after(delayMs, task),
-      silent: (nodeId, clientId) =>
-        parts.log("warn", "a shard group does not say whether it has a client", { group: nodeId, clientId })
+      silent: (groupId, clientId) =>
+        parts.log("warn", "a shard group does not say whether it has a client", { group: groupId, clientId })
     })
 
     const layoutNow = () =>
       String(
-        nodes
+        groups
           .alive()
-          .map(({ nodeId }) => nodeId)
+          .map(groupIdOf)
           .sort((left, right) => left - right)
       )
     let layout = layoutNow()
-    const view = { layout: () => layout, version: () => nodes.version?.() ?? 0 }
+    const view = { layout: () => layout, version: () => groups.version?.() ?? 0 }
     // While a group is offline, any group may keep the delayed will of one of its clients, and has to hear that the client is back.
     const decide: DirectoryParts["claim"] = (from, word, answer, mayHave) =>
-      keeper.claim(from, word, answer, nodes.lost().length > 0 || parts.mayBeBehind?.() === true ? undefined : mayHave)
+      keeper.claim(from, word, answer, groups.lost().length > 0 || parts.mayBeBehind?.() === true ? undefined : mayHave)
     const directory = new ClientDirectory({
       ...view,
       afterTick: (task) => time.afterTick(task),
@@ -137,72 +138,77 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     })
     const caller = new DirectoryCaller({
       ...view,
-      version: () => nodes.changedAtVersion?.() ?? 0,
+      version: () => groups.changedAtVersion?.() ?? 0,
       time,
-      ownerOf: (key) => nodes.keeperOf(key).nodeId,
+      ownerOf: (key) => groupIdOf(groups.keeperOf(key)),
       *keys() {
         for (const [tenant, registry] of parts.registries())
           for (const { clientId } of registry.values()) yield keyOf(tenant, clientId)
       }
     })
-    const hasDirectory = (groupId: number) => nodes.isBeforeScaleOut?.(groupId) !== true
-    const want = yield* keepLinks(nodes.transport)
+    const hasDirectory = (groupId: number) => groups.isBeforeScaleOut?.(groupId) !== true
+    const want = yield* keepLinks(groups.transport)
     const callOwners = () =>
       want(
-        nodes.alive().flatMap(({ address, nodeId }) => {
-          const link = { nodeId, address, channel: directoryChannel, open: streamed((made) => caller.connected(nodeId, made)) }
-          return nodeId === own || !hasDirectory(nodeId) ? [] : link
+        groups.alive().flatMap(({ address, nodeId: groupId }) => {
+          const link = {
+            nodeId: groupId,
+            address,
+            channel: directoryChannel,
+            open: streamed((made) => caller.connected(groupId, made))
+          }
+          return groupId === own || !hasDirectory(groupId) ? [] : link
         })
       )
-    yield* nodes.transport.accept(
+    yield* groups.transport.accept(
       directoryChannel,
       streamed((link) => directory.accept(link))
     )
     callOwners()
 
-    /** Nodes with which sessions are compared in a moment. */
+    /** Groups with which sessions are compared in a moment. */
     const due = new Set<number>()
     let isOver = false
-    const compareLater = (nodeId: number): void => {
-      if (isOver || due.has(nodeId)) return
-      due.add(nodeId)
+    const compareLater = (groupId: number): void => {
+      if (isOver || due.has(groupId)) return
+      due.add(groupId)
       time.after(compareAgainMs, () => {
-        due.delete(nodeId)
-        compare(nodeId)
+        due.delete(groupId)
+        compare(groupId)
       })
     }
     const compareWith = (target: NodeTarget, tenant: string, sessions: ReadonlyArray<readonly [string, number]>): void =>
       ask(target, { is: "compare", tenant, sessions }, (answer) => {
-        if (answer === undefined) return compareLater(target.nodeId)
+        if (answer === undefined) return compareLater(groupIdOf(target))
         const older = new Set((answer as Compared).older)
         const registry = parts.registry(tenant)
         for (const [clientId, seenAtMs] of sessions) {
           if (!older.has(clientId)) continue
           // The answer says nothing about a session that has been used or replaced since the question.
           if (registry?.seenAtMs(clientId) === seenAtMs) registry.leave(clientId, true)
-          else compareLater(target.nodeId)
+          else compareLater(groupIdOf(target))
         }
       })
     const compareOne = (tenant: string, clientId: string): void => {
       const seenAtMs = parts.registry(tenant)?.seenAtMs(clientId) ?? 0
       if (seenAtMs === 0) return
-      for (const target of nodes.alive()) if (target.nodeId !== own) compareWith(target, tenant, [[clientId, seenAtMs]])
+      for (const target of groups.alive()) if (groupIdOf(target) !== own) compareWith(target, tenant, [[clientId, seenAtMs]])
     }
-    /** Until the node has answered, or is fenced. */
-    const compare = (nodeId: number): void => {
-      const target = targetOf(nodeId)
-      if (isOver || target === undefined || nodeId === own) return
+    /** Until the group has answered, or is fenced. */
+    const compare = (groupId: number): void => {
+      const target = targetOf(groupId)
+      if (isOver || target === undefined || groupId === own) return
       for (const [tenant, registry] of parts.registries()) {
         const all = registry.seen()
         for (let at = 0; at < all.length; at += comparedMax) compareWith(target, tenant, all.slice(at, at + comparedMax))
       }
     }
-    let known = new Set(nodes.alive().map(({ nodeId }) => nodeId))
-    const stop = nodes.onChange((wasOffline) => {
+    let known = new Set(groups.alive().map(groupIdOf))
+    const stop = groups.onChange((wasOffline) => {
       const before = known
-      known = new Set(nodes.alive().map(({ nodeId }) => nodeId))
+      known = new Set(groups.alive().map(groupIdOf))
       // One of the two was away.
-      for (const nodeId of known) if (!before.has(nodeId)) compare(nodeId)
+      for (const groupId of known) if (!before.has(groupId)) compare(groupId)
       open.keepOnly(known)
       directory.retain((groupId) => wasOffline !== true && known.has(groupId) && hasDirectory(groupId))
       callOwners()
@@ -217,24 +223,24 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         stop()
       })
     )
-    for (const nodeId of known) compare(nodeId)
+    for (const groupId of known) compare(groupId)
 
     /** Returns how to settle the claim. */
     const askOwner = (target: NodeTarget, word: Claim, answer: (granted: unknown) => void): ((number: number) => void) => {
       const key = keyOf(word.tenant, word.clientId)
-      if (target.nodeId === own) {
+      if (groupIdOf(target) === own) {
         decide(own, word, answer, (groupId) => directory.mayHave(groupId, key))
         return (number) => keeper.settled(number)
       }
-      if (hasDirectory(target.nodeId)) return caller.claim(target.nodeId, key, word.isClean, answer)
+      if (hasDirectory(groupIdOf(target))) return caller.claim(groupIdOf(target), key, word.isClean, answer)
       ask(target, word, answer)
       return (number) => ask(target, { is: "settled", number }, () => {})
     }
     const claim = (word: Claim, isPersistent: boolean, untilMs: number, done: Parameters<ClientClaims["claim"]>[3]): void => {
       if (isOver) return done(undefined, () => {})
       const { clientId, isClean, tenant } = word
-      const target = nodes.keeperOf(keyOf(tenant, clientId))
-      const wasAnyLost = nodes.lost().length > 0
+      const target = groups.keeperOf(keyOf(tenant, clientId))
+      const wasAnyLost = groups.lost().length > 0
       const hasSession = () => parts.registry(tenant)?.get(clientId) !== undefined
       let settleNumber = (number: number) => keeper.settled(number)
       const askedAtMs = uptimeMs()
@@ -251,21 +257,21 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         if (answer !== undefined) {
           const { home, isUncertain } = answer as Granted
           const mayBeElsewhere =
-            home === own && !isClean && !hasSession() && (isUncertain || wasAnyLost || nodes.lost().length > 0)
+            home === own && !isClean && !hasSession() && (isUncertain || wasAnyLost || groups.lost().length > 0)
           // A client that is admitted all the same may now have two sessions.
-          if (isUncertain && !mayBeElsewhere) for (const nodeId of known) compareLater(nodeId)
+          if (isUncertain && !mayBeElsewhere) for (const groupId of known) compareLater(groupId)
           done(mayBeElsewhere ? undefined : home, () => settle(answer))
         } else if (uptimeMs() < untilMs) {
           time.after(againMs, () => claim(word, isPersistent, untilMs, done))
         } else {
-          parts.log("warn", "the shard group that owns a client id does not answer", { clientId, group: target.nodeId })
-          for (const nodeId of known) compareLater(nodeId)
+          parts.log("warn", "the shard group that owns a client id does not answer", { clientId, group: groupIdOf(target) })
+          for (const groupId of known) compareLater(groupId)
           // The owner would not know of a new persistent session, and could give the client an empty one elsewhere.
           done((isPersistent || !isClean) && !hasSession() ? undefined : own, () => {})
         }
       }
       // Only this group's own keeper answers at once, and `settleNumber` is right for that from the start.
-      settleNumber = askOwner(target, word, open.add(target.nodeId, keeperMsMax, answered, settle))
+      settleNumber = askOwner(target, word, open.add(groupIdOf(target), keeperMsMax, answered, settle))
     }
     return {
       claim: (tenant, clientId, isClean, done, isPersistent = false) =>

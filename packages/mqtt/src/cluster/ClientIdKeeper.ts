@@ -8,6 +8,7 @@
  * - A grant is uncertain if no group has the wanted session while a group is offline. The claimant's metadata may not show that outage.
  * - A claim that is not settled ends after `claimMsMax`.
  */
+import { groupIdOf } from "@effectmq/messaging/BrokerNodes"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import type { Claim, ClaimWord, Find, Found, Granted, Look } from "./ClaimWords.js"
 
@@ -19,8 +20,8 @@ export interface KeeperParts {
   uptimeMs(): number
   /** Returns how to stop it. */
   after(delayMs: number, task: () => void): () => void
-  /** A node that counts does not answer. */
-  silent(nodeId: number, clientId: string): void
+  /** A group that counts does not answer. */
+  silent(groupId: number, clientId: string): void
 }
 
 export const silentMsMax = 3_000
@@ -86,29 +87,29 @@ export class ClientIdKeeper {
     this.heldByNumber.set(number, held)
     const { clientId, isClean, tenant } = claim
     const seen = new Map<number, number>()
-    const nodes = this.parts.alive().filter(({ nodeId }) => mayHave(nodeId))
+    const groups = this.parts.alive().filter((target) => mayHave(groupIdOf(target)))
     const wasAnyOffline = this.parts.isAnyOffline?.() === true
-    let left = nodes.length
+    let left = groups.length
     const decide = () => {
       let home = from
-      for (const [nodeId, seenAtMs] of seen) if (!isClean && seenAtMs > (seen.get(home) ?? 0)) home = nodeId
-      for (const target of nodes) {
-        const isOlder = !isClean && target.nodeId !== home && (seen.get(target.nodeId) ?? 0) > 0
+      for (const [groupId, seenAtMs] of seen) if (!isClean && seenAtMs > (seen.get(home) ?? 0)) home = groupId
+      for (const target of groups) {
+        const isOlder = !isClean && groupIdOf(target) !== home && (seen.get(groupIdOf(target)) ?? 0) > 0
         if (isOlder) this.parts.ask(target, { is: "drop", tenant, clientId }, () => {})
       }
       held.stopWaiting = this.parts.after(claimMsMax, () => this.settled(number))
       const mayBeOffline = wasAnyOffline && !isClean && (seen.get(home) ?? 0) === 0
-      answer({ number, home, isUncertain: seen.size < nodes.length || mayBeOffline })
+      answer({ number, home, isUncertain: seen.size < groups.length || mayBeOffline })
     }
     const untilMs = this.parts.uptimeMs() + silentMsMax
-    for (const target of nodes) {
+    for (const target of groups) {
       // There the new connection takes over from the one before by itself.
       const word =
-        target.nodeId === from
+        groupIdOf(target) === from
           ? ({ is: "look", tenant, clientId } as const)
           : ({ is: "find", tenant, clientId, isClean } as const)
       this.find(target, word, untilMs, (found) => {
-        if (found !== undefined) seen.set(target.nodeId, found.seenAtMs)
+        if (found !== undefined) seen.set(groupIdOf(target), found.seenAtMs)
         if (--left === 0) decide()
       })
     }
@@ -118,12 +119,12 @@ export class ClientIdKeeper {
     const { parts } = this
     parts.ask(target, word, (answer) => {
       if (answer !== undefined) return done(answer as Found)
-      if (!parts.alive().some(({ nodeId }) => nodeId === target.nodeId)) return done(undefined)
+      if (!parts.alive().some((other) => groupIdOf(other) === groupIdOf(target))) return done(undefined)
       if (parts.uptimeMs() < untilMs) {
         parts.after(againMs, () => this.find(target, word, untilMs, done))
         return
       }
-      parts.silent(target.nodeId, word.clientId)
+      parts.silent(groupIdOf(target), word.clientId)
       done(undefined)
     })
   }

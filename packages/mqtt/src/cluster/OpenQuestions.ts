@@ -1,5 +1,5 @@
 /**
- * Questions to other nodes that are not answered yet. A node that hangs keeps its links open for long: nobody waits for it beyond a deadline,
+ * Questions to other groups that are not answered yet. A group that hangs keeps its links open for long: nobody waits for it beyond a deadline,
  * or once it is fenced.
  */
 import type { Time } from "@effectmq/messaging/Time"
@@ -7,24 +7,24 @@ import type { Time } from "@effectmq/messaging/Time"
 type Done = (answer: unknown) => void
 
 export class OpenQuestions {
-  private readonly nodeByQuestion = new Map<Done, number>()
+  private readonly groupByQuestion = new Map<Done, number>()
 
   constructor(private readonly time: Pick<Time, "after">) {}
 
   /** Returns what takes the answer. `done` is called once, with undefined where none came; `late` with one that comes after that. */
-  add(nodeId: number, waitMsMax: number, done: Done, late?: Done): Done {
+  add(groupId: number, waitMsMax: number, done: Done, late?: Done): Done {
     const answered: Done = (answer) => {
       stop()
-      if (this.nodeByQuestion.delete(answered)) done(answer)
+      if (this.groupByQuestion.delete(answered)) done(answer)
       else if (answer !== undefined) late?.(answer)
     }
     const stop = this.time.after(waitMsMax, () => answered(undefined))
-    this.nodeByQuestion.set(answered, nodeId)
+    this.groupByQuestion.set(answered, groupId)
     return answered
   }
 
-  /** Gives up on all other nodes than these. */
-  keepOnly(nodeIds: ReadonlySet<number>): void {
-    for (const [answered, nodeId] of [...this.nodeByQuestion]) if (!nodeIds.has(nodeId)) answered(undefined)
+  /** Gives up on all other groups than these. */
+  keepOnly(groupIds: ReadonlySet<number>): void {
+    for (const [answered, groupId] of [...this.groupByQuestion]) if (!groupIds.has(groupId)) answered(undefined)
   }
 }
