@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
 import * as ClientClaims from "../src/cluster/ClientClaims.js"
-import { silentMsMax } from "../src/cluster/ClientIdKeeper.js"
+import { endingMsMax } from "../src/internal/EndingSessions.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const withOldSession = async () => {
@@ -42,7 +42,7 @@ it("is admitted after a limited time if the end cannot be written", async () => 
   const client = startClean(world, "device")
   world.settle()
   expect(client.take()).toEqual([])
-  world.advance(silentMsMax)
+  world.advance(endingMsMax)
   expect(client.take()).toMatchObject([{ cmd: "connack", reasonCode: 0 }])
 })
 

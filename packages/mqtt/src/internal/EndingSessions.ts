@@ -3,8 +3,10 @@
  * client id waits for the write [MQTT-3.1.2-4].
  */
 import type { Time } from "@effectmq/messaging/Time"
-import { silentMsMax } from "../cluster/ClientIdKeeper.js"
 import type { Session } from "../core/Session.js"
+
+/** Shorter than the owner of a client id waits for an answer, so that it does not take a group that cannot write for a silent one. */
+export const endingMsMax = 2_000
 
 export class EndingSessions {
   private readonly waitersByClientId = new Map<string, Array<() => void>>()
@@ -31,15 +33,12 @@ export class EndingSessions {
     })
   }
 
-  /**
-   * Calls back once the end of the client's session is durable, and at once if none is pending. A group that cannot write delays a clean
-   * start no longer than a group that does not answer.
-   */
+  /** Calls back once the end of the client's session is durable or `endingMsMax` have passed, and at once if none is pending. */
   whenDurable(clientId: string, done: () => void): void {
     const waiters = this.waitersByClientId.get(clientId)
     if (waiters === undefined) return done()
     // All waiters have the same time limit, so the oldest expires first.
-    const stop = this.time.after(silentMsMax, () => waiters.shift()?.())
+    const stop = this.time.after(endingMsMax, () => waiters.shift()?.())
     waiters.push(() => {
       stop()
       done()

@@ -289,11 +289,12 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   machine.session = session
   machine.owner = session
   const proceed = () => welcome(machine, session, present, data)
+  const afterOldSession = () => registry.ending.whenDurable(clientId, proceed)
   const { journal } = session.context
   if (session.durable) session.afterWrite(proceed)
   // A crash from now on must publish the will [MQTT-3.1.2-8].
-  else if (will !== undefined && journal.whenWritten !== undefined) journal.whenWritten(clientId, proceed)
-  else registry.ending.whenDurable(clientId, proceed)
+  else if (will !== undefined && journal.whenWritten !== undefined) journal.whenWritten(clientId, afterOldSession)
+  else afterOldSession()
 }
 
 const welcome = (machine: ConnectionMachine, session: Session, present: boolean, data: Uint8Array | undefined): void => {
