@@ -1,4 +1,5 @@
 /** Shards that are moved to another engine while they are in use. */
+import { batchLayout, sealBatch } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { markerOf } from "@effectmq/storage/MoveMarker"
@@ -12,6 +13,7 @@ import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import * as fc from "fast-check"
 import { afterEach, expect, it } from "vitest"
+import { MovableShard } from "../src/internal/move/MovableShard.js"
 import { engineOver, faultyStore } from "./ObjectSupport.js"
 import {
   append,
@@ -210,4 +212,20 @@ it("loses and doubles nothing, whenever it is moved, stopped and started", async
     }),
     { numRuns: 80, examples: [[backAndForth]] }
   )
+})
+
+it("holds back a batch with gaps too, and stores it in the engine that has the shard afterwards", async () => {
+  const shardIn = async (name: string) => Effect.runPromise((await memory(name)).open(idOf("a"), plainOptions))
+  const [source, target] = [await shardIn("source"), await shardIn("target")]
+  const builder = new RecordBatchBuilder()
+  builder.append(1, undefined, Buffer.from("kept"))
+  const withGap = Buffer.from(builder.finish())
+  withGap.writeInt32BE(1, batchLayout.lastOffsetDelta)
+  sealBatch(withGap, 0, withGap.length, 1)
+  const shard = new MovableShard(source, source.id)
+  shard.holdAppends()
+  const stored = new Promise((resolve) => shard.appendStored(withGap, resolve))
+  shard.releaseTo(target)
+  expect(await stored).toBeUndefined()
+  expect([source.endOffset(), target.committedOffset()]).toEqual([0, 2])
 })

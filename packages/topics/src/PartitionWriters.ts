@@ -13,6 +13,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
+import { latestOf } from "./internal/latestOf.js"
 import { ShardWriter } from "./ShardWriter.js"
 import { systemTime } from "@effectmq/queues/Time"
 import { allLocal, topicPartitions } from "./TopicPartitions.js"
@@ -123,6 +124,8 @@ export const makePartitionWriters = Effect.gen(function* () {
   const partitions = yield* topicPartitions
   const isLocal = partitions === allLocal || (yield* ClusterContext).isStandalone
   const open = (topic: Topic, partition: number) =>
-    isLocal ? openPartition(engines, topic, partition) : Effect.sync(() => partitions.appender(topic, partition))
+    isLocal
+      ? Effect.flatMap(latestOf(topic), (latest) => openPartition(engines, latest, partition))
+      : Effect.sync(() => partitions.appender(topic, partition))
   return new PartitionWriters(open, yield* FiberSet.makeRuntime<never>())
 })

@@ -2,8 +2,6 @@
  * Reads the records of one partition of a stored topic, on whichever node it is, as a `read_committed` consumer sees them.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
-import { topicOf } from "@effectmq/metadata/core/Image"
-import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { decodeHeaders, type ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -16,7 +14,7 @@ import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as StoredShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
+import { latestOf } from "./internal/latestOf.js"
 import { topicPartitions } from "./TopicPartitions.js"
 
 export interface TopicRecord {
@@ -87,13 +85,6 @@ const recordOf = (partition: number, cursor: RecordCursor): TopicRecord => {
 }
 
 const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
-
-/** Opening a shard sets its options, so a reader must not open it with the retention that the topic had when the reader began. */
-const latestOf = (topic: Topic): Effect.Effect<Topic> =>
-  Effect.map(Effect.serviceOption(Metadata), (metadata) => {
-    const latest = Option.isSome(metadata) ? topicOf(metadata.value.image(), topic.tenant, topic.name) : undefined
-    return latest?.topicId === topic.topicId ? latest : topic
-  })
 
 /** undefined for a partition that nothing was stored in yet: looking must not make it. The ends of a remote one are those of this call. */
 export const shardOf = (given: Topic, partition: number): Effect.Effect<Shard | undefined, StorageError, ShardEngines> =>

@@ -43,6 +43,17 @@ it.scopedLive("a reader does not bring back the retention that the topic had whe
   }).pipe(node)
 )
 
+it.scopedLive("a writer does not bring back the retention of an earlier version of the topic", () =>
+  Effect.gen(function* () {
+    const before = yield* create
+    const engines = yield* ShardEngines.ShardEngines
+    const shard = yield* openPartition(engines, yield* keepForEver, 0)
+    yield* (yield* makePartitionWriters).appendOne(before, 0, record)
+    for (const { clean } of engines.all) yield* clean
+    expect([shard.startOffset(), shard.endOffset()]).toEqual([0, 1])
+  }).pipe(node)
+)
+
 it.scopedLive("an append does not overtake one that was made before the topic changed", () =>
   Effect.gen(function* () {
     const [before, after] = [yield* create, yield* keepForEver]

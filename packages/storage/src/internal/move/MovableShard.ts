@@ -12,8 +12,11 @@ import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
 
 const heldBytesMax = 64 * 1024 * 1024
 
+type BatchKind = "fresh" | "stored"
+
 interface HeldAppend {
   readonly batch: Uint8Array
+  readonly kind: BatchKind
   readonly baseOffset: number
   readonly done: AppendCallback
 }
@@ -44,7 +47,11 @@ export class MovableShard extends ForwardingShard {
   }
 
   override append(batch: Uint8Array, done: AppendCallback): number {
-    return this.held === undefined ? this.shard.append(batch, done) : this.hold(this.held, batch, done)
+    return this.held === undefined ? this.shard.append(batch, done) : this.hold(this.held, batch, "fresh", done)
+  }
+
+  override appendStored(batch: Uint8Array, done: AppendCallback): number {
+    return this.held === undefined ? super.appendStored(batch, done) : this.hold(this.held, batch, "stored", done)
   }
 
   override read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
@@ -98,7 +105,7 @@ export class MovableShard extends ForwardingShard {
     }
     const appends = this.held?.appends ?? []
     this.held = undefined
-    for (const [index, { baseOffset, batch, done }] of appends.entries()) {
+    for (const [index, { baseOffset, batch, done, kind }] of appends.entries()) {
       const refuseFrom = (first: number, error: StorageError) => {
         for (const each of appends.slice(first)) each.done(error, -1)
       }
@@ -112,13 +119,13 @@ export class MovableShard extends ForwardingShard {
         done(error, offset)
         if (isRefused && error !== undefined) refuseFrom(index + 1, error)
       }
-      isRefused = shard.append(batch, told) < 0
+      isRefused = (kind === "fresh" ? shard.append(batch, told) : super.appendStored(batch, told)) < 0
       if (isRefused) return
     }
   }
 
-  private hold(held: Held, batch: Uint8Array, done: AppendCallback): number {
-    const problem = validateBatch(batch)
+  private hold(held: Held, batch: Uint8Array, kind: BatchKind, done: AppendCallback): number {
+    const problem = validateBatch(batch, 0, batch.length, kind)
     const error =
       problem !== undefined
         ? new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
@@ -133,7 +140,7 @@ export class MovableShard extends ForwardingShard {
     setBaseOffset(batch, baseOffset)
     held.endOffset += batchLastOffsetDelta(batch) + 1
     held.bytes += batch.length
-    held.appends.push({ batch, baseOffset, done })
+    held.appends.push({ batch, kind, baseOffset, done })
     return baseOffset
   }
 }
