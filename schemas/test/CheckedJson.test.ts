@@ -11,10 +11,10 @@ import { DirectoryGrants, DirectoryRequests } from "../src/rpc/ClientDirectory.j
 import { GroupLinkHello } from "../src/rpc/GroupLink.js"
 import { FromHome, FromMirror } from "../src/rpc/HostLink.js"
 import { CarriedReaders } from "../src/rpc/PartitionCopies.js"
-import { PeerWord, SharedChoices } from "../src/rpc/PeerMessages.js"
+import { PeerMessage, SharedChoices } from "../src/rpc/PeerMessages.js"
 import { QueueNotice, QueueRequest } from "../src/rpc/QueueLink.js"
 import { RelayOpening } from "../src/rpc/RelayFrames.js"
-import { RetainedWord } from "../src/rpc/RetainedMessages.js"
+import { RetainedHeader } from "../src/rpc/RetainedMessages.js"
 
 const unions = {
   OwnerMessage,
@@ -25,8 +25,8 @@ const unions = {
   QueueNotice,
   FromMirror,
   FromHome,
-  PeerWord,
-  RetainedWord
+  PeerMessage,
+  RetainedHeader
 }
 const withoutKinds = { DirectoryRequests, DirectoryGrants, GroupLinkHello, RelayOpening, SharedChoices, CarriedReaders }
 const schemas = { ...unions, ...withoutKinds } as unknown as Record<string, Schema.Schema<unknown>>

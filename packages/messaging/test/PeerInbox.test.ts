@@ -9,7 +9,7 @@ import type { MessageTaker } from "../src/core/RouteTable.js"
 import { InboundLink } from "../src/internal/peers/InboundLink.js"
 import { PeerCounters, PeerGroup } from "../src/internal/peers/PeerGroup.js"
 import type { PeerGroups } from "../src/internal/peers/PeerGroups.js"
-import { decodeWord, encodeWord, type PeerWord } from "../src/internal/peers/PeerMessages.js"
+import { decodeMessage, encodeMessage, type PeerMessage } from "../src/internal/peers/PeerMessages.js"
 import { appendMessage } from "../src/MessageRecord.js"
 import { TestSubscriber, World } from "./support/World.js"
 
@@ -28,11 +28,18 @@ const begin = () => {
   const failOnce = () => vi.spyOn(world.space.log, "append").mockImplementationOnce((_, publish) => publish.done(full))
   /** The other group calls. Returns a function that ends the tick and gives the positions that were acknowledged in it. */
   const call = (tenants: ReadonlyArray<{ readonly name: string; readonly log: string }>) => {
-    const said: Array<PeerWord> = []
-    const link = { send: (frame: Uint8Array) => said.push(decodeWord(frame)) }
-    const peers = { start: "own", isRestored: true, routeNumber: 0, tenantWords: [], tenants: () => [], feedFor: () => new Set() }
+    const said: Array<PeerMessage> = []
+    const link = { send: (frame: Uint8Array) => said.push(decodeMessage(frame)) }
+    const peers = {
+      start: "own",
+      isRestored: true,
+      routeNumber: 0,
+      namedTenants: [],
+      tenants: () => [],
+      feedFor: () => new Set()
+    }
     const inbound = new InboundLink(link as unknown as NodeLink, group, peers as unknown as PeerGroups)
-    inbound.onFrame(encodeWord({ is: "hello", start: "other", router: "router", tenants }))
+    inbound.onFrame(encodeMessage({ is: "hello", start: "other", router: "router", tenants }))
     const acknowledged = () => {
       inbound.flush()
       return said.splice(0).flatMap((word) => (word.is === "acks" ? (word.logs ?? []) : []))
@@ -115,7 +122,7 @@ it("acknowledges duplicates of a tenant that the other group opens after its cal
   const { acknowledged, inbound } = call([])
   // The other group ignores what it hears of the tenant until it has opened it.
   acknowledged()
-  inbound.onFrame(encodeWord({ is: "tenant", tenant: { name, log: "log" } }))
+  inbound.onFrame(encodeMessage({ is: "tenant", tenant: { name, log: "log" } }))
   receive("log", "a", "b")
   expect(acknowledged()).toEqual([[name, 0, 2]])
 })

@@ -3,7 +3,7 @@
  *
  * | first byte | the frame is |
  * | --- | --- |
- * | `{` | a `PeerWord` in JSON. Unknown kinds and fields are ignored |
+ * | `{` | a `PeerMessage` in JSON. Unknown kinds and fields are ignored |
  * | 0 | a record batch of messages. Its producer id is the tenant's index among those that the caller has named. Its base sequence is the source of the caller's log that holds the messages, or -1 if no log does and the offsets are message numbers, or -2 for changes of retained messages |
  * | 1 | the offsets of the records of the next batch, if they have gaps |
  * | 2 | numbered messages in the compact form of `ForwardFrame`, for a host whose `welcome` has `routes` |
@@ -24,13 +24,13 @@ export const RouteChange = Schema.Tuple(Text, Int)
 export type RouteChange = readonly [filter: string, kinds: number]
 
 /** A tenant of the caller, and the name of its log. A log that was lost and begun anew has another name. */
-export const TenantWord = Schema.Struct({
+export const NamedTenant = Schema.Struct({
   name: Text,
   log: Text,
   /** By source, the committed end of that log when the caller named the tenant. Release 0.6.0 does not send it. */
   ends: optional(Offsets)
 })
-export type TenantWord = typeof TenantWord.Type
+export type NamedTenant = typeof NamedTenant.Type
 
 /** Client id; a batch with the message in base64, or null to withdraw it; the delay in seconds; the user and its external identity. */
 export const WillChange = Schema.Tuple(
@@ -47,11 +47,11 @@ export const SharedChoices = Schema.Record({ key: Text, value: Int })
 
 const copy = { tenant: Text, position: Int, log: optional(Text) }
 
-export const PeerWord = orLaterKinds(
+export const PeerMessage = orLaterKinds(
   Schema.Union(
     /** The caller's first message. `start` identifies its activation, and `router` its process. Release 0.6.0 sends no `router`. */
-    kind("hello", { start: Text, tenants: Schema.Array(TenantWord), router: optional(Text) }),
-    kind("tenant", { tenant: TenantWord }),
+    kind("hello", { start: Text, tenants: Schema.Array(NamedTenant), router: optional(Text) }),
+    kind("tenant", { tenant: NamedTenant }),
     /** The caller's process routes by all changes up to the number. */
     kind("confirmed", { number: Int }),
     /** The caller has the routes that `welcome` named. From now on the confirmations of its process count for it. */
@@ -75,7 +75,7 @@ export const PeerWord = orLaterKinds(
       /** As `logs`, with one past the highest offsets that have arrived, if messages have arrived beyond the positions. */
       reached: optional(Schema.Array(Schema.Tuple(Text, Text, Offsets))),
       /** The host's own tenants. */
-      tenants: optional(Schema.Array(TenantWord)),
+      tenants: optional(Schema.Array(NamedTenant)),
       /** The number of the host's latest route change. Only one link of each process carries the routes. Release 0.6.0 sends them on every link, and omits this. */
       routes: optional(Int),
       /** The cluster went on without the caller. */
@@ -95,4 +95,7 @@ export const PeerWord = orLaterKinds(
     kind("acks", { live: optional(Int), failed: optional(Int), logs: optional(Schema.Array(Schema.Tuple(Text, Int, Int))) })
   )
 )
-export type PeerWord = typeof PeerWord.Type
+export type PeerMessage = typeof PeerMessage.Type
+
+/** The names in release 0.6.0. */
+export { NamedTenant as TenantWord, PeerMessage as PeerWord }

@@ -1,7 +1,7 @@
 /**
  * The messages of the stream `retained/1`. A shard group calls every group that may own retained messages.
  *
- * A frame is the length of a `RetainedWord` as a 32-bit integer, that word in JSON, and for `write`, `merge` and `page` a record batch.
+ * A frame is the length of a `RetainedHeader` as a 32-bit integer, that header in JSON, and for `write`, `merge` and `page` a record batch.
  * Unknown kinds and fields are ignored. The host ends the link if a `write` or `merge` names another layout than its own.
  */
 import * as Schema from "effect/Schema"
@@ -15,7 +15,7 @@ const { Number: Int, String: Text } = Schema
 export const RetainedRead = Schema.Tuple(Int, Text, Text, Int, Text)
 export type RetainedRead = typeof RetainedRead.Type
 
-export const RetainedWord = orLaterKinds(
+export const RetainedHeader = orLaterKinds(
   Schema.Union(
     /** From the host, at first and after each change. `isHandedOver`: the owners in this layout have all that the host stores. `isDropping`: it now drops what it does not hold. */
     kind("state", { start: Text, layout: Text, isHandedOver: Schema.Boolean, isDropping: Schema.Boolean }),
@@ -37,4 +37,7 @@ export const RetainedWord = orLaterKinds(
     kind("page", { number: Int, version: Text, hasMore: Schema.Boolean })
   )
 )
-export type RetainedWord = typeof RetainedWord.Type
+export type RetainedHeader = typeof RetainedHeader.Type
+
+/** Its former name. */
+export { RetainedHeader as RetainedWord }

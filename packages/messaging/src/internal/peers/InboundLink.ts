@@ -10,25 +10,25 @@ import {
   batchSource,
   batchTenant,
   decodeOffsets,
-  decodeWord,
-  encodeWord,
+  decodeMessage,
+  encodeMessage,
   isOffsets,
   isRetained,
-  isWord,
-  type PeerWord,
-  type TenantWord
+  isJsonMessage,
+  type PeerMessage,
+  type NamedTenant
 } from "./PeerMessages.js"
 import type { RouteFeed } from "./RouteFeed.js"
 
 const retryMs = 1000
 
 export class InboundLink implements NodeLinkHandler {
-  private tenants: Array<TenantWord> = []
+  private tenants: Array<NamedTenant> = []
   /** The logs that the other group has named on this link. */
   private readonly logsByTenant = new Map<string, string>()
   private offsets: ReadonlyArray<number> | undefined
   /** Routes and wills that wait for the link, in order. */
-  private readonly outbox = new Fifo<Buffer | Iterator<PeerWord>>()
+  private readonly outbox = new Fifo<Buffer | Iterator<PeerMessage>>()
   private feed: RouteFeed | undefined
   /** The caller runs release 0.6.0 or older, which confirms routes for itself alone. */
   private isLegacy = false
@@ -50,7 +50,7 @@ export class InboundLink implements NodeLinkHandler {
 
   onFrame(frame: Uint8Array): void {
     if (this.isClosed) return
-    if (isWord(frame)) this.onWord(decodeWord(frame))
+    if (isJsonMessage(frame)) this.onWord(decodeMessage(frame))
     else if (isOffsets(frame)) this.offsets = decodeOffsets(frame)
     else this.onMessages(Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength))
   }
@@ -72,7 +72,7 @@ export class InboundLink implements NodeLinkHandler {
       live: this.toldLive,
       failed: this.toldFailed,
       logs: [...inbox.positions()],
-      tenants: peers.tenantWords,
+      tenants: peers.namedTenants,
       routes: peers.routeNumber,
       ...(reached.length > 0 ? { reached } : {}),
       ...(wasLost ? { wasLost, areWillsPublished } : {})
@@ -82,8 +82,8 @@ export class InboundLink implements NodeLinkHandler {
   }
 
   /** A change of wills. */
-  tell(word: PeerWord): void {
-    if (this.isWelcome) this.send(encodeWord(word))
+  tell(word: PeerMessage): void {
+    if (this.isWelcome) this.send(encodeMessage(word))
   }
 
   send(frame: Buffer): void {
@@ -91,7 +91,7 @@ export class InboundLink implements NodeLinkHandler {
     this.onDrain()
   }
 
-  sendAll(words: Iterator<PeerWord>): void {
+  sendAll(words: Iterator<PeerMessage>): void {
     this.outbox.push(words)
     this.onDrain()
   }
@@ -155,7 +155,7 @@ export class InboundLink implements NodeLinkHandler {
     return moved.length === 0 ? undefined : moved
   }
 
-  private onWord(word: PeerWord): void {
+  private onWord(word: PeerMessage): void {
     const { group, peers } = this
     switch (word.is) {
       case "confirmed":
@@ -180,7 +180,7 @@ export class InboundLink implements NodeLinkHandler {
     }
   }
 
-  private named(tenant: TenantWord): void {
+  private named(tenant: NamedTenant): void {
     this.tenants.push(tenant)
     this.logsByTenant.set(tenant.name, tenant.log)
     this.group.inbox.named(tenant)
@@ -202,7 +202,7 @@ export class InboundLink implements NodeLinkHandler {
     })
   }
 
-  private say(word: PeerWord): void {
-    if (!this.isClosed) this.link.send(encodeWord(word))
+  private say(word: PeerMessage): void {
+    if (!this.isClosed) this.link.send(encodeMessage(word))
   }
 }

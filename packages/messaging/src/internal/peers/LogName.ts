@@ -5,10 +5,10 @@
  * group has read, if an older release did not sync it or the data directory was replaced by an earlier copy. That group would drop new
  * messages as duplicates. Its first welcome reveals that, and the log gets a new name before anything is sent to it.
  */
-import type { PeerWord } from "./PeerMessages.js"
+import type { PeerMessage } from "./PeerMessages.js"
 import type { PeerStore } from "./PeerStore.js"
 
-export type LogPositions = Pick<Extract<PeerWord, { readonly is: "welcome" }>, "logs" | "reached">
+export type LogPositions = Pick<Extract<PeerMessage, { readonly is: "welcome" }>, "logs" | "reached">
 
 export class LogName {
   /** Groups that have welcomed this activation. From then on, their positions may be beyond `openedEnds`. */

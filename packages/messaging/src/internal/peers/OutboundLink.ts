@@ -4,10 +4,10 @@
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerGroups } from "./PeerGroups.js"
-import { decodeWord, encodeWord, type PeerWord, type TenantWord } from "./PeerMessages.js"
+import { decodeMessage, encodeMessage, type PeerMessage, type NamedTenant } from "./PeerMessages.js"
 import type { RouteReport } from "./Router.js"
 
-type Welcome = Extract<PeerWord, { readonly is: "welcome" }>
+type Welcome = Extract<PeerMessage, { readonly is: "welcome" }>
 
 export class OutboundLink implements NodeLinkHandler {
   welcome: Welcome | undefined
@@ -22,43 +22,45 @@ export class OutboundLink implements NodeLinkHandler {
     private readonly peers: PeerGroups
   ) {
     peers.outbound.add(this)
-    const tenants = peers.tenantWords.map((word) => peers.withEnds(word))
+    const tenants = peers.namedTenants.map((message) => peers.withEnds(message))
     this.say({ is: "hello", start: peers.start, router: peers.router.id, tenants })
   }
 
   /** This group has opened another tenant. */
-  tell(tenant: TenantWord): void {
+  tell(tenant: NamedTenant): void {
     this.say({ is: "tenant", tenant: this.peers.withEnds(tenant) })
   }
 
   onFrame(frame: Uint8Array): void {
     if (this.isClosed) return
-    const word = decodeWord(frame)
+    const message = decodeMessage(frame)
     const { group, peers } = this
-    switch (word.is) {
+    switch (message.is) {
       case "acks":
-        group.failed(word.failed)
-        if (word.live !== undefined) group.queue.acknowledged(word.live)
-        for (const [tenant, source, position] of word.logs ?? []) {
+        group.failed(message.failed)
+        if (message.live !== undefined) group.queue.acknowledged(message.live)
+        for (const [tenant, source, position] of message.logs ?? []) {
           group.forwarders.get(peers.indexOf(tenant))?.acknowledged(source, position)
         }
         return
       case "routes":
       case "whole":
-        return this.learn(word)
+        return this.learn(message)
       case "fenced":
         peers.wasFenced(group)
         return this.close("the other group considers this one offline")
       case "starting":
-        return group.starting(word.start)
+        return group.starting(message.start)
       case "willsHandled":
-        return peers.outage.willsHandled(word.tenant, word.clientIds)
+        return peers.outage.willsHandled(message.tenant, message.clientIds)
       case "welcome":
-        return this.welcomed(word)
+        return this.welcomed(message)
       case "wills":
-        return peers.withTenant(word.tenant, ({ wills }) => wills.learn(group.groupId, word.changes, word.isOnlyCopy === true))
+        return peers.withTenant(message.tenant, ({ wills }) =>
+          wills.learn(group.groupId, message.changes, message.isOnlyCopy === true)
+        )
       case "kept":
-        return group.copies.get(word.tenant)?.kept(word.position, word.log)
+        return group.copies.get(message.tenant)?.kept(message.position, message.log)
       default:
         return
     }
@@ -94,29 +96,29 @@ export class OutboundLink implements NodeLinkHandler {
     })
   }
 
-  private welcomed(word: Welcome): void {
+  private welcomed(message: Welcome): void {
     const { group, peers } = this
-    if (!peers.acceptWelcome(group, word)) return
-    this.welcome = word
-    if (word.wasLost === true) peers.outage.noticed(word.areWillsPublished === true)
+    if (!peers.acceptWelcome(group, message)) return
+    this.welcome = message
+    if (message.wasLost === true) peers.outage.noticed(message.areWillsPublished === true)
     for (const tenant of peers.tenants()) {
       tenant.wills.forget(group.groupId)
-      tenant.copyRetained(group, word.tenants ?? [])
+      tenant.copyRetained(group, message.tenants ?? [])
     }
-    const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(group.groupId, word)
-    group.welcomed(this.link, word, positionsOf)
+    const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(group.groupId, message)
+    group.welcomed(this.link, message, positionsOf)
     this.checkSynced()
   }
 
-  private learn(word: Extract<PeerWord, { readonly is: "routes" | "whole" }>): void {
+  private learn(message: Extract<PeerMessage, { readonly is: "routes" | "whole" }>): void {
     const { router } = this.peers
-    const { number } = word
+    const { number } = message
     this.report ??= router.begin(this.group.groupId, this.welcome?.start ?? "")
-    if (word.is === "routes") router.learn(this.report, word.tenant, word.changes)
+    if (message.is === "routes") router.learn(this.report, message.tenant, message.changes)
     if (number !== undefined) router.advance(this.report, number, () => this.say({ is: "confirmed", number }))
   }
 
-  private say(word: PeerWord): void {
-    if (!this.isClosed) this.link.send(encodeWord(word))
+  private say(message: PeerMessage): void {
+    if (!this.isClosed) this.link.send(encodeMessage(message))
   }
 }

@@ -5,7 +5,7 @@ import type { NodeLink } from "@effectmq/network/NodeTransport"
 import type { OpenPublish } from "../../Subscriber.js"
 import { ForwardQueue } from "./ForwardQueue.js"
 import { PeerInbox } from "./PeerInbox.js"
-import type { PeerWord } from "./PeerMessages.js"
+import type { PeerMessage } from "./PeerMessages.js"
 import type { RouteFeed } from "./RouteFeed.js"
 
 /** The messages on their way to one tenant's subscribers in the group. */
@@ -37,7 +37,7 @@ export interface TenantRetained {
 /** The link on which the group publishes to this one. */
 export interface IncomingLink {
   welcome(): void
-  tell(word: PeerWord): void
+  tell(word: PeerMessage): void
   flush(): void
   fenced(): void
   close(reason: string): void
@@ -150,7 +150,7 @@ export class PeerGroup {
 
   welcomed(
     link: NodeLink,
-    { failed, live, routes, start }: Extract<PeerWord, { readonly is: "welcome" }>,
+    { failed, live, routes, start }: Extract<PeerMessage, { readonly is: "welcome" }>,
     positionsOf: (tenant: string) => ReadonlyArray<number> | undefined
   ): void {
     this.restarted(start)

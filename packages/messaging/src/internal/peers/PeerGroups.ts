@@ -17,7 +17,7 @@ import type { LogPositions } from "./LogName.js"
 import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./PeerInbox.js"
-import { encodeWord, type PeerWord, type TenantWord } from "./PeerMessages.js"
+import { encodeMessage, type PeerMessage, type NamedTenant } from "./PeerMessages.js"
 import type { PeerStore } from "./PeerStore.js"
 import { everyGroup, noGroup } from "./PeerWills.js"
 import { type GateParts, PublishGate } from "./PublishGate.js"
@@ -39,7 +39,7 @@ export interface PeerGroupsParts extends GateParts {
 export interface OutgoingLink {
   readonly group: PeerGroup
   readonly welcome: LogPositions | undefined
-  tell(tenant: TenantWord): void
+  tell(tenant: NamedTenant): void
   checkSynced(): void
   close(reason: string): void
 }
@@ -56,14 +56,14 @@ const joinMsMax = 10_000
 const restoreMsMax = 30_000
 /** How long changes of routes wait for the confirmation of the previous change. */
 const gatherMsMax = 20
-const changesPerWord = 5_000
+const changesPerMessage = 5_000
 
 export class PeerGroups implements TenantHost, RouterMember {
   readonly groupId: number
   readonly start: string
   readonly router: Router
   readonly counters = new PeerCounters()
-  readonly tenantWords: Array<TenantWord> = []
+  readonly namedTenants: Array<NamedTenant> = []
   readonly outbound = new Set<OutgoingLink>()
   /** Tenants that are opening, and writes that must be durable before routes are confirmed. */
   readonly barrier = new Barrier()
@@ -242,11 +242,11 @@ export class PeerGroups implements TenantHost, RouterMember {
   /** A tenant is open in this group. */
   join(space: TenantSpace, store: PeerStore, found: ReadonlyArray<PeerOrigin>): TenantPeers {
     const word = { name: space.tenant, log: store.log }
-    const tenant = new TenantPeers(space, this.tenantWords.push(word) - 1, this, this.router.table(space.tenant), store, found)
+    const tenant = new TenantPeers(space, this.namedTenants.push(word) - 1, this, this.router.table(space.tenant), store, found)
     space.peers = tenant
     this.tenantsByName.set(space.tenant, tenant)
     for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
-    for (const link of this.outbound) link.tell(this.tenantWords[tenant.index] as TenantWord)
+    for (const link of this.outbound) link.tell(this.namedTenants[tenant.index] as NamedTenant)
     for (const group of this.groupsById.values()) {
       tenant.add(group)
       if (group.link !== undefined) tenant.copyRetained(group, [])?.begin()
@@ -266,7 +266,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   private renameIfLost({ index, logName, space }: TenantPeers, { groupId }: PeerGroup, welcome: LogPositions): boolean {
     if (!logName.renameIfLost(groupId, welcome)) return false
-    this.tenantWords[index] = { name: space.tenant, log: logName.current }
+    this.namedTenants[index] = { name: space.tenant, log: logName.current }
     this.parts.warn("the MQTT log has lost messages that were not synced", { tenant: space.tenant, readByGroup: groupId })
     return true
   }
@@ -295,13 +295,13 @@ export class PeerGroups implements TenantHost, RouterMember {
   }
 
   /** Adds the committed end of the tenant's log. */
-  withEnds(word: TenantWord): TenantWord {
+  withEnds(word: NamedTenant): NamedTenant {
     const log = this.tenantsByName.get(word.name)?.space.log
     return log === undefined ? word : { ...word, ends: Array.from({ length: log.sourceCount }, (_, at) => log.dispatched(at)) }
   }
 
   logOf(name: string): string | undefined {
-    return this.tenantWords[this.indexOf(name)]?.log
+    return this.namedTenants[this.indexOf(name)]?.log
   }
 
   retainedOwners(tenant: TenantPeers): RetainedOwners | undefined {
@@ -342,12 +342,12 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.confirmed()
   }
 
-  private *wholeTable(number: number): Generator<PeerWord> {
+  private *wholeTable(number: number): Generator<PeerMessage> {
     for (const { own, space } of [...this.tenants()]) {
       let changes: Array<readonly [string, number]> = []
       for (const change of own.whole()) {
         changes.push(change)
-        if (changes.length < changesPerWord) continue
+        if (changes.length < changesPerMessage) continue
         yield { is: "routes", tenant: space.tenant, isWhole: true, changes }
         changes = []
       }
@@ -416,7 +416,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.stopGathering?.()
     this.stopGathering = undefined
     for (const { own, space } of this.changedRoutes) {
-      const change = encodeWord({ is: "routes", tenant: space.tenant, number: ++this.routeNumber, changes: own.take() })
+      const change = encodeMessage({ is: "routes", tenant: space.tenant, number: ++this.routeNumber, changes: own.take() })
       for (const feed of this.feedsByRouter.values()) feed.send(change)
     }
     this.changedRoutes.clear()

@@ -11,7 +11,7 @@ import type { Acknowledger } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import { isForwardFrame, readForwardFrame } from "./ForwardFrame.js"
 import type { Place } from "./PeerStore.js"
-import type { TenantWord } from "./PeerMessages.js"
+import type { NamedTenant } from "./PeerMessages.js"
 
 /** One run of numbers. */
 class Numbers extends Watermark implements Acknowledger {
@@ -134,7 +134,7 @@ export class PeerInbox {
    * The other group names a tenant. Messages that its log held at the first call are older than every subscription of a clean session here,
    * and a former session of the same client may have had them. They are for persistent sessions only.
    */
-  named({ ends = [], log, name }: TenantWord): void {
+  named({ ends = [], log, name }: NamedTenant): void {
     const known = this.firstEndsByTenant.get(name)
     const first = known?.log === log ? known.ends : undefined
     // Version 0.6.0 names no ends, and its call still counts as the first. A log that is not synced can be shorter after a crash.

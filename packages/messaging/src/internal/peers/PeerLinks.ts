@@ -23,7 +23,7 @@ import type { KnownGroup } from "./KnownGroup.js"
 import { OutboundLink } from "./OutboundLink.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import { PeerGroups, type PeerGroupsParts } from "./PeerGroups.js"
-import { encodeWord } from "./PeerMessages.js"
+import { encodeMessage } from "./PeerMessages.js"
 import type { Router } from "./Router.js"
 
 export interface PeerLinksParts {
@@ -40,7 +40,7 @@ export interface PeerLinksParts {
 
 /** A caller that this group does not know, or considers offline, calls again. */
 const refused = (link: NodeLink): NodeLinkHandler => {
-  link.send(encodeWord({ is: "fenced" }))
+  link.send(encodeMessage({ is: "fenced" }))
   link.close("the cluster goes on without the other group")
   return { onFrame: () => {}, onClose: () => {} }
 }

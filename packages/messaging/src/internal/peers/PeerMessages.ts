@@ -5,19 +5,19 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
-import { PeerWord } from "@effectmq/schemas/rpc/PeerMessages"
+import { PeerMessage } from "@effectmq/schemas/rpc/PeerMessages"
 
-export { brokerChannel, type PeerWord, type TenantWord } from "@effectmq/schemas/rpc/PeerMessages"
+export { brokerChannel, type PeerMessage, type NamedTenant } from "@effectmq/schemas/rpc/PeerMessages"
 
-export const encodeWord = (word: PeerWord): Buffer => Buffer.from(JSON.stringify(word))
+export const encodeMessage = (message: PeerMessage): Buffer => Buffer.from(JSON.stringify(message))
 
 /** Throws if the frame is invalid, which ends the connection. */
-export const decodeWord = (frame: Uint8Array): PeerWord => parseChecked(PeerWord, frame)
+export const decodeMessage = (frame: Uint8Array): PeerMessage => parseChecked(PeerMessage, frame)
 
 const brace = 0x7b
 const offsetsMark = 1
 
-export const isWord = (frame: Uint8Array): boolean => frame[0] === brace
+export const isJsonMessage = (frame: Uint8Array): boolean => frame[0] === brace
 export const isOffsets = (frame: Uint8Array): boolean => frame[0] === offsetsMark
 
 export const encodeOffsets = (offsets: ReadonlyArray<number>): Buffer => {

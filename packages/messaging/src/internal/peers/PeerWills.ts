@@ -7,7 +7,7 @@
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import type { PeerWord, WillChange } from "@effectmq/schemas/rpc/PeerMessages"
+import type { PeerMessage, WillChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { Message } from "../../Message.js"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import { passWill } from "../../pipeline/passWill.js"
@@ -84,7 +84,7 @@ export class PeerWills {
   }
 
   /** The changes since the last call, each with the group that gets it. Withdrawals from former keepers come first. */
-  *take(): Generator<readonly [groupId: number, word: PeerWord]> {
+  *take(): Generator<readonly [groupId: number, word: PeerMessage]> {
     const [withdrawn, current] = [new Map<number, Array<WillChange>>(), new Map<number, Array<WillChange>>()]
     const add = (byGroup: typeof current, groupId: number, change: WillChange) =>
       byGroup.get(groupId)?.push(change) ?? byGroup.set(groupId, [change])
@@ -101,13 +101,13 @@ export class PeerWills {
   }
 
   /** All wills that the group keeps for this one. */
-  *whole(groupId: number): Generator<PeerWord> {
+  *whole(groupId: number): Generator<PeerMessage> {
     for (const [clientId, { keeper, will }] of this.own) {
       if (keeper === groupId || keeper === everyGroup) yield this.word(keeper, [changeOf(clientId, will)])
     }
   }
 
-  private word(keeper: number, changes: ReadonlyArray<WillChange>): PeerWord {
+  private word(keeper: number, changes: ReadonlyArray<WillChange>): PeerMessage {
     return { is: "wills", tenant: this.space.tenant, changes, isOnlyCopy: keeper !== everyGroup }
   }
 
@@ -149,7 +149,7 @@ export class PeerWills {
   }
 
   /** The group is back. It takes over the wills whose delay has not passed, and learns which ones are done. */
-  *handBack(groupId: number): Generator<PeerWord> {
+  *handBack(groupId: number): Generator<PeerMessage> {
     for (const [clientId, { onlyCopyOf, stop }] of this.dueByClientId) {
       if (onlyCopyOf !== groupId) continue
       stop()

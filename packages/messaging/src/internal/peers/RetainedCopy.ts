@@ -6,7 +6,7 @@
  */
 import type { Retained } from "../../retained/Retained.js"
 import type { PeerGroup } from "./PeerGroup.js"
-import { encodeWord, retainedBatch } from "./PeerMessages.js"
+import { encodeMessage, retainedBatch } from "./PeerMessages.js"
 
 export interface CopiedFrom {
   readonly tenant: string
@@ -84,7 +84,7 @@ export class RetainedCopy {
     if (this.next === Number.POSITIVE_INFINITY) return
     const { index, retained, tenant } = this.from
     if (this.next >= this.until) {
-      link.send(encodeWord({ is: "copied", tenant, position: this.until }))
+      link.send(encodeMessage({ is: "copied", tenant, position: this.until }))
       this.next = Number.POSITIVE_INFINITY
       return
     }

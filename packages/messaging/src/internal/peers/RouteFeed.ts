@@ -1,11 +1,11 @@
 /**
  * This group's routes on their way to one process. The groups of that process each have a link to this group, and the oldest link carries them.
  */
-import type { PeerWord } from "./PeerMessages.js"
+import type { PeerMessage } from "./PeerMessages.js"
 
 export interface RouteCarrier {
   send(frame: Buffer): void
-  sendAll(words: Iterator<PeerWord>): void
+  sendAll(words: Iterator<PeerMessage>): void
 }
 
 export class RouteFeed {
@@ -13,7 +13,7 @@ export class RouteFeed {
   confirmed = -1
   private carriers: ReadonlyArray<RouteCarrier> = []
 
-  constructor(private readonly wholeTable: () => Iterator<PeerWord>) {}
+  constructor(private readonly wholeTable: () => Iterator<PeerMessage>) {}
 
   add(carrier: RouteCarrier): void {
     this.carriers = [...this.carriers, carrier]

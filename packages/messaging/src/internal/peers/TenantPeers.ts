@@ -25,7 +25,7 @@ import { LogName } from "./LogName.js"
 import { OfflineFilters } from "./OfflineFilters.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./PeerInbox.js"
-import type { TenantWord } from "./PeerMessages.js"
+import type { NamedTenant } from "./PeerMessages.js"
 import { type PeerMatch, PeerRoute, type RouteContext } from "./PeerRoute.js"
 import type { PeerStore } from "./PeerStore.js"
 import { PeerWills } from "./PeerWills.js"
@@ -234,7 +234,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   }
 
   /** Creates the copy to the group, if the cluster needs one and there is none yet. `theirs` are the tenants that the group has named. */
-  copyRetained(group: PeerGroup, theirs: ReadonlyArray<TenantWord>): RetainedCopy | undefined {
+  copyRetained(group: PeerGroup, theirs: ReadonlyArray<NamedTenant>): RetainedCopy | undefined {
     const { tenant, retained } = this.space
     const log = theirs.find(({ name }) => name === tenant)?.log
     const known = this.copies.get(group)

@@ -15,6 +15,13 @@ export {
 export * from "./PeerInbox.js"
 export * from "./PeerLinks.js"
 export * from "./PeerMessages.js"
+export {
+  decodeMessage as decodeWord,
+  encodeMessage as encodeWord,
+  isJsonMessage as isWord,
+  type NamedTenant as TenantWord,
+  type PeerMessage as PeerWord
+} from "./PeerMessages.js"
 export { type PeerMatch, PeerRoute } from "./PeerRoute.js"
 export * from "./PeerStore.js"
 export { PeerWills, type WillChange } from "./PeerWills.js"

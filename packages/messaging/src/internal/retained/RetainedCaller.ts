@@ -5,7 +5,7 @@
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import type { RetainedRead, RetainedWord } from "@effectmq/schemas/rpc/RetainedMessages"
+import type { RetainedRead, RetainedHeader } from "@effectmq/schemas/rpc/RetainedMessages"
 import type { Message } from "../../Message.js"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import type { Time } from "../../Time.js"
@@ -13,8 +13,8 @@ import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
 import type { Page, PageRequest } from "./RetainedPages.js"
 import { uptimeMsOf } from "./WriteOrder.js"
 
-export type State = Extract<RetainedWord, { readonly is: "state" }>
-export type Written = Extract<RetainedWord, { readonly is: "written" }>
+export type State = Extract<RetainedHeader, { readonly is: "state" }>
+export type Written = Extract<RetainedHeader, { readonly is: "written" }>
 
 export interface RemoteWrite {
   readonly message: Message
@@ -28,7 +28,7 @@ export interface CallerEvents<Write> {
 }
 
 interface Sent {
-  readonly word: Extract<RetainedWord, { readonly is: "write" | "merge" }>
+  readonly header: Extract<RetainedHeader, { readonly is: "write" | "merge" }>
   readonly batch: Buffer
   /** The uptime at the end of the tick in which its publishes were made. */
   readonly atMs: number
@@ -144,31 +144,31 @@ export class RetainedCaller<Write extends RemoteWrite> {
   }
 
   private add(is: "write" | "merge", tenant: string, batch: Buffer, answered: Sent["answered"]): void {
-    const word = { is, number: ++this.lastNumber, tenant, layout: this.layout }
-    const sent = { word, batch, atMs: uptimeMsOf(this.time), answered }
+    const header = { is, number: ++this.lastNumber, tenant, layout: this.layout }
+    const sent = { header, batch, atMs: uptimeMsOf(this.time), answered }
     this.batchesByNumber.set(this.lastNumber, sent)
     this.unsentBatches.push(sent)
     this.waitingBytes += batch.length
   }
 
-  private frameOf({ atMs, batch, word }: Sent): Buffer {
-    if (word.is === "merge") return encodeFrame(word, batch)
-    return encodeFrame({ ...word, groupId: this.events.groupId, waitedMs: Math.floor(uptimeMsOf(this.time) - atMs) }, batch)
+  private frameOf({ atMs, batch, header }: Sent): Buffer {
+    if (header.is === "merge") return encodeFrame(header, batch)
+    return encodeFrame({ ...header, groupId: this.events.groupId, waitedMs: Math.floor(uptimeMsOf(this.time) - atMs) }, batch)
   }
 
   private receive(frame: Uint8Array): void {
-    const { batch, word } = decodeFrame(frame)
-    if (word.is === "state") this.events.stated(this.groupId, word)
-    else if (word.is === "none") for (const number of word.numbers) this.answerRead(number, noPage)
-    else if (word.is === "page") {
+    const { batch, header } = decodeFrame(frame)
+    if (header.is === "state") this.events.stated(this.groupId, header)
+    else if (header.is === "none") for (const number of header.numbers) this.answerRead(number, noPage)
+    else if (header.is === "page") {
       const messages: Array<Message> = []
       if (batch.length > 0) readMessages(batch, undefined, (message) => void messages.push(message))
-      this.answerRead(word.number, { messages, version: word.version, hasMore: word.hasMore })
-    } else if (word.is === "written") {
-      const sent = this.batchesByNumber.get(word.number)
-      this.batchesByNumber.delete(word.number)
+      this.answerRead(header.number, { messages, version: header.version, hasMore: header.hasMore })
+    } else if (header.is === "written") {
+      const sent = this.batchesByNumber.get(header.number)
+      this.batchesByNumber.delete(header.number)
       this.waitingBytes -= sent?.batch.length ?? 0
-      sent?.answered(word)
+      sent?.answered(header)
     }
   }
 

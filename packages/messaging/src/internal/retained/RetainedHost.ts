@@ -4,7 +4,7 @@
 import type { NodeStream } from "@effectmq/network/NodeStream"
 import type { NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import type { RetainedRead, RetainedWord } from "@effectmq/schemas/rpc/RetainedMessages"
+import type { RetainedRead, RetainedHeader } from "@effectmq/schemas/rpc/RetainedMessages"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { Fifo } from "@effectmq/queues/core/Fifo"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
@@ -40,24 +40,24 @@ export class RetainedHost implements NodeLinkHandler {
     parts.order.watch()
   }
 
-  say(word: RetainedWord, batch?: Buffer): void {
-    this.stream.send(encodeFrame(word, batch))
+  say(header: RetainedHeader, batch?: Buffer): void {
+    this.stream.send(encodeFrame(header, batch))
   }
 
   onFrame(frame: Uint8Array): void {
-    const { batch, word } = decodeFrame(frame)
+    const { batch, header } = decodeFrame(frame)
     const { parts, stream } = this
-    if (word.is === "read") for (const read of word.reads) this.whenRoom(() => this.read(read, word.mayPostpone === true))
-    if (word.is !== "write" && word.is !== "merge") return
+    if (header.is === "read") for (const read of header.reads) this.whenRoom(() => this.read(read, header.mayPostpone === true))
+    if (header.is !== "write" && header.is !== "merge") return
     const release = stream.hold()
-    parts.withStore(word.tenant, (retained) => {
+    parts.withStore(header.tenant, (retained) => {
       release()
       if (!this.hosts.has(this)) return
       // One of the two groups has older metadata. The caller sends all its batches again, in order.
-      if (word.layout !== parts.layoutId) return this.close("the groups disagree about the owners of retained messages")
-      if (word.is === "write") return this.write(retained, word, batch)
+      if (header.layout !== parts.layoutId) return this.close("the groups disagree about the owners of retained messages")
+      if (header.is === "write") return this.write(retained, header, batch)
       retained.merge(batch, true)
-      retained.whenDurable((error) => this.written(word.number, error))
+      retained.whenDurable((error) => this.written(header.number, error))
     })
   }
 
@@ -76,8 +76,8 @@ export class RetainedHost implements NodeLinkHandler {
     this.onClose()
   }
 
-  private write(retained: Retained, word: Extract<RetainedWord, { readonly is: "write" }>, batch: Buffer): void {
-    const { groupId = -1, number, tenant, waitedMs = 0 } = word
+  private write(retained: Retained, header: Extract<RetainedHeader, { readonly is: "write" }>, batch: Buffer): void {
+    const { groupId = -1, number, tenant, waitedMs = 0 } = header
     const origin = { groupId, waitedMs }
     const refused: Array<number> = []
     let open = 1
