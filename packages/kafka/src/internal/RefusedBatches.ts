@@ -8,7 +8,7 @@
  * An entry is used once, so a producer that really has skipped a batch is told so at its next attempt.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
-import { type BatchHeader, batchHeaderSizeBytes, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import { type BatchHeader, batchHeaderSizeBytes, batchLayout, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { ErrorCode } from "../codec/ErrorCode.js"
 
 /** A batch of an idempotent producer. `topic` is the name or the id that the request uses. */
@@ -21,8 +21,7 @@ export interface NumberedBatch {
 /** Returns undefined for any other batch. The batch has not been validated yet. */
 export const numberedBatch = (topic: string, partition: number, records: Buffer | null): NumberedBatch | undefined => {
   if (records === null || records.length < batchHeaderSizeBytes) return undefined
-  const header = readBatchHeader(records)
-  return header.producerId < 0 ? undefined : { topic, partition, header }
+  return records.readInt8(batchLayout.producerId) < 0 ? undefined : { topic, partition, header: readBatchHeader(records) }
 }
 
 const retriableCodes: ReadonlySet<number> = new Set([
