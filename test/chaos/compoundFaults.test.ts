@@ -133,9 +133,16 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
     }
     await without(hanging, recreate, () => node(hanging).resume())
     await settled()
-    const admin = load.kafka().admin()
-    expect((await admin.fetchTopicOffsets("reused")).map(({ high }) => high)).toEqual(Array(6).fill("0"))
-    await admin.disconnect()
+    // The node that has returned gets its groups back meanwhile, and KafkaJS does not repeat this request at a partition's new leader.
+    let offsets: ReadonlyArray<{ readonly high: string }> | undefined
+    const ask = async () => {
+      const admin = load.kafka().admin()
+      offsets = await admin.fetchTopicOffsets("reused").catch(() => undefined)
+      await admin.disconnect()
+      return offsets !== undefined
+    }
+    await until(ask, "the offsets of the new topic", 60_000)
+    expect(offsets?.map(({ high }) => high)).toEqual(Array(6).fill("0"))
   }
 
   for (let round = 0; round < rounds; round++) {
