@@ -111,7 +111,7 @@ describe("calls", () => {
       "packages/storage/src/FileEngine.ts": "Meters",
       "packages/storage/src/ObjectEngine.ts": "Meters",
       "packages/topics/src/TopicPartitions.ts": "TopicPartitions",
-      "packages/topics/src/TopicReader.ts": "Metadata",
+      "packages/topics/src/internal/latestOf.ts": "Metadata",
       "services/server/src/ClusterAlarms.ts": "NodeState"
     }
     const wrong = product.flatMap((source) => {
