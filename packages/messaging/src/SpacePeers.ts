@@ -57,7 +57,7 @@ export interface SpacePeers {
   isExclusive(filter: string): boolean
   /** A client of this group has it, or has it no more. */
   setExclusive(filter: string, isHeld: boolean): void
-  /** What is published for a client should this group be lost; undefined: nothing any more. */
+  /** Sets the will that is published for the client if this group is lost. undefined withdraws it. */
   setWill(clientId: string, will: KeptWill | undefined): void
   /** A client has come to this group or another. */
   clientCame(clientId: string, startsNew: boolean): void

@@ -1,6 +1,6 @@
 /**
- * What the subscribers of this shard group want, as the other groups are told: per filter whether there is anybody, and whether any of them has
- * what is published stored.
+ * What the subscribers of this shard group want, as the other groups are told: for each filter, whether it has subscribers,
+ * and whether messages are stored for them.
  *
  * Invariant: who was given `whole()` and every `take()` since knows what there is.
  */

@@ -1,6 +1,6 @@
 /**
- * Questions to other groups that are not answered yet. A group that hangs keeps its links open for long: nobody waits for it beyond a deadline,
- * or once it is fenced.
+ * Questions to other groups that are not answered yet. A group that hangs keeps its links open, so a question ends at its deadline
+ * or when the group is fenced.
  */
 import type { Time } from "@effectmq/messaging/Time"
 
