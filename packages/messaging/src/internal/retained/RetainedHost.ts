@@ -89,13 +89,8 @@ export class RetainedHost implements NodeLinkHandler {
     readMessages(batch, undefined, (message, index) => {
       open++
       // An overtaken publish is answered once the later one is durable.
-      if (!this.parts.order.admit(tenant, message.topic, origin)) return retained.whenDurable(done)
-      // A message that is too large for the engine is refused alone: the others of its batch are stored.
-      const stored = (error: StorageError | undefined) => {
-        if (error?.reason === "too-large") refused.push(index)
-        done(error?.reason === "too-large" ? undefined : error)
-      }
-      if (!retained.replace(message, stored)) refused.push(index)
+      if (!this.parts.order.admit(tenant, message.topic, origin)) retained.whenDurable(done)
+      else if (!retained.replace(message, done)) refused.push(index)
     })
     // Refusals are answered at once, and must be in the list by then.
     done(undefined)
