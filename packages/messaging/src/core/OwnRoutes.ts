@@ -1,6 +1,6 @@
 /**
- * What the subscribers of this shard group want, as the other groups are told: for each filter, whether it has subscribers,
- * and whether messages are stored for them.
+ * The routes that this shard group reports to the other groups. A route says whether a filter has subscribers, and whether
+ * messages are stored for them.
  *
  * Invariant: who was given `whole()` and every `take()` since knows what there is.
  */
