@@ -5,7 +5,7 @@
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { scopedTime } from "@effectmq/messaging/groupTime"
-import { groupOf } from "@effectmq/metadata/core/Groups"
+import { isReplicated } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -98,7 +98,7 @@ const ofGroup = (
     const metadata = transport === undefined ? undefined : Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
     const queues = yield* NodeQueues.open({
       isCutOff: metadata && (() => metadata.isStale()),
-      isReplicated: metadata && (() => (groupOf(metadata.image(), groupId)?.replicas.length ?? 0) > 1),
+      isReplicated: metadata && (() => isReplicated(metadata.image(), groupId)),
       engine,
       engines: engines.all,
       durability: options.durability,

@@ -4,10 +4,10 @@
  *
  * Invariants
  * - What a round could not write is written again, before anything newer of the same thing.
- * - The records of a large thing have a batch of their own. If the engine refuses that as too large, no other thing is refused with it.
+ * - Things share a batch only within the engine's limit. So a thing is refused as too large only if its own records are.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 
@@ -18,7 +18,6 @@ export interface WriterTime {
   after(delayMs: number, task: () => void): unknown
 }
 
-const batchBytesMax = 1024 * 1024
 const retryMs = 1000
 
 /** `W`: what has to be told of one thing once its records are written, or refused. */
@@ -83,15 +82,16 @@ export class StateWriter<W> {
       if (state.hasChanged || this.waiters.length > 0) this.schedule()
     }
     let writes: Array<W> = []
-    const append = () => {
+    const append = (count = builder.count) => {
       const batch = writes
       writes = []
-      if (builder.count === 0) {
+      if (count === 0) {
         state.written(batch)
         return
       }
       open++
-      const baseOffset = this.shard.append(builder.finish(), (error) => {
+      const records = count < builder.count ? builder.finishFirst(count) : builder.finish()
+      const baseOffset = this.shard.append(records, (error) => {
         if (error === undefined) {
           state.written(batch)
         } else {
@@ -103,19 +103,13 @@ export class StateWriter<W> {
       })
       if (baseOffset >= 0) state.appended?.(batch, baseOffset)
     }
-    let { count, sizeBytes } = builder
+    const { fullBytes, sharedBytesMax } = batchLimitsOf(this.shard)
+    let countBefore = 0
     for (const write of state.records(builder, this.time.nowMs())) {
-      // The size is known only once the records are in the builder, so the batch is built again in two parts.
-      if (count > 0 && builder.sizeBytes - sizeBytes >= batchBytesMax) {
-        forEachRecord(builder.finish(), (record) => {
-          if (record.offset === count) append()
-          builder.append(record.timestampMs, record.key, record.value, record.encodedHeaders())
-        })
-      }
+      if (countBefore > 0 && builder.sizeBytes > sharedBytesMax) append(countBefore)
       writes.push(write)
-      if (builder.sizeBytes >= batchBytesMax) append()
-      count = builder.count
-      sizeBytes = builder.sizeBytes
+      if (builder.sizeBytes >= fullBytes) append()
+      countBefore = builder.count
     }
     append()
     finish()

@@ -30,6 +30,16 @@ const open = (shard = new ManualShard()) => {
   return { shard, time, rows, table, warnings, commit, refuse, retry }
 }
 
+it("splits the changes of a tick into batches that the engine accepts", () => {
+  const { commit, shard, table } = open(Object.assign(new ManualShard(), { appendBytesMax: () => 4096 }))
+  const append = vi.spyOn(shard, "append")
+  const keys = ["a", "b", "c"].map((letter) => letter.repeat(3000))
+  for (const key of keys) table.set(key, 1)
+  commit()
+  expect(append.mock.calls.map(([batch]) => batch.length <= 4096)).toEqual([true, true, true])
+  expect([...open(shard).rows.keys()]).toEqual(keys)
+})
+
 describe("a replay", () => {
   it("keeps the newest value of each key", () => {
     const { rows, warnings } = open(shardOf("a\t1\nb\t2\na\t3\nb"))

@@ -6,6 +6,7 @@ import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -102,5 +103,25 @@ it.scopedLive("in a cluster, due records are appended in order, and only after t
       return appended.length === 3
     })
     expect(appended).toEqual(["first", "second", "third"])
+
+    // A full disk proves nothing in a group that can fail over. A group with one replica goes on.
+    for (const isReplicated of [true, false]) {
+      const full = stored.afterCrash(0)
+      full.failure = new StorageError({ reason: "full", message: "the disk is full", isDeviceFault: true })
+      const records: Array<string> = []
+      const writers = { appendOne: () => Effect.sync(() => void records.push("record")) } as unknown as PartitionWriters
+      let finishedCount = 0
+      const { delayed } = yield* HeldRecords.open("default", full, {
+        ...ports,
+        writers,
+        isReplicated: () => isReplicated,
+        run: (effect) => void fork(Effect.map(effect, () => finishedCount++))
+      })
+      yield* until(() => full.waiting > 0)
+      delayed.stop()
+      full.fail()
+      yield* until(() => finishedCount === 2)
+      expect(records).toHaveLength(isReplicated ? 0 : 2)
+    }
   }).pipe(Effect.provide(MetadataStore.layerMemory()))
 )

@@ -135,6 +135,30 @@ it("that waited for their owner do not replace one that was published later in a
   expect(await on.retained(1, topic)).toEqual(["online"])
 })
 
+it("that are too large for the engine fail alone, and overtake no other", async () => {
+  const on = (cluster = new PeerCluster())
+  on.batchBytesMax = 4096
+  for (const nodeId of [1, 2, 3, 4]) on.say(nodeId, undefined)
+  await Promise.all([1, 2, 3, 4].map((nodeId) => on.start(nodeId)))
+  await on.retained(2, "#")
+  const layout = new RetainedLayout([1, 2, 3, 4].map((groupId) => ({ groupId, replicas: [groupId] })))
+  const [topic, other] = names(200)
+    .map((name) => `devices/${name}`)
+    .filter((one) => String(layout.holdersOf(one)) === "3,4")
+  on.links.cut(1, 3)
+  const valid = on.publish(1, topic, "valid", { retain: true })
+  await eventually(() => expect(on.space(4).retained.get(topic)).toBeDefined())
+  vi.spyOn(systemTime as Required<Time>, "uptimeMs").mockImplementation(() => performance.now() + 8000)
+  const neighbour = on.publish(2, other, "neighbour", { retain: true })
+  const oversized = on.publish(2, topic, "x".repeat(5000), { retain: true })
+  const { acknowledged, failed } = on.node(2)
+  await eventually(() => expect(acknowledged.length + failed.length).toBe(2))
+  expect([acknowledged, failed]).toEqual([[neighbour], [oversized]])
+  on.links.heal()
+  await eventually(() => expect(on.node(1).acknowledged).toContain(valid))
+  expect([3, 4].map((nodeId) => String(on.space(nodeId).retained.get(topic)?.message.payload))).toEqual(["valid", "valid"])
+})
+
 it("leave a node's own figures on that node", async () => {
   const on = (cluster = await PeerCluster.start(1, 2, 3))
   for (const nodeId of [1, 2, 3]) await on.send(nodeId, "$SYS/broker/uptime", `node ${nodeId}`, { retain: true })

@@ -52,6 +52,10 @@ export class ForwardingShard implements Shard {
     return this.shard.copiesBatches?.() === true
   }
 
+  appendBytesMax(): number | undefined {
+    return this.shard.appendBytesMax?.()
+  }
+
   append(batch: Uint8Array, done: AppendCallback): number {
     return this.shard.append(batch, done)
   }

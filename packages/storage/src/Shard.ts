@@ -125,6 +125,8 @@ export interface Shard {
   isCongested?(): boolean
   /** True if the shard stores a copy of each batch, so that a writer gains nothing by moving the batch to pooled memory first. */
   copiesBatches?(): boolean
+  /** The size of the largest batch that `append` does not refuse as `too-large`, if it is known. */
+  appendBytesMax?(): number | undefined
   /**
    * Assigns offsets to the batch and starts to store it. The shard then owns `batch`, which the caller must not modify. Returns the base
    * offset, or -1 if the batch was refused, in which case `done` receives the error. `done` is never called before `append` returns.

@@ -3,7 +3,8 @@
  *
  * Invariants
  * - `done` follows the answer of the other node. An append is repeated while its outcome is not known, and fails if that lasts.
- * - Those that wait behind a failed append fail too: sent again, it must not come after them.
+ * - Those that wait behind a failed append fail too: sent again, it must not come after them. A batch that is too large cannot be sent
+ *   again, so it fails alone.
  * - Offsets are those that were given when it was made; nobody follows it.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -127,8 +128,9 @@ export class RemoteShard implements Shard {
       const answer = yield* Effect.either(this.calls.append(sent.map(({ batch }) => batch)))
       this.waitingBytes -= bytes
       if (answer._tag === "Left") {
-        this.waitingBytes = 0
-        for (const { done } of [...sent, ...this.waiting.splice(0)]) done(answer.left, -1)
+        const failsAlone = count === 1 && answer.left.reason === "too-large"
+        if (!failsAlone) this.waitingBytes = 0
+        for (const { done } of failsAlone ? sent : [...sent, ...this.waiting.splice(0)]) done(answer.left, -1)
       } else for (const [index, { done }] of sent.entries()) done(undefined, answer.right[index] as number)
     }
     this.isSending = false

@@ -1,20 +1,22 @@
 /**
  * Gathers records for one shard and appends them as one batch per tick.
  *
- * Invariant: `onCommitted` is called once for every batch, in the order of appending, with its items in offset order.
+ * Invariants
+ * - `onCommitted` is called once for every batch, in the order of appending, with its items in offset order.
+ * - Items share a batch only within the engine's limit. So an item is refused as too large only if its own records are.
  */
+import { type BatchLimits, batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import { asLent } from "@effectmq/storage/FrameMemory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/queues/Time"
 
-/** A batch is appended before the tick's end when it has grown to this. */
-const batchBytesMax = 1024 * 1024
-
 export class ShardWriter<T> {
   private readonly builder = new RecordBatchBuilder()
   private items: Array<T> = []
+  /** Read again for each batch, because the shard may move to another engine. */
+  private limits: BatchLimits | undefined
   private scheduled = false
   private readonly flushTask = () => this.flush()
 
@@ -30,9 +32,13 @@ export class ShardWriter<T> {
   ) {}
 
   append(item: T): void {
-    this.encode(this.builder, item)
+    const { builder } = this
+    const { fullBytes, sharedBytesMax } = (this.limits ??= batchLimitsOf(this.shard))
+    const countBefore = builder.count
+    this.encode(builder, item)
+    if (countBefore > 0 && builder.sizeBytes > sharedBytesMax) this.submit(builder.finishFirst(countBefore, this.batchOptions))
     this.items.push(item)
-    if (this.builder.sizeBytes >= batchBytesMax) {
+    if (builder.sizeBytes >= fullBytes) {
       this.flush()
     } else if (!this.scheduled) {
       this.scheduled = true
@@ -43,10 +49,14 @@ export class ShardWriter<T> {
   /** Appends now what has gathered. */
   flush(): void {
     this.scheduled = false
-    if (this.items.length === 0) return
+    if (this.items.length > 0) this.submit(this.builder.finish(this.batchOptions))
+  }
+
+  private submit(records: Buffer): void {
     const items = this.items
     this.items = []
-    const batch = asLent(this.builder.finish(this.batchOptions), this.shard)
+    this.limits = undefined
+    const batch = asLent(records, this.shard)
     const given = this.shard.append(batch, (error, baseOffset) => this.onCommitted(items, baseOffset, error))
     this.onAppended?.(items, given)
   }

@@ -9,6 +9,7 @@ import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import { utf8SizeBytes, writeUtf8 } from "@effectmq/bytes/Utf8"
 import { varintSizeBytes, varlongSizeBytes, writeVarint, writeVarlong } from "@effectmq/bytes/Varint"
 import { batchHeaderSizeBytes, batchMagic, sealBatch } from "./RecordBatch.js"
+import { forEachRecord } from "./RecordCursor.js"
 import { type EncodedHeaders, encodeHeaders, noHeaders, type RecordHeader } from "./RecordHeaders.js"
 
 export interface RecordBatchBuilderOptions {
@@ -173,6 +174,17 @@ export class RecordBatchBuilder {
     slab.copy(batch, 0, 0, end)
     this.#reset(end * 2)
     return batch
+  }
+
+  /** Returns the first `count` records as a batch, and keeps the others. Both parts must have a record. */
+  finishFirst(count: number, options?: FinishOptions): Buffer {
+    let first = this.finish(options)
+    const firstKeptOffset = (options?.baseOffset ?? 0) + count
+    forEachRecord(first, (record) => {
+      if (record.offset === firstKeptOffset) first = this.finish(options)
+      this.append(record.timestampMs, record.key, record.value, record.encodedHeaders())
+    })
+    return first
   }
 
   /** Drops what was gathered. A slab that grew far over its first size is let go. */

@@ -20,13 +20,23 @@ export const RetainedHeader = orLaterKinds(
     /** From the host, at first and after each change. `isHandedOver`: the owners in this layout have all that the host stores. `isDropping`: it now drops what it does not hold. */
     kind("state", { start: Text, layout: Text, isHandedOver: Schema.Boolean, isDropping: Schema.Boolean }),
     /** Publishes that the group `groupId` accepted `waitedMs` ago. They replace what the host has, unless it knows that to be published later. */
-    kind("write", { number: Int, tenant: Text, layout: Text, groupId: Schema.optional(Int), waitedMs: Schema.optional(Int) }),
+    kind("write", {
+      number: Int,
+      tenant: Text,
+      layout: Text,
+      groupId: Schema.optional(Int),
+      waitedMs: Schema.optional(Int),
+      /** The caller understands `tooLarge` in the answer. */
+      readsTooLarge: Schema.optional(Schema.Boolean)
+    }),
     /** Messages and removals that another group stored. The newer one of a topic stays. */
     kind("merge", { number: Int, tenant: Text, layout: Text }),
     /** The batch is durable, except for the records at the indexes `refused`, which are over a limit. With `failure`, the disk did not take it. */
     kind("written", {
       number: Int,
       refused: Schema.optional(Schema.Array(Int)),
+      /** The indexes of further records that are not stored, because they exceed the engine's limit. */
+      tooLarge: Schema.optional(Schema.Array(Int)),
       failure: Schema.optional(Schema.Struct({ reason: Schema.Literal("full", "io"), message: Text }))
     }),
     /** `mayPostpone`: while the host is still searching, it may answer with a `page` that has no batch. The caller then asks again. */

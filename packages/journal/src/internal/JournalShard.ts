@@ -99,6 +99,10 @@ export class JournalShard implements Shard {
     return true
   }
 
+  appendBytesMax(): number {
+    return this.batchBytesMax
+  }
+
   append(batch: Uint8Array, done: AppendCallback): number {
     return this.take(batch, done, "fresh")
   }

@@ -21,6 +21,7 @@ import {
 import { HeldTarget } from "@effectmq/schemas/state/DelayedState"
 import { Actor } from "@effectmq/security/Actor"
 import type { RightsPorts } from "@effectmq/security/Rights"
+import { provesOwnership } from "@effectmq/storage/provesOwnership"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { type LogRecord, unpackRecord } from "@effectmq/topics/LogRecord"
@@ -47,6 +48,8 @@ export interface HeldPorts {
   readonly rules: Omit<HeldRules, "checkTimes"> & Partial<HeldRules>
   readonly metadata: MetadataService
   readonly writers: PartitionWriters
+  /** Whether the shard group can fail over. Absent: yes. */
+  readonly isReplicated?: (() => boolean) | undefined
   /** Until the shard group leaves. */
   run(effect: Effect.Effect<unknown>): void
 }
@@ -211,8 +214,8 @@ export class HeldRecords {
   private writeBarrier(): void {
     const waiters = this.barrierWaiters.splice(0)
     this.delayed.writeBarrier((error) => {
-      // A full disk does not hold up the records, whose partitions may be on other nodes.
-      const outcome = error === undefined || error.isDeviceFault === true ? Effect.void : Effect.fail(unavailable(error))
+      const isOwner = provesOwnership(error, this.ports.isReplicated?.() ?? true)
+      const outcome = error === undefined || isOwner ? Effect.void : Effect.fail(unavailable(error))
       for (const waiter of waiters) waiter(outcome)
     })
   }

@@ -12,6 +12,7 @@
  */
 import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as Effect from "effect/Effect"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -44,6 +45,8 @@ const quietMs = 60_000
 const sweepVisitsMax = 20_000
 /** How far `matchesAny` looks before it says that there may be a match. */
 const anyVisitsMax = 32
+
+const measuring = new RecordBatchBuilder()
 
 const codec: StateCodec<RetainedEntry> = {
   append: (builder, _topic, { message }) => appendMessage(builder, message),
@@ -191,6 +194,18 @@ export class Retained {
     const { refusedCount } = this
     if (!this.publish(this.asOwnersNewest(message), done)) done(undefined)
     return refusedCount === this.refusedCount
+  }
+
+  /** Whether the storage engine would refuse the message, so that its topic keeps what it has. */
+  isTooLarge(message: Message): boolean {
+    const bytesMax = this.shard.appendBytesMax?.()
+    const size = message.payloadEnd - message.payloadStart
+    // A removal is stored in place of a message that a limit refuses.
+    if (bytesMax === undefined || size === 0 || size > this.limits.payloadBytesMax || !this.hasRoom(message)) return false
+    appendMessage(measuring, message)
+    const { sizeBytes } = measuring
+    measuring.clear()
+    return sizeBytes > bytesMax
   }
 
   /** Drops a message that other groups hold. The removal has the time 0, so that it replaces no copy of theirs. */

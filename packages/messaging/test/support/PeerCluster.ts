@@ -51,6 +51,8 @@ export class PeerCluster {
   readonly links = new MemoryNodes()
   /** A node with a disk keeps its log there, with the durability `os`. The others keep it in memory. */
   readonly disksByNode = new Map<number, SimulatedDisk>()
+  /** The engine's limit on the nodes without a disk that start from now on. */
+  batchBytesMax: number | undefined
   private readonly nodes = new Map<number, OneNode>()
   private readonly listeners = new Set<Parameters<MetadataService["onChange"]>[0]>()
   private readonly staleNodes = new Set<number>()
@@ -102,7 +104,9 @@ export class PeerCluster {
     if (node === undefined) {
       const file = FileEngine.layerDisk({ directory: "/data", walFileBytes: 64 * 1024 })
       const others = disk === undefined ? [] : [Layer.provide(file, Layer.succeed(Disk, disk))]
-      const engines = ShardEngines.layer({ others }).pipe(Layer.provide(PrometheusMeters.layer()))
+      const engines = ShardEngines.layer({ others, memory: { batchBytesMax: this.batchBytesMax } }).pipe(
+        Layer.provide(PrometheusMeters.layer())
+      )
       node = new OneNode(await Effect.runPromise(Layer.buildWithScope(engines, this.scope)))
       this.nodes.set(nodeId, node)
     }

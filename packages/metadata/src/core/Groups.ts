@@ -53,6 +53,9 @@ export const generalGroupsOf = (image: GroupTables): ReadonlyArray<ShardGroup> =
 export const groupOf = (image: GroupTables, groupId: number | undefined): ShardGroup | undefined =>
   indexOf(image).get(groupId ?? 0)
 
+/** Whether the group can fail over to another node. */
+export const isReplicated = (image: GroupTables, groupId: number): boolean => (groupOf(image, groupId)?.replicas.length ?? 0) > 1
+
 /** The node that owns the group, alive or not. */
 export const ownerNodeOf = (image: GroupTables, groupId: number | undefined): NodeState | undefined =>
   image.nodesById.get(String(groupOf(image, groupId)?.owner))

@@ -7,6 +7,7 @@
  * achieve. A group with one replica cannot fail over, and commits that write by itself.
  */
 import { msUntilTick } from "@effectmq/schemas/Ticks"
+import { provesOwnership } from "@effectmq/storage/provesOwnership"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Time } from "../Time.js"
 
@@ -54,8 +55,7 @@ export class OwnerLease {
     this.isWriting = true
     this.parts.write((error) => {
       this.isWriting = false
-      // Consumers must be able to empty a disk that takes no writes. A replicated group fails over instead, so there the refusal proves nothing.
-      if (error !== undefined && (error.isDeviceFault !== true || this.parts.isReplicated())) return
+      if (!provesOwnership(error, this.parts.isReplicated())) return
       // A pause or a partition may have held the answer back during a failover. One repetition is enough, so that a slow group still delivers.
       if (error === undefined && !isRepeat && this.uptimeMs() - beganAtMs > doubtMs) return this.write(true)
       this.sureUntilMs = this.uptimeMs() + leaseMs

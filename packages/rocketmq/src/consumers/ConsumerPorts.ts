@@ -36,6 +36,8 @@ export interface ConsumerPorts extends Calls<"Read"> {
   readonly rules: ConsumerRules
   readonly metadata: MetadataService
   readonly writers: PartitionWriters
+  /** Whether the shard group can fail over. Absent: yes. */
+  readonly isReplicated?: (() => boolean) | undefined
   /** Until the shard group leaves. */
   run(effect: Effect.Effect<unknown>): void
 }

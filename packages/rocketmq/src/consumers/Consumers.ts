@@ -6,7 +6,7 @@
  */
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { register } from "@effectmq/cluster/ShardGroups"
-import { generalGroupsOf } from "@effectmq/metadata/core/Groups"
+import { generalGroupsOf, isReplicated } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -58,11 +58,17 @@ export const pollMsMax = fetchWaitMsMax
 const remoteReadsMax = 16
 const repeats = Schedule.intersect(Schedule.spaced(100), Schedule.recurs(25))
 
-const activate = (parts: Omit<ConsumerPorts, "run">) =>
+type NodeParts = Omit<ConsumerPorts, "isReplicated" | "run">
+
+const activate = (parts: NodeParts, groupId: number) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const scope = yield* Effect.scope
-    const ports: ConsumerPorts = { ...parts, run: yield* FiberSet.makeRuntime<never>() }
+    const ports: ConsumerPorts = {
+      ...parts,
+      isReplicated: () => isReplicated(parts.metadata.image(), groupId),
+      run: yield* FiberSet.makeRuntime<never>()
+    }
     const engine = engines.engine(engines.all.some(({ name }) => name === "file") ? "file" : "memory")
     const homesByTenant = new Map<string, ConsumerHome>()
     const opening = inTurns(1)
@@ -103,11 +109,11 @@ const activate = (parts: Omit<ConsumerPorts, "run">) =>
   })
 
 /** The calls that this node answers. */
-const serve = (parts: Omit<ConsumerPorts, "run">) =>
+const serve = (parts: NodeParts) =>
   Effect.gen(function* () {
     const { metadata } = parts
     const reads = yield* partitionReads
-    const local = yield* register(() => activate(parts))
+    const local = yield* register(({ groupId }) => activate(parts, groupId))
     const hostOf = (shardGroupId: number | undefined) => {
       const host = sharesPartitions(metadata.image()) ? local.get(shardGroupId) : local.all()[0]
       return host === undefined ? Effect.fail(refused("elsewhere", "the shard group is not available")) : Effect.succeed(host)

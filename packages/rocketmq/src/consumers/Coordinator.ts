@@ -58,7 +58,7 @@ export class Coordinator implements Calls<GroupCall> {
   Position(call: CallOf<"Position">): Effect.Effect<number, ConsumerRefused> {
     const position = this.positionOf(call)
     if (position >= 0 || this.ports.metadata.image().nodesById.size < 2) return Effect.succeed(position)
-    return Effect.map(this.cursors.confirmOwnership(), () => this.positionOf(call))
+    return Effect.map(this.cursors.confirmOwnership(this.ports.isReplicated), () => this.positionOf(call))
   }
 
   /** A lock is stored, so that it holds over a failover. */

@@ -10,6 +10,7 @@ import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { CursorState } from "@effectmq/schemas/state/CursorState"
 import type { Leases, LeasesState } from "@effectmq/queues/core/Leases"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { provesOwnership } from "@effectmq/storage/provesOwnership"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -129,11 +130,11 @@ export class Cursors {
     })
   }
 
-  /** Waits until the shard has committed a write, which a former owner cannot achieve. A full disk does not keep consumers from starting. */
-  confirmOwnership(): Effect.Effect<void, ConsumerRefused> {
+  /** Waits until a write has shown that this node still owns the shard. */
+  confirmOwnership(isReplicated = () => true): Effect.Effect<void, ConsumerRefused> {
     return Effect.async((resume) => {
       this.enqueue(barrierKey).push((error) =>
-        resume(error === undefined || error.isDeviceFault === true ? Effect.void : Effect.fail(unavailable(error)))
+        resume(error === undefined || provesOwnership(error, isReplicated()) ? Effect.void : Effect.fail(unavailable(error)))
       )
     })
   }

@@ -49,6 +49,10 @@ export abstract class BaseShard {
     return this.end
   }
 
+  appendBytesMax(): number {
+    return this.batchBytesMax
+  }
+
   append(batch: Uint8Array, done: AppendCallback): number {
     return this.#append(batch, done, "fresh")
   }

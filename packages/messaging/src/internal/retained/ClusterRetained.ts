@@ -46,6 +46,7 @@ const warnTicks = 300
 const recentTicks = 300
 
 const noRoom = new StorageError({ reason: "full", message: "too many retained messages are waiting for another node" })
+const oversized = new StorageError({ reason: "too-large", message: "the retained message is too large for the storage engine" })
 const stopped = new StorageError({ reason: "not-owner", message: "the shard group has moved", isOutcomeUnknown: true })
 
 export class ClusterRetained {
@@ -175,9 +176,11 @@ export class ClusterRetained {
     this.checkSettled()
   }
 
-  written(writes: ReadonlyArray<Write>, { failure, refused }: Written): void {
+  written(writes: ReadonlyArray<Write>, { failure, refused, tooLarge }: Written): void {
     const error = failure && new StorageError(failure)
-    writes.forEach((write, index) => void this.answered(write, error, refused?.includes(index) === true))
+    writes.forEach((write, index) => {
+      this.answered(write, tooLarge?.includes(index) === true ? oversized : error, refused?.includes(index) === true)
+    })
   }
 
   private state(isDropping: boolean): State {
@@ -263,9 +266,10 @@ export class ClusterRetained {
   }
 
   private writeHere(write: Write): void {
-    this.order.admit(write.tenant.space.tenant, write.message.topic, { groupId: this.groupId, waitedMs: 0 })
+    const { retained, tenant } = write.tenant.space
+    this.order.admit(tenant, retained, write.message, { groupId: this.groupId, waitedMs: 0 })
     write.open++
-    const isStored = write.tenant.space.retained.replace(write.message, (error) => this.answered(write, error, false))
+    const isStored = retained.replace(write.message, (error) => this.answered(write, error, false))
     this.answered(write, undefined, !isStored)
   }
 

@@ -10,6 +10,7 @@ import { Fifo } from "@effectmq/queues/core/Fifo"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
+import type { Written } from "./RetainedCaller.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
 import { isPostponed, type Page, type RetainedPages } from "./RetainedPages.js"
 import type { WriteOrder } from "./WriteOrder.js"
@@ -25,6 +26,8 @@ export interface HostParts {
 
 const builder = new RecordBatchBuilder()
 const repeatMs = 200
+
+const unlessEmpty = (indexes: ReadonlyArray<number>) => (indexes.length === 0 ? undefined : indexes)
 
 export class RetainedHost implements NodeLinkHandler {
   /** Reads and pages that wait for room on the link. */
@@ -77,27 +80,34 @@ export class RetainedHost implements NodeLinkHandler {
   }
 
   private write(retained: Retained, header: Extract<RetainedHeader, { readonly is: "write" }>, batch: Buffer): void {
-    const { groupId = -1, number, tenant, waitedMs = 0 } = header
+    const { groupId = -1, number, readsTooLarge = false, tenant, waitedMs = 0 } = header
     const origin = { groupId, waitedMs }
     const refused: Array<number> = []
+    const tooLarge: Array<number> = []
     let open = 1
     let failure: StorageError | undefined
     const done = (error: StorageError | undefined) => {
       failure ??= error
-      if (--open === 0) this.written(number, failure, refused.length === 0 ? undefined : refused)
+      if (--open === 0) this.written(number, failure, { refused: unlessEmpty(refused), tooLarge: unlessEmpty(tooLarge) })
     }
     readMessages(batch, undefined, (message, index) => {
       open++
       // An overtaken publish is answered once the later one is durable.
-      if (!this.parts.order.admit(tenant, message.topic, origin)) retained.whenDurable(done)
-      else if (!retained.replace(message, done)) refused.push(index)
+      if (!this.parts.order.admit(tenant, retained, message, origin)) return retained.whenDurable(done)
+      const stored = (error: StorageError | undefined) => {
+        // An older caller would ignore the list and acknowledge the message, so its whole batch fails.
+        if (error?.reason !== "too-large" || !readsTooLarge) return done(error)
+        tooLarge.push(index)
+        done(undefined)
+      }
+      if (!retained.replace(message, stored)) refused.push(index)
     })
     // Refusals are answered at once, and must be in the list by then.
     done(undefined)
   }
 
-  private written(number: number, failure: StorageError | undefined, refused?: ReadonlyArray<number>): void {
-    if (failure === undefined) return this.say({ is: "written", number, refused })
+  private written(number: number, failure: StorageError | undefined, exceptions?: Pick<Written, "refused" | "tooLarge">): void {
+    if (failure === undefined) return this.say({ is: "written", number, ...exceptions })
     const { isOutcomeUnknown, message, reason } = failure
     // The caller sends the batch again on its next link, which may lead to a new owner.
     if (isOutcomeUnknown === true || reason === "not-owner" || reason === "closed") return this.close(message)

@@ -9,7 +9,10 @@
  * - The estimated time of a publish is not earlier than its real time, and not later than its arrival. So a publish is never overtaken by one
  *   that was acknowledged before it was made.
  * - The publishes of one group keep their order.
+ * - A publish that is too large for the storage engine overtakes no other, because it is not stored.
  */
+import type { Message } from "../../Message.js"
+import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
 
 /** The group that accepted a publish, and how long the publish waited there. */
@@ -47,14 +50,15 @@ export class WriteOrder {
   }
 
   /** Returns false if a later publish from another group has been applied already. Otherwise it notes this one as the topic's last. */
-  admit(tenant: string, topic: string, { groupId, waitedMs }: WriteOrigin): boolean {
+  admit(tenant: string, store: Retained, message: Message, { groupId, waitedMs }: WriteOrigin): boolean {
     const { lastByTopic } = this
     if (lastByTopic === undefined) return true
-    const key = `${tenant}\0${topic}`
+    const key = `${tenant}\0${message.topic}`
     const last = lastByTopic.get(key)
     const atMs = uptimeMsOf(this.time) - waitedMs
     if (last !== undefined && last.groupId !== groupId && last.atMs > atMs) return false
-    if (last !== undefined || lastByTopic.size < topicsMax) lastByTopic.set(key, { groupId, atMs })
+    if ((last !== undefined || lastByTopic.size < topicsMax) && !store.isTooLarge(message))
+      lastByTopic.set(key, { groupId, atMs })
     return true
   }
 }

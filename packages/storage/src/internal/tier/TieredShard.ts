@@ -95,6 +95,10 @@ export class TieredShard implements Shard {
     return this.local.isCongested?.() === true
   }
 
+  appendBytesMax(): number | undefined {
+    return this.local.appendBytesMax?.()
+  }
+
   append(batch: Uint8Array, done: AppendCallback): number {
     this.pendingBytes += batch.length
     return this.local.append(batch, done)
