@@ -9,10 +9,13 @@
  *   consumer holds stays its channel's, who settles it or releases it when it closes.
  * - There is no promise, closure or effect per message.
  */
+import type { LinkedConsumeOptions, LinkedQueueState, QueueDeclaration } from "@effectmq/schemas/rpc/QueueLink"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
 import type { QueueMessage } from "./QueueMessage.js"
 import type { QueueKind, QueueSettings } from "./QueueSettings.js"
+
+export type { QueueDeclaration }
 
 /** Who wants to know what became of what it published: a channel in confirm mode, a transaction, a queue with dead letters. */
 export interface Publisher {
@@ -52,10 +55,7 @@ export interface Consumer {
 }
 
 /** Where a consumer of a stream begins: first, last (the newest batch), next, an offset, or a time. */
-export type StreamStart =
-  | { readonly at: "first" | "last" | "next" }
-  | { readonly at: "offset"; readonly offset: number }
-  | { readonly at: "time"; readonly timeMs: number }
+export type StreamStart = NonNullable<ConsumeOptions["start"]>
 
 /** Which messages of a stream a consumer wants, by their header `x-stream-filter-value`. */
 export interface StreamFilter {
@@ -64,17 +64,7 @@ export interface StreamFilter {
   readonly matchesUnfiltered: boolean
 }
 
-export interface ConsumeOptions {
-  readonly noAck: boolean
-  readonly exclusive: boolean
-  /** Unsettled messages at most; 0: no limit. */
-  readonly prefetch: number
-  /** Higher ones get all while they have room. */
-  readonly priority: number
-  /** Overrides the queue's. */
-  readonly timeoutMs?: number | undefined
-  /** Streams only; next where it is missing. */
-  readonly start?: StreamStart | undefined
+export interface ConsumeOptions extends Omit<LinkedConsumeOptions, "filter"> {
   /** Streams only; all messages where it is missing. */
   readonly filter?: StreamFilter | undefined
 }
@@ -105,21 +95,10 @@ export interface PeekedMessage {
   readonly isRedelivered: boolean
 }
 
-export interface QueueCounts {
-  readonly ready: number
-  readonly unacknowledged: number
-  readonly consumers: number
-  /** Of the bodies of ready messages. */
-  readonly readyBytes: number
-}
+export type QueueCounts = LinkedQueueState["counts"]
 
 /** Messages since the queue was opened. */
-export interface QueueTotals {
-  readonly published: number
-  readonly delivered: number
-  readonly acknowledged: number
-  readonly redelivered: number
-}
+export type QueueTotals = NonNullable<LinkedQueueState["totals"]>
 
 /** A topic that a stream uses and that was not made for it. Clients need the rights to it that a Kafka client needs. */
 export interface ForeignTopic {
@@ -227,14 +206,4 @@ export interface QueueHost {
   deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void
   /** The queue has come to its end: its last consumer left (`auto-delete`), or nobody used it (`expires`). The host removes it. */
   ended(queue: Queue): void
-}
-
-/** What a queue is made with. */
-export interface QueueDeclaration {
-  readonly name: string
-  readonly kind: QueueKind
-  /** Stays after a restart, with its persistent messages. */
-  readonly durable: boolean
-  readonly autoDelete: boolean
-  readonly settings: QueueSettings
 }

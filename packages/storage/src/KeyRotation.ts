@@ -2,6 +2,7 @@
  * Brings all stores of a `Keyring` to the wanted generation of keys in the background, and says how far it is. Data that were stored before
  * encryption was turned on count as generation 0. What fails is tried again.
  */
+import type { NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -16,29 +17,9 @@ export interface KeyRotationOptions {
   readonly intervalMs?: number | undefined
 }
 
-export interface StoreProgress {
-  readonly name: string
-  /** All that it holds has a key of this generation or a newer one; 0: there may be plain data. */
-  readonly generation: number
-  /** Of the pass that runs, or ran last. */
-  readonly doneBytes: number
-  readonly totalBytes: number
-  readonly isRunning: boolean
-  readonly problem?: string | undefined
-  readonly note?: string | undefined
-}
+export type StoreProgress = RotationStatus["stores"][number]
 
-export interface RotationStatus {
-  readonly wantedGeneration: number
-  /** Of the key that encrypts. */
-  readonly generation: number
-  readonly keyId: string
-  /** The kind of the master key, and which one it is. */
-  readonly masterKey: string
-  /** Why there is no key of the wanted generation. */
-  readonly problem?: string | undefined
-  readonly stores: ReadonlyArray<StoreProgress>
-}
+export type RotationStatus = NonNullable<NodeEncryption["keys"]>
 
 export class KeyRotation extends Context.Tag("@effectmq/storage/KeyRotation")<KeyRotation, { status(): RotationStatus }>() {}
 

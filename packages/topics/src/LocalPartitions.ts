@@ -6,20 +6,17 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import { type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
-import type { ShardId } from "@effectmq/schemas/ShardId"
+import { type Append, type Ends, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
-import { type Forwarded, ForwardedAppends } from "./internal/ForwardedAppends.js"
+import { ForwardedAppends } from "./internal/ForwardedAppends.js"
 import type { ShardEnds } from "./RemoteShard.js"
 
-interface PartitionId extends ShardId {
-  readonly topicId?: number | undefined
-}
+type PartitionId = typeof Ends.payloadSchema.Type
 
 const refusalOf = (error: StorageError | OffsetOutOfRange): PartitionRefused =>
   error._tag === "StorageError"
@@ -87,7 +84,7 @@ export const localPartitions = Effect.gen(function* () {
       return Effect.mapError(Effect.flatMap(openPartition(engines, topic, partition), use), refusalOf)
     })
   return {
-    Append: (call: PartitionId & Forwarded) =>
+    Append: (call: typeof Append.payloadSchema.Type) =>
       using(call, (shard) => Effect.map(appends.append(shard, call), (baseOffsets) => ({ baseOffsets }))),
     Ends: (id: PartitionId) =>
       using(id, (shard) =>

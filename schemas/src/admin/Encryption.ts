@@ -8,6 +8,7 @@ export const EncryptedStore = Schema.Struct({
   name: Schema.String,
   /** All that it holds has a key of this generation or a newer one; 0: there may be plain data. */
   generation: Schema.Int,
+  /** Of the pass that runs, or ran last. */
   doneBytes: Schema.Number,
   totalBytes: Schema.Number,
   isRunning: Schema.Boolean,
@@ -23,10 +24,12 @@ export const NodeEncryption = Schema.Struct({
   keys: Schema.optional(
     Schema.Struct({
       wantedGeneration: Schema.Int,
+      /** Of the key that encrypts. */
       generation: Schema.Int,
       keyId: Schema.String,
       /** `file:` and a fingerprint, or `vault:` and a version. */
       masterKey: Schema.String,
+      /** Why there is no key of the wanted generation. */
       problem: Schema.optional(Schema.String),
       stores: Schema.Array(EncryptedStore)
     })

@@ -79,6 +79,7 @@ export type InflightMessage = typeof InflightMessage.Type
 export const ClientError = Schema.Struct({
   /** Of the last time. */
   atMs: Schema.Number,
+  /** For instance `client refused`. */
   what: Schema.String,
   detail: Schema.String,
   address: Schema.String,

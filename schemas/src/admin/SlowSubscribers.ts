@@ -10,6 +10,7 @@ export const SlowSubscriberSummary = Schema.Struct({
   latencyMs: Schema.Number,
   /** How many were slow. */
   deliveries: Schema.Int,
+  /** Wall-clock ms of the last slow delivery. */
   lastAtMs: Schema.Number
 })
 export type SlowSubscriberSummary = typeof SlowSubscriberSummary.Type

@@ -8,6 +8,7 @@ import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import type { Topic } from "../metadata/Topic.js"
 import { RecordOwner } from "../state/DelayedState.js"
+import { Fetch } from "./PartitionRpcs.js"
 
 const { Int, String: Text } = Schema
 
@@ -42,17 +43,7 @@ const group = { group: Text }
 const PackedRecord = Schema.Uint8ArrayFromSelf
 
 /** As `Fetch` of `PartitionRpcs`. Nodes send this and `OffsetAt` to each other only while one of them runs 0.6.0. */
-export const Read = call(
-  "Read",
-  { ...place, from: Int, bytesMax: Int, waitMs: Int },
-  Schema.Struct({
-    batches: Schema.Array(Schema.Uint8ArrayFromSelf),
-    nextOffset: Int,
-    startOffset: Int,
-    endOffset: Int,
-    sizeBytes: Int
-  })
-)
+export const Read = call("Read", { ...place, from: Int, bytesMax: Int, waitMs: Int }, Fetch.successSchema)
 
 export const OffsetAt = call("OffsetAt", { ...place, timeMs: Int }, Int)
 

@@ -38,6 +38,7 @@ export const QueuePlacement = Schema.Struct({ group: Schema.Number, id: Schema.S
 export type QueuePlacement = typeof QueuePlacement.Type
 
 const LinkedQueueState = Schema.Struct({
+  /** `readyBytes` counts the bodies of ready messages. */
   counts: Schema.Struct({ ready: SentNumber, unacknowledged: SentNumber, consumers: SentNumber, readyBytes: SentNumber }),
   totals: Schema.optional(
     Schema.Struct({ published: SentNumber, delivered: SentNumber, acknowledged: SentNumber, redelivered: SentNumber })
@@ -55,45 +56,66 @@ export type LinkedDelivery = typeof LinkedDelivery.Type
 const LetterOutcome = Schema.Struct({ isAccepted: Schema.Boolean, hasFailed: Schema.Boolean, reached: Texts })
 export type LetterOutcome = typeof LetterOutcome.Type
 
-/** The `QueueSettings` of the queue engine. */
+/** How a queue behaves. The queue engine uses this type too, as it does the next two. */
 const Settings = Schema.Struct({
+  /** How long a message stays at most; undefined: for ever. */
   messageTtlMs: Limit,
+  /** How long the queue stays without being used. */
   expiresMs: Limit,
+  /** Counts ready messages only. */
   lengthMax: Limit,
+  /** Counts the bodies of ready messages only. */
   lengthBytesMax: Limit,
   overflow: Schema.Literal("drop-head", "reject-publish", "reject-publish-dlx"),
   deadLetterExchange: OptionalText,
+  /** Undefined: the keys that the message came with. */
   deadLetterRoutingKey: OptionalText,
+  /** A dead letter is given up only when every queue that takes it has it. */
   deadLetterAtLeastOnce: Schema.Boolean,
+  /** The highest priority told apart; 0: none is. */
   priorityMax: SentNumber,
   singleActiveConsumer: Schema.Boolean,
+  /** How often a message may come back before it is dead-lettered; undefined: always. */
   deliveryLimit: Limit,
+  /** How long a message rests that came back: `minMs` for each failure, up to `maxMs`. */
   retryDelay: Schema.optional(
     Schema.Struct({ after: Schema.Literal("all", "failed", "returned"), minMs: SentNumber, maxMs: SentNumber })
   ),
+  /** How long a consumer may keep a message; undefined: as long as it likes. */
   consumerTimeoutMs: Limit,
+  /** Streams: how long records are kept. */
   ageMaxMs: Limit,
+  /** Streams: size at which a segment is ended. */
   segmentBytes: Limit,
+  /** The storage engine of a queue that is made; undefined: the one of all. One that has messages stays where they are. */
   engine: OptionalText,
+  /** When it opens, it takes the messages that an earlier queue of its name has left. */
   recoversLeftovers: OptionalFlag
 })
+export type QueueSettings = typeof Settings.Type
 
-/** Its `QueueDeclaration`. */
+/** What a queue is created with. */
 const Declaration = Schema.Struct({
   name: Schema.String,
   kind: Schema.Literal("classic", "quorum", "stream"),
+  /** Stays after a restart, with its persistent messages. */
   durable: Schema.Boolean,
   autoDelete: Schema.Boolean,
   settings: Settings
 })
+export type QueueDeclaration = typeof Declaration.Type
 
-/** Its `ConsumeOptions`, with the values of the filter as a list. */
+/** The options of a consumer. The queue engine holds the values of the filter as a set. */
 const ConsumeOptions = Schema.Struct({
   noAck: Schema.Boolean,
   exclusive: Schema.Boolean,
+  /** Unsettled messages at most; 0: no limit. */
   prefetch: SentNumber,
+  /** Higher ones get all while they have room. */
   priority: SentNumber,
+  /** Overrides the queue's. */
   timeoutMs: Limit,
+  /** Streams only; next where it is missing. */
   start: Schema.optional(
     Schema.Union(
       Schema.Struct({ at: Schema.Literal("first", "last", "next") }),
@@ -103,6 +125,7 @@ const ConsumeOptions = Schema.Struct({
   ),
   filter: Schema.optional(Schema.Struct({ values: Texts, matchesUnfiltered: Schema.Boolean }))
 })
+export type LinkedConsumeOptions = typeof ConsumeOptions.Type
 
 /** Each with a `call` gets one `answer`. */
 export const QueueRequest = orLaterKinds(

@@ -3,11 +3,11 @@
  *
  * Invariant: one append at a time, and the head is read anew whenever the shard does not end where this left it.
  */
-import type { AuditEntry } from "@effectmq/schemas/admin/Audit"
 import { chained } from "@effectmq/schemas/AuditChain"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import type { Append } from "@effectmq/schemas/rpc/AuditRpcs"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -19,11 +19,7 @@ interface Head {
   readonly nextByWriter: Map<string, number>
 }
 
-export interface AuditAppend {
-  readonly writer: string
-  readonly firstSequence: number
-  readonly entries: ReadonlyArray<AuditEntry>
-}
+export type AuditAppend = Omit<typeof Append.payloadSchema.Type, "partition">
 
 /** A new owner knows the writers of so many records. */
 const replayedRecords = 10_000

@@ -5,6 +5,7 @@
  */
 import { isUtf8 } from "node:buffer"
 import type { ReadHeader } from "@effectmq/schemas/record/RecordCursor"
+import type { TopicRecord } from "@effectmq/topics/TopicReader"
 import type { Column, ColumnType } from "./ColumnType.js"
 import { base64 } from "./Resolution.js"
 import type { Resolved } from "./ValueReader.js"
@@ -51,15 +52,6 @@ const renamed = (fields: ReadonlyArray<Column>, reservedNames: ReadonlyArray<str
   return fields.map((field) => (reserved.has(field.name.toLowerCase()) ? { ...field, name: free(field.name) } : field))
 }
 
-export interface RowSource {
-  readonly partition: number
-  readonly offset: number
-  readonly timestampMs: number
-  readonly key: Buffer | undefined
-  readonly value: Buffer | undefined
-  readonly headers: ReadonlyArray<ReadHeader>
-}
-
 export class Columns {
   /** Those of the schema, then our own. */
   readonly all: ReadonlyArray<Column>
@@ -79,7 +71,7 @@ export class Columns {
     this.cellCount = cellsIn({ type: "struct", fields: this.all })
   }
 
-  rowOf({ headers, key, offset, partition, timestampMs, value }: RowSource, resolved: Resolved | undefined): Row {
+  rowOf({ headers, key, offset, partition, timestampMs, value }: TopicRecord, resolved: Resolved | undefined): Row {
     return [
       ...this.cellsOf(resolved?.cells ?? null),
       partition,

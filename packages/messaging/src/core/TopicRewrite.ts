@@ -8,23 +8,13 @@
  * - A rule takes bounded time, whatever the topic is; a topic it would take longer for is refused (see RegexCost).
  * - What clients choose (client id, user) never becomes a wildcard, and what a group caught is taken as it stands.
  */
+import type { RewriteRule } from "@effectmq/schemas/config/MqttFeatureKeys"
 import * as Data from "effect/Data"
 import { type RegexShape, shapeOf, stepsMax } from "./RegexCost.js"
 import { filterError, hasWildcard, matchesFilter } from "./TopicFilter.js"
 import { Pattern } from "@effectmq/security/Pattern"
 
-/** Rewrites topics of publishes or filters of subscriptions; the last rule whose source matches decides. */
-export interface RewriteRule {
-  readonly action: "publish" | "subscribe" | "all"
-  /** Filter that the topic must match. */
-  readonly source: string
-  /** Regular expression that it must match as well. */
-  readonly regex: string
-  /** `$1` and so on are groups, `%c` the client id, `%u` the user. */
-  readonly dest: string
-  /** Also for the records that Kafka clients append to a bound topic, on their way to subscribers. */
-  readonly records?: boolean | undefined
-}
+export type { RewriteRule }
 
 /** Placeholders that differ from client to client. */
 const clientIdPart = Symbol("%c")

@@ -1,6 +1,7 @@
 /**
  * What a server may decide within the protocol, as plain data. The configuration keys `mqtt.*` and `limits.*` map to it.
  */
+import type { AutomaticSubscription } from "@effectmq/schemas/config/MqttFeatureKeys"
 import type { QoS } from "@effectmq/messaging/Message"
 import type { RewriteRule } from "@effectmq/messaging/core/TopicRewrite"
 import { defaultPacketLimits } from "../codec/PacketLimits.js"
@@ -8,15 +9,7 @@ import type { QueueDrop } from "./SessionPorts.js"
 
 export type { RewriteRule } from "@effectmq/messaging/core/TopicRewrite"
 
-/** A subscription that every client gets as it connects. */
-export interface AutomaticSubscription {
-  /** `%c` is the client id, `%u` the user. */
-  readonly filter: string
-  readonly qos: QoS
-  readonly noLocal: boolean
-  readonly retainAsPublished: boolean
-  readonly retainHandling: 0 | 1 | 2
-}
+export type { AutomaticSubscription }
 
 /** A rate per second; 0 is no limit. */
 export interface Rate {

@@ -6,6 +6,8 @@
  * - At most `countMax` entries; one more pushes out the least slow of them, where it is slower than that.
  * - An entry shows the slowest delivery since it came in, and goes when none was slow for `windowSeconds`.
  */
+import type { SlowSubscriberSummary } from "@effectmq/schemas/admin/SlowSubscribers"
+
 export interface SlowSubscribersOptions {
   readonly enabled: boolean
   /** A delivery that takes longer is slow. */
@@ -14,16 +16,7 @@ export interface SlowSubscribersOptions {
   readonly windowSeconds: number
 }
 
-export interface SlowSubscriber {
-  readonly clientId: string
-  readonly topic: string
-  /** Of the slowest delivery. */
-  readonly latencyMs: number
-  /** Slow deliveries since the entry came in. */
-  readonly deliveries: number
-  /** Wall-clock ms of the last slow delivery. */
-  readonly lastAtMs: number
-}
+export type SlowSubscriber = SlowSubscriberSummary
 
 interface Entry {
   readonly clientId: string

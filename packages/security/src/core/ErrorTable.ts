@@ -2,16 +2,9 @@
  * The last errors of each client, in bounded memory: so many clients, the one that was heard of longest ago forgotten first, and so many
  * errors of each. What happens again and again is one entry that counts.
  */
-export interface ClientError {
-  /** Wall-clock ms of the last time. */
-  readonly atMs: number
-  /** For instance `client refused`. */
-  readonly what: string
-  readonly detail: string
-  readonly address: string
-  /** How many times in a row. */
-  readonly count: number
-}
+import type { ClientError } from "@effectmq/schemas/admin/Sessions"
+
+export type { ClientError }
 
 export interface ClientErrors {
   readonly clientId: string

@@ -5,6 +5,7 @@
  * says from where on the partition may have it. The partition itself is the record, so this holds over a change of owner.
  */
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import type { Append } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
@@ -27,11 +28,7 @@ const appendAll = (shard: Shard, batches: ReadonlyArray<Uint8Array>): Effect.Eff
     if (batches.length === 0) resume(Effect.succeed(baseOffsets))
   })
 
-export interface Forwarded {
-  readonly batches: ReadonlyArray<Uint8Array>
-  readonly attempt?: number | undefined
-  readonly repeatedFrom?: number | undefined
-}
+type Forwarded = Pick<typeof Append.payloadSchema.Type, "attempt" | "batches" | "repeatedFrom">
 
 export class ForwardedAppends {
   private readonly attemptsBySender = new Map<number, number>()
