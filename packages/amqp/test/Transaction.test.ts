@@ -1,6 +1,7 @@
 /**
  * Consumer timeouts at each step of a commit.
  */
+import { Gathering } from "@effectmq/queues/Gathering"
 import { expect, it } from "vitest"
 import { ChannelConsumer } from "../src/connection/ChannelConsumer.js"
 import { Transaction } from "../src/connection/Transaction.js"
@@ -9,12 +10,12 @@ import type { Delivery, Publisher } from "../src/queue/Queue.js"
 import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
 
 /** A transaction has acknowledged two messages and published a third. Each step of its commit takes a turn. */
-const make = () => {
+const make = (answer: (publisher: Publisher) => void = (publisher) => publisher.settled(0, true)) => {
   const world = new QueueWorld()
   const queue = world.queue({ consumerTimeoutMs: 1000 })
   const steps: Array<() => void> = []
   const publish = (_exchange: unknown, _message: unknown, _hasHeaders: boolean, publisher: Publisher) => {
-    steps.push(() => publisher.settled(0, true))
+    steps.push(() => answer(publisher))
     return 1
   }
   const unacked = new Unacked()
@@ -63,6 +64,22 @@ it.each([
   while (steps.length > 0) steps.shift()?.()
   expect([await isCommitted, next.ids]).toEqual([again.length === 0, again])
   expect(queue.counts()).toMatchObject({ ready: 0, unacknowledged: again.length })
+})
+
+it.each([
+  { cause: "a timeout before it", isOutcomeUnknown: false },
+  { cause: "a full queue", isOutcomeUnknown: false },
+  { cause: "a lost link", isOutcomeUnknown: true },
+  { cause: "a timeout during it", isOutcomeUnknown: true }
+])("a commit that fails by $cause has an unknown outcome: $isOutcomeUnknown", async ({ cause, isOutcomeUnknown }) => {
+  const { steps, timeOut, transaction } = make((publisher) =>
+    new Gathering(1, publisher, 0).settled(0, cause.startsWith("a timeout"), cause === "a full queue")
+  )
+  if (cause === "a timeout before it") timeOut()
+  const outcome = new Promise((resolve) => transaction.commit((error, isUnknown) => resolve([error?.codeName, isUnknown])))
+  if (cause === "a timeout during it") timeOut()
+  while (steps.length > 0) steps.shift()?.()
+  expect(await outcome).toEqual(["preconditionFailed", isOutcomeUnknown])
 })
 
 it("a rollback after a timeout returns tags that do not settle the next consumer's deliveries", () => {

@@ -5,7 +5,8 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { expect, it } from "vitest"
+import * as mqtt from "mqtt-packet"
+import { expect, it, vi } from "vitest"
 import * as ClientClaims from "../src/cluster/ClientClaims.js"
 import { endingMsMax } from "../src/internal/EndingSessions.js"
 import { MqttWorld } from "./support/MqttWorld.js"
@@ -36,14 +37,37 @@ it("waits for the end of the old session in the same group, also when the client
   expect((await world.crash()).tenant.registry.size).toBe(0)
 })
 
-it("is admitted after a limited time if the end cannot be written", async () => {
+it("is refused after a limited time if the end cannot be written, and admitted once it is", async () => {
   const world = await withOldSession()
   for (const shard of world.shards) shard.broken = true
   const client = startClean(world, "device")
   world.settle()
   expect(client.take()).toEqual([])
   world.advance(endingMsMax)
-  expect(client.take()).toMatchObject([{ cmd: "connack", reasonCode: 0 }])
+  expect(client.take()).toMatchObject([{ cmd: "connack", reasonCode: 0x88 }])
+  for (const shard of world.shards) shard.broken = false
+  world.advance(1000)
+  expect(world.connect("device").connack).toMatchObject({ reasonCode: 0 })
+  expect((await world.crash()).tenant.registry.size).toBe(0)
+})
+
+it("holds back the client's end until a PUBLISH behind its CONNECT is handled", async () => {
+  const world = await withOldSession()
+  const subscriber = world.connect("subscriber")
+  subscriber.subscribe("t")
+  const client = world.client()
+  const release = vi.fn()
+  const holdInput = vi.fn(() => release)
+  client.machine.budget.holdInput = holdInput
+  const options = { protocolVersion: 5 } as const
+  const connect = mqtt.generate({ cmd: "connect", clientId: "device", clean: true, ...options }, options)
+  const publish = mqtt.generate({ cmd: "publish", topic: "t", payload: "x", qos: 0, retain: false, dup: false }, options)
+  client.raw(Buffer.concat([connect, publish]))
+  expect([holdInput.mock.calls.length, release.mock.calls.length]).toEqual([1, 0])
+  world.settle()
+  expect(subscriber.take()).toMatchObject([{ cmd: "publish", topic: "t" }])
+  client.cut()
+  expect(release).toHaveBeenCalledOnce()
 })
 
 it("finds the group listed until the end of its session is durable", async () => {
@@ -56,7 +80,10 @@ it("finds the group listed until the end of its session is durable", async () =>
   expect(reports).toEqual([false])
 })
 
-it("is granted when the end of the old session is durable in another group", () =>
+it.each([
+  { isWritten: true, home: 1 },
+  { isWritten: false, home: 2 }
+])("is granted to group $home if the end of the old session in group 2 is written: $isWritten", ({ home, isWritten }) =>
   Effect.gen(function* () {
     const links = new MemoryNodes()
     const targets = [1, 2].map((nodeId) => ({ nodeId, address: `node-${nodeId}:1` }))
@@ -76,13 +103,23 @@ it("is granted when the end of the old session is durable in another group", () 
     yield* group(2, old)
     const claims = yield* group(1, yield* Effect.promise(() => MqttWorld.make()))
     const granted: Array<string> = []
-    for (const clientId of ["device", "new"]) claims.claim("default", clientId, true, () => void granted.push(clientId))
+    const homes: Array<number | undefined> = []
+    for (const clientId of ["device", "new"]) {
+      claims.claim("default", clientId, true, (groupId) => {
+        granted.push(clientId)
+        homes.push(groupId)
+      })
+    }
     const isGranted = (clientId: string) =>
       Effect.promise(() => expect.poll(() => granted, { timeout: 20_000 }).toContain(clientId))
     // Both questions share a link, so an immediate answer to the first would have arrived by now.
     yield* isGranted("new")
     expect([granted, old.tenant.registry.size]).toEqual([["new"], 0])
+    for (const shard of old.shards) shard.broken = !isWritten
     old.settle()
+    if (!isWritten) old.advance(endingMsMax)
     yield* isGranted("device")
-    expect((yield* Effect.promise(() => old.crash())).tenant.registry.size).toBe(0)
-  }).pipe(Effect.scoped, Effect.runPromise))
+    expect(homes).toEqual([1, home])
+    expect((yield* Effect.promise(() => old.crash())).tenant.registry.size).toBe(isWritten ? 0 : 1)
+  }).pipe(Effect.scoped, Effect.runPromise)
+)

@@ -135,6 +135,13 @@ describe("session records", () => {
     expect(() => readSessionKey("x")).toThrow(UnknownSessionRecord)
   })
 
+  it("with an invalid external identity are refused", () => {
+    const external = { provider: "ldap", groups: ["ops"], roles: [] }
+    expect(decodeHeader(encodeHeader({ ...header, external })).external).toEqual(external)
+    const invalid = encodeHeader({ ...header, external: { ...external, groups: "ops" as never } })
+    expect(() => decodeHeader(invalid)).toThrow("the field groups is missing or invalid")
+  })
+
   it("read back what was written", () => {
     const position = fc.maxSafeNat()
     const stored: fc.Arbitrary<StoredDelivery> = fc

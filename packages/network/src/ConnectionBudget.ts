@@ -16,6 +16,8 @@ export interface ConnectionBudget {
    * `resume` is also called if the broker has closed the connection meanwhile.
    */
   yield(resume: () => void): void
+  /** Holds back `onData` and the peer's end as `yield` does, until the returned function is called or the broker closes the connection. */
+  holdInput?(): () => void
 
   /** Memory is shared between tenants first. Set at login; empty before. */
   tenant: string

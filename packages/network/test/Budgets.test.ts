@@ -82,6 +82,22 @@ describe("the work budget", () => {
     expect([seen(), turn(), turn()]).toEqual(["ab", "cd", "e."])
   })
 
+  it.each([
+    ["the protocol releases them", "a."],
+    ["the broker closes the connection", "."]
+  ])("holds back chunks and the peer's end until %s", (_, handled) => {
+    const { connect, turn } = makeNode()
+    const connection = connect()
+    const release = connection.budget.holdInput()
+    connection.onReceived(Buffer.from("a"))
+    connection.close("peer-closed")
+    connection.onClosed()
+    expect(turn()).toBe("")
+    if (handled === ".") connection.close("connect-timeout")
+    else release()
+    expect(turn()).toBe(handled)
+  })
+
   it("ends a turn by the clock if work was charged too low", () => {
     let nowMs = 0
     const { budget } = makeNode(() => nowMs).connect()

@@ -30,8 +30,8 @@ export type Granted = typeof Claim.successSchema.Type
 const Settled = Rpc.make("settled", { payload: { is: Schema.Literal("settled"), number: Schema.Int }, success: Schema.Boolean })
 export type Settled = typeof Settled.payloadSchema.Type
 
-/** When somebody was last connected to the session that is left; 0: there is none. */
-const Found = Schema.Struct({ seenAtMs: Schema.Number })
+/** When somebody was last connected to the session that is left; 0: there is none. `isEnding`: the end of a session is not durable yet. */
+const Found = Schema.Struct({ seenAtMs: Schema.Number, isEnding: Schema.optional(Schema.Boolean) })
 export type Found = typeof Found.Type
 
 /**

@@ -17,7 +17,7 @@ import type { Intake } from "../internal/Intake.js"
 import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { disowned, type Holder } from "./Unacked.js"
 import { work, workUnits } from "../internal/Work.js"
-import { Gathering } from "@effectmq/queues/Gathering"
+import { Gathering, type GatheringPublisher } from "@effectmq/queues/Gathering"
 
 /** `retry`: it goes back because something went wrong with it. */
 export type Settling = "ack" | "reject" | "requeue" | "retry"
@@ -92,37 +92,46 @@ export class Transaction {
     this.grow(128)
   }
 
-  commit(done: (error?: AmqpError) => void): void {
+  /** `isOutcomeUnknown`: a failed commit may have been applied, as a whole or in part, and no queue has refused it by a rule. */
+  commit(done: (error?: AmqpError, isOutcomeUnknown?: boolean) => void): void {
     const { diverts, publishes, settled, channel, sizeBytes } = this
     this.clear()
     const isLost = () => settled.some((one) => current(one).delivery.isLost === true)
-    const finish = (isWhole: boolean): void => {
+    const finish = (isWhole: boolean, isOutcomeUnknown = true): void => {
       channel.connection.budget.memory.give(sizeBytes)
       // A queue on another node reports a timeout that preceded a settlement before it confirms the settlements.
       const isApplied = isWhole && !settled.some(({ delivery }) => delivery.isLost === true)
-      done(isApplied ? undefined : new AmqpError("preconditionFailed", "partial tx completion", "tx.commit"))
+      if (isApplied) done()
+      else done(new AmqpError("preconditionFailed", "partial tx completion", "tx.commit"), isOutcomeUnknown)
     }
-    const published = (isAccepted: boolean): void => {
+    const published = (isAccepted: boolean, isRefused: boolean): void => {
       if (isAccepted && !isLost()) return this.settleAll(settled, finish)
       for (const { delivery, holder } of settled.map(current)) holder.queue.release(delivery, false)
-      finish(false)
+      finish(false, !isRefused)
     }
-    if (isLost()) published(false)
+    if (isLost()) published(false, true)
     else this.publishAll(publishes, diverts, published)
   }
 
   private publishAll(
     publishes: ReadonlyArray<Publish>,
     diverts: ReadonlyArray<() => Promise<unknown>>,
-    done: (isAccepted: boolean) => void
+    done: (isAccepted: boolean, isRefused: boolean) => void
   ): void {
     const { channel } = this
-    const all = new Gathering(publishes.length + diverts.length + 1, { settled: (_, accepted) => done(accepted) }, 0)
+    let isRefused = false
+    const outcome: GatheringPublisher = {
+      settled: (_, isAccepted) => done(isAccepted, isRefused),
+      refusedByRule: () => {
+        isRefused = true
+      }
+    }
+    const all = new Gathering(publishes.length + diverts.length + 1, outcome, 0)
     const one = ({ exchange, hasHeaders, mandatory, message, trace }: Publish): void => {
       if (give(channel, exchange, message, hasHeaders, all, 0, trace) > 0) return
       channel.connection.context.counters.unroutable++
       if (mandatory) channel.returned?.(message)
-      all.settled(0, mandatory || channel.host.router.mayDropUnroutable)
+      all.settled(0, mandatory || channel.host.router.mayDropUnroutable, true)
     }
     this.inTurns(publishes, one, () =>
       this.inTurns(

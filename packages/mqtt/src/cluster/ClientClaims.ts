@@ -74,7 +74,9 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
           registry?.clientCame(word.clientId, word.isClean)
           const found: Found = { seenAtMs: registry?.leave(word.clientId, word.isClean) ?? 0 }
           if (registry === undefined || !word.isClean) return answer(found)
-          return registry.ending.whenDurable(word.clientId, () => answer(found))
+          return registry.ending.whenDurable(word.clientId, (isDurable) =>
+            answer(isDurable ? found : { ...found, isEnding: true })
+          )
         }
         case "look": {
           const found: Found = { seenAtMs: parts.registry(word.tenant)?.seenAtMs(word.clientId, true) ?? 0 }
@@ -105,7 +107,8 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       ask: (target, word, done) => {
         if (groupIdOf(target) === own) return ask(target, word, done)
         const answered = (answer: unknown) => {
-          const isGone = word.is === "find" && (answer as Found | undefined)?.seenAtMs === 0
+          const found = answer as Found | undefined
+          const isGone = word.is === "find" && found?.seenAtMs === 0 && found.isEnding !== true
           if (isGone) directory.lacks(groupIdOf(target), keyOf(word.tenant, word.clientId))
           done(answer)
         }

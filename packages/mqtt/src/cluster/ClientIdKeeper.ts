@@ -6,6 +6,7 @@
  * - A claim is granted once every online group that may have the id has said what it has, and has ended what must not go on. A group that
  *   neither answers nor goes offline within `silentMsMax` is passed over, and its sessions are compared when it is back.
  * - A grant is uncertain if no group has the wanted session while a group is offline. The claimant's metadata may not show that outage.
+ * - A clean start goes to the group that could not store the end of the old session in time. That group admits the client only once it has.
  * - A claim that is not settled ends after `claimMsMax`.
  */
 import { groupIdOf } from "@effectmq/messaging/BrokerNodes"
@@ -90,12 +91,15 @@ export class ClientIdKeeper {
     const groups = this.parts.alive().filter((target) => mayHave(groupIdOf(target)))
     const wasAnyOffline = this.parts.isAnyOffline?.() === true
     let left = groups.length
+    let endingGroupId: number | undefined
     const decide = () => {
-      let home = from
+      let home = endingGroupId ?? from
       for (const [groupId, seenAtMs] of seen) if (!isClean && seenAtMs > (seen.get(home) ?? 0)) home = groupId
       for (const target of groups) {
         const isOlder = !isClean && groupIdOf(target) !== home && (seen.get(groupIdOf(target)) ?? 0) > 0
-        if (isOlder) this.parts.ask(target, { is: "drop", tenant, clientId }, () => {})
+        // The claimant's group was only asked to look, because the new connection would have taken over there.
+        const isPassedOver = isClean && groupIdOf(target) === from && home !== from
+        if (isOlder || isPassedOver) this.parts.ask(target, { is: "drop", tenant, clientId }, () => {})
       }
       held.stopWaiting = this.parts.after(claimMsMax, () => this.settled(number))
       const mayBeOffline = wasAnyOffline && !isClean && (seen.get(home) ?? 0) === 0
@@ -110,6 +114,7 @@ export class ClientIdKeeper {
           : ({ is: "find", tenant, clientId, isClean } as const)
       this.find(target, word, untilMs, (found) => {
         if (found !== undefined) seen.set(groupIdOf(target), found.seenAtMs)
+        if (found?.isEnding === true) endingGroupId = groupIdOf(target)
         if (--left === 0) decide()
       })
     }

@@ -124,7 +124,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     const bytes = chunk.length
     this.parser.push(chunk)
     if (this.state === "connected") this.limitRate(bytes)
-    if (this.state === "authenticating" && this.parser.heldBytes > 0) this.holdBack()
+    this.holdBack()
   }
 
   /** Counts work that a packet has caused. If the turn is over, the next packet waits for another. */
@@ -152,13 +152,14 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     this.onMalformed(shortage())
   }
 
-  /** The client sends more than CONNECT before it is let in. */
-  private holdBack(): void {
-    if (this.parser.heldBytes > this.options.heldBytesMax) {
-      this.refuse(ReasonCode.quotaExceeded, "too much sent before CONNACK")
-    } else {
-      this.connection.pause(pauseFor.login)
-    }
+  /** Stops reading if the client has sent more than CONNECT before CONNACK. */
+  holdBack(): void {
+    if (this.state !== "authenticating" || this.parser.heldBytes === 0) return
+    if (this.parser.heldBytes > this.options.heldBytesMax)
+      return this.refuse(ReasonCode.quotaExceeded, "too much sent before CONNACK")
+    this.connection.pause(pauseFor.login)
+    // CONNACK only waits for a write by now. If the client closes meanwhile, its packets are still handled.
+    if (this.session !== undefined) this.stopWaiting ??= this.budget.holdInput?.()
   }
 
   onUnfinished(bytes: number): void {

@@ -19,7 +19,8 @@
  *
  * A header of version 1 has no connection. Progress of version 1 ends behind what is in flight, and has no numbers of hand-outs.
  */
-import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { MessageProperties, QoS } from "@effectmq/messaging/Message"
@@ -239,7 +240,7 @@ const getWill = (reader: ByteReader): Will => {
 }
 
 const getExternal = (reader: ByteReader, flags: number): { readonly external?: ExternalIdentity } =>
-  (flags & 4) === 0 ? {} : { external: JSON.parse(getString(reader)) }
+  (flags & 4) === 0 ? {} : { external: parseChecked(ExternalIdentity, getString(reader)) }
 
 export const encodeHeader = (header: StoredHeader): Buffer => {
   const writer = begin(headerVersion)

@@ -8,8 +8,10 @@ import type { Session } from "../core/Session.js"
 /** Shorter than the owner of a client id waits for an answer, so that it does not take a group that cannot write for a silent one. */
 export const endingMsMax = 2_000
 
+type Waiter = (isDurable: boolean) => void
+
 export class EndingSessions {
-  private readonly waitersByClientId = new Map<string, Array<() => void>>()
+  private readonly waitersByClientId = new Map<string, Array<Waiter>>()
 
   constructor(
     private readonly time: Pick<Time, "after">,
@@ -23,25 +25,25 @@ export class EndingSessions {
   /** To be called directly after `Session.end`. */
   add(session: Session): void {
     const { clientId } = session
-    const waiters: Array<() => void> = []
+    const waiters: Array<Waiter> = []
     this.waitersByClientId.set(clientId, waiters)
     session.afterWrite(() => {
       // A later session of the client may have ended meanwhile.
       if (this.waitersByClientId.get(clientId) === waiters) this.waitersByClientId.delete(clientId)
       this.onDurable(clientId)
-      for (const waiter of waiters.splice(0)) waiter()
+      for (const waiter of waiters.splice(0)) waiter(true)
     })
   }
 
-  /** Calls back once the end of the client's session is durable or `endingMsMax` have passed, and at once if none is pending. */
-  whenDurable(clientId: string, done: () => void): void {
+  /** Calls back once the end of the client's session is durable, and at once if none is pending. Passes false after `endingMsMax`. */
+  whenDurable(clientId: string, done: Waiter): void {
     const waiters = this.waitersByClientId.get(clientId)
-    if (waiters === undefined) return done()
+    if (waiters === undefined) return done(true)
     // All waiters have the same time limit, so the oldest expires first.
-    const stop = this.time.after(endingMsMax, () => waiters.shift()?.())
-    waiters.push(() => {
+    const stop = this.time.after(endingMsMax, () => waiters.shift()?.(false))
+    waiters.push((isDurable) => {
       stop()
-      done()
+      done(isDurable)
     })
   }
 }

@@ -26,7 +26,7 @@ const crowdedUnitsMax = 4 * unitsPerCheck
 
 export class StreamBudget implements ConnectionBudget, MemoryHolder {
   tenant = ""
-  /** Calls of `yield` that have not been resumed. */
+  /** Calls of `yield` and `holdInput` that have not been resumed. */
   yields = 0
   /** The part of `memory` that is given back as output leaves. */
   unsentBytes = 0
@@ -38,6 +38,7 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
   private turnUnits = 0
   private turnBeganMs = 0
   private isSpent = false
+  private holdsInput = false
 
   constructor(
     private readonly connection: BudgetedConnection,
@@ -70,8 +71,27 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
   }
 
   yield(resume: () => void): void {
+    this.suspend()
+    this.resumeLater(resume)
+  }
+
+  holdInput(): () => void {
+    if (!this.holdsInput) this.suspend()
+    this.holdsInput = true
+    return () => this.releaseInput()
+  }
+
+  releaseInput(): void {
+    if (this.holdsInput) this.resumeLater(() => {})
+    this.holdsInput = false
+  }
+
+  private suspend(): void {
     this.yields++
     this.connection.pause(hasYielded)
+  }
+
+  private resumeLater(resume: () => void): void {
     this.turns.enqueue(() => {
       this.yields--
       this.connection.runHandler(resume)

@@ -232,6 +232,7 @@ export class StreamConnection implements Connection {
   close(reason: CloseReason): void {
     if (this.state !== open) return
     if (reason === "peer-closed" && this.usedBudget?.yields) return this.usedBudget.postpone(() => this.close(reason))
+    this.usedBudget?.releaseInput()
     if (this.deferred) {
       this.deferred = false
       this.giveQueue()
@@ -252,6 +253,7 @@ export class StreamConnection implements Connection {
 
   destroy(reason: CloseReason): void {
     if (this.aborted || this.state === closed) return
+    this.usedBudget?.releaseInput()
     this.aborted = true
     this.closeReason ??= reason
     this.state = ending

@@ -49,10 +49,10 @@ export class OpenTransaction {
     this.work.settle(unsettled === undefined ? 0 : this.unsettled.push(unsettled) - 1, delivery, sender, how)
   }
 
-  commit(done: (error?: AmqpError) => void): void {
-    this.work.commit((error) => {
-      for (const one of this.unsettled) one?.committed(error === undefined)
-      done(error)
+  commit(done: (error: AmqpError | undefined, isOutcomeUnknown: boolean) => void): void {
+    this.work.commit((error, isOutcomeUnknown = false) => {
+      if (!isOutcomeUnknown) for (const one of this.unsettled) one?.committed(error === undefined)
+      done(error, isOutcomeUnknown)
     })
   }
 

@@ -12,6 +12,7 @@ import type { Value } from "./codec/Value.js"
 import { DeliveryTable } from "./DeliveryTable.js"
 import { type OpenTransaction, type Sender, type Sent, transactionKey, type Unsettled } from "./OpenTransaction.js"
 import type { Peer } from "./Peer.js"
+import { TimedOutIds } from "./TimedOutIds.js"
 
 /** undefined: the state is no outcome. */
 export const settlingOf = (state: Composite | undefined): Settling | undefined => {
@@ -30,7 +31,6 @@ export const settlingOf = (state: Composite | undefined): Settling | undefined =
 }
 
 const released = composite("released", {})
-const timedOutIdsMax = 1024
 
 /** Without the client's error and annotations: it is kept until a commit, and repeated for each delivery of a range. */
 const outcomeValue = (outcome: Composite): Value => {
@@ -41,8 +41,7 @@ const outcomeValue = (outcome: Composite): Value => {
 
 export class SentDeliveries {
   private readonly sentById = new DeliveryTable<Sent & { readonly deliveryId: number }>()
-  /** Deliveries of the latest consumer timeouts. The client may give them an outcome before it notices that their link has ended. */
-  private timedOutIds: ReadonlyArray<number> = []
+  private timedOutIds: TimedOutIds | undefined
 
   constructor(
     private readonly peer: Peer,
@@ -64,8 +63,10 @@ export class SentDeliveries {
     work.units += this.sentById.capacity >> 3
     const taken = this.sentById.all((sent) => sent.sender === sender)
     for (const { deliveryId } of taken) this.take(deliveryId)
-    if (sender.hasTimedOut === true)
-      this.timedOutIds = [...taken.map(({ deliveryId }) => deliveryId), ...this.timedOutIds].slice(0, timedOutIdsMax)
+    if (sender.hasTimedOut === true) {
+      this.timedOutIds ??= new TimedOutIds()
+      this.timedOutIds.add(taken.map(({ deliveryId }) => deliveryId))
+    }
     return taken
   }
 
@@ -80,11 +81,8 @@ export class SentDeliveries {
       throw new Amqp10Error("amqp:transaction:unknown-id", "this connection has no such transaction", "session")
     const { sentById } = this
     const span = (last - first) >>> 0
-    if (transaction !== undefined && this.takeTimedOut(first, span))
-      transaction.failure ??= new Amqp10Error(
-        "amqp:precondition-failed",
-        "a message was not settled within the consumer time-out"
-      )
+    const timedOutIds = transaction && this.timedOutIds
+    let openInSpanCount = 0
     const told = settled || outcome === undefined ? undefined : outcomeValue(outcome)
     const awaited: Array<Sent> | undefined = told === undefined || transaction !== undefined ? undefined : []
     const found = span < sentById.size ? undefined : sentById.all(({ deliveryId }) => (deliveryId - first) >>> 0 <= span)
@@ -94,6 +92,7 @@ export class SentDeliveries {
       const deliveryId = found?.[index]?.deliveryId ?? (first + index) >>> 0
       const sent = this.take(deliveryId)
       if (sent === undefined) continue
+      if (timedOutIds?.isInSpan(deliveryId) === true) openInSpanCount++
       const { delivery, sender } = sent
       const settling = how ?? sender.defaultSettling
       this.peer.context.counters.acknowledged++
@@ -103,6 +102,11 @@ export class SentDeliveries {
       else if (settling === "requeue") sender.queue.release(delivery, false, countsRequeue(this.peer, sender.queue))
       else settle(sender.queue, delivery, settling)
     }
+    if (transaction !== undefined && timedOutIds?.take(first, span + 1, openInSpanCount) === true)
+      transaction.failure ??= new Amqp10Error(
+        "amqp:precondition-failed",
+        "a message was not settled within the consumer time-out"
+      )
     if (awaited !== undefined && awaited.length > 0) this.settleWhenStored(awaited, { first, last, state: told })
   }
 
@@ -112,15 +116,6 @@ export class SentDeliveries {
     sent.sender.unsettledCount--
     this.peer.unsettledCount--
     return sent
-  }
-
-  /** Returns whether the range has a delivery that timed out, and forgets those that it has. */
-  private takeTimedOut(first: number, span: number): boolean {
-    const { length } = this.timedOutIds
-    if (length === 0) return false
-    work.units += length >> 3
-    this.timedOutIds = this.timedOutIds.filter((deliveryId) => (deliveryId - first) >>> 0 > span)
-    return this.timedOutIds.length < length
   }
 
   private enlist(transaction: OpenTransaction, sent: Sent, how: Settling, unsettled: Unsettled | undefined): void {

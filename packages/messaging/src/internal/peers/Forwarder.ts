@@ -175,6 +175,10 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
     return this.feed.isAboard
   }
 
+  get hasUnacknowledged(): boolean {
+    return this.unacknowledgedCount > 0
+  }
+
   get capacity(): number {
     return this.group.takesMore ? unacknowledgedMax - this.unacknowledgedCount : 0
   }

@@ -9,6 +9,8 @@ import type { RouteReport } from "./Router.js"
 
 type Welcome = Extract<PeerMessage, { readonly is: "welcome" }>
 
+const renewalCheckMs = 500
+
 export class OutboundLink implements NodeLinkHandler {
   welcome: Welcome | undefined
   /** Present if this link carries the other group's routes. */
@@ -40,7 +42,7 @@ export class OutboundLink implements NodeLinkHandler {
         group.failed(message.failed)
         if (message.live !== undefined) group.queue.acknowledged(message.live)
         for (const [tenant, source, position] of message.logs ?? []) {
-          group.forwarders.get(peers.indexOf(tenant))?.acknowledged(source, position)
+          if (!this.hasFormerName(tenant)) group.forwarders.get(peers.indexOf(tenant))?.acknowledged(source, position)
         }
         return
       case "routes":
@@ -108,6 +110,30 @@ export class OutboundLink implements NodeLinkHandler {
     const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(group.groupId, message)
     group.welcomed(this.link, message, positionsOf)
     this.checkSynced()
+    if (message.routes === undefined) this.renewAfterRenaming(message)
+  }
+
+  /**
+   * Release 0.6.0 acknowledges positions in the log that it has read last, without naming it. If its welcome had a former name, no
+   * acknowledgement on this link says for certain that it has a message of the current log.
+   */
+  private hasFormerName(tenant: string): boolean {
+    const { welcome } = this
+    if (welcome === undefined || welcome.routes !== undefined) return false
+    return welcome.logs.some(([name, log]) => name === tenant && log !== this.peers.tenant(tenant)?.logName.current)
+  }
+
+  /** The first messages under the new name make the other group adopt it. Its next welcome then gives their positions. */
+  private renewAfterRenaming(welcome: Welcome): void {
+    const { group, peers } = this
+    const tenants = welcome.logs.flatMap(([tenant]) => (this.hasFormerName(tenant) ? [tenant] : []))
+    if (this.isClosed || tenants.length === 0) return
+    const isWaiting = (tenant: string) => group.forwarders.get(peers.indexOf(tenant))?.hasUnacknowledged === true
+    const wasWaiting = tenants.some(isWaiting)
+    peers.after(renewalCheckMs, () => {
+      if (!wasWaiting) this.renewAfterRenaming(welcome)
+      else if (!this.isClosed) this.close("a log has a new name")
+    })
   }
 
   private learn(message: Extract<PeerMessage, { readonly is: "routes" | "whole" }>): void {

@@ -72,6 +72,10 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
 }
 
 const shuttingDown: Refusal = { reasonCode: ReasonCode.serverUnavailable, message: "the server is shutting down" }
+const oldSessionStored: Refusal = {
+  reasonCode: ReasonCode.serverUnavailable,
+  message: "the end of the previous session cannot be stored: try again"
+}
 
 /** What can be said without knowing who it is. */
 const judge = (packet: ConnectPacket, options: MqttOptions): Refusal | undefined => {
@@ -289,18 +293,22 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   machine.session = session
   machine.owner = session
   const proceed = () => welcome(machine, session, present, data)
-  const afterOldSession = () => registry.ending.whenDurable(clientId, proceed)
+  const refuse = () => machine.session === session && refuseLogin(machine, oldSessionStored)
+  const afterOldSession = () => registry.ending.whenDurable(clientId, (isDurable) => (isDurable ? proceed() : refuse()))
   const { journal } = session.context
   if (session.durable) session.afterWrite(proceed)
   // A crash from now on must publish the will [MQTT-3.1.2-8].
   else if (will !== undefined && journal.whenWritten !== undefined) journal.whenWritten(clientId, afterOldSession)
   else afterOldSession()
+  machine.holdBack()
 }
 
 const welcome = (machine: ConnectionMachine, session: Session, present: boolean, data: Uint8Array | undefined): void => {
   if (machine.state !== "authenticating" || session.client !== machine) return
   const { context, connection } = machine
   const packet = machine.connect as ConnectPacket
+  machine.stopWaiting?.()
+  machine.stopWaiting = undefined
   machine.parser.connectBytes = undefined
   const keepAliveSeconds = keepAliveOf(packet, machine.options)
   const fields = connackFields(machine, packet, present, keepAliveSeconds, data)

@@ -55,8 +55,11 @@ export class CoordinatorLink extends IncomingLink {
     }
     // What the client sends next must not overtake the transaction's messages.
     peer.hold()
-    transaction.commit((error) => {
+    transaction.commit((error, isOutcomeUnknown) => {
       if (error === undefined) this.accept(tag)
+      // Clients read any rejection as a rollback. A commit is in doubt for them only if the connection ends before its outcome.
+      else if (isOutcomeUnknown)
+        this.session.fail(this, new Amqp10Error("amqp:internal-error", "the outcome of the commit is unknown", "connection"))
       else this.reject(tag, asAmqp10Error(error))
       peer.release()
     })

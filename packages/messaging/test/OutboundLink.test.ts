@@ -1,0 +1,48 @@
+/**
+ * Release 0.6.0 acknowledges positions in the log that it has read last, even if the sender's log has another name by now.
+ */
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import { expect, it, vi } from "vitest"
+import { OutboundLink } from "../src/internal/peers/OutboundLink.js"
+import { encodeMessage } from "../src/internal/peers/PeerMessages.js"
+
+const welcomed = (log: string, routes: number | undefined) => {
+  const time = new ManualTime()
+  const link = { send: () => {}, close: vi.fn() }
+  const forwarder = { acknowledged: vi.fn(), hasUnacknowledged: false }
+  const group = { groupId: 2, forwarders: new Map([[0, forwarder]]), failed: () => {}, welcomed: () => {} }
+  const peers = {
+    start: "s1",
+    outbound: new Set(),
+    namedTenants: [],
+    router: { id: "r", has: () => false },
+    acceptWelcome: () => true,
+    tenants: () => [],
+    tenant: () => ({ logName: { current: "current" } }),
+    indexOf: () => 0,
+    after: (delayMs: number, task: () => void) => time.after(delayMs, task)
+  }
+  const outbound = new OutboundLink(link as never, group as never, peers as never)
+  outbound.onFrame(encodeMessage({ is: "welcome", start: "s2", live: 0, logs: [["t", log, [900]]], routes }))
+  outbound.onFrame(encodeMessage({ is: "acks", logs: [["t", 0, 900]] }))
+  return { forwarder, link, time }
+}
+
+it("ignores such positions, and asks for a new welcome once it has sent messages under the new name", () => {
+  const { forwarder, link, time } = welcomed("former", undefined)
+  time.advance(1000)
+  expect(link.close).not.toHaveBeenCalled()
+  forwarder.hasUnacknowledged = true
+  time.advance(1000)
+  expect([forwarder.acknowledged.mock.calls.length, link.close.mock.calls.length]).toEqual([0, 1])
+})
+
+it.each([
+  ["current", undefined],
+  ["former", 1]
+])("accepts positions after a welcome with the %s name and the routes %s", (log, routes) => {
+  const { forwarder, link, time } = welcomed(log, routes)
+  forwarder.hasUnacknowledged = true
+  time.advance(1000)
+  expect([forwarder.acknowledged.mock.calls, link.close.mock.calls]).toEqual([[[0, 900]], []])
+})
