@@ -11,6 +11,8 @@ import type { RouteFeed } from "./RouteFeed.js"
 /** The messages on their way to one tenant's subscribers in the group. */
 export interface TenantMessages {
   readonly tenant: string
+  /** Whether messages of the log are on their way to the group. */
+  readonly hasUnacknowledged?: boolean
   /** The group accepts messages, and says where it stands in the sources of the tenant's log. */
   attach(theirs?: ReadonlyArray<number>): void
   detach(): void
