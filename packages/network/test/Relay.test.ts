@@ -8,6 +8,7 @@ import * as Layer from "effect/Layer"
 import * as ConnectionLimits from "../src/ConnectionLimits.js"
 import { listen } from "../src/Listener.js"
 import { MemoryNodes } from "../src/MemoryNodeTransport.js"
+import { NodeTransport, NodeUnreachable } from "../src/NodeTransport.js"
 import * as Relay from "../src/Relay.js"
 import { tcpClient } from "./support/Clients.js"
 import { until } from "./support/until.js"
@@ -22,9 +23,18 @@ interface Taken {
 
 const pair = Effect.gen(function* () {
   const hub = new MemoryNodes()
+  let isRefusing = false
+  const refusal = new NodeUnreachable({ target: { nodeId: 2, address: "node-2:1" }, message: "the disk hangs" })
+  const refusing = Layer.effect(
+    NodeTransport,
+    Effect.map(NodeTransport, (transport) => ({
+      ...transport,
+      connect: (...given) => (isRefusing ? Effect.fail(refusal) : transport.connect(...given))
+    }))
+  )
   const nodeOf = (nodeId: number) =>
     Effect.map(
-      Layer.build(Relay.layer.pipe(Layer.provideMerge(Layer.merge(hub.layer(nodeId), PrometheusMeters.layer())))),
+      Layer.build(Layer.provide(Relay.layer, [Layer.provide(refusing, hub.layer(nodeId)), PrometheusMeters.layer()])),
       (context) => Context.get(context, Relay.Relay)
     )
   const [here, there] = [yield* nodeOf(1), yield* nodeOf(2)]
@@ -72,6 +82,9 @@ const pair = Effect.gen(function* () {
     taken,
     connect,
     answered: () => answered,
+    refuseLinks: () => {
+      isRefusing = true
+    },
     stopEcho: () => {
       isEchoing = false
     }
@@ -155,6 +168,17 @@ describe("Relay", () => {
       const third = yield* connect
       third.write(Buffer.from("3"))
       yield* until("nobody is reached", () => third.closed())
+    })
+  )
+
+  it.scopedLive("ends the client when the transport refuses the link without any delay", () =>
+    Effect.gen(function* () {
+      const { answered, connect, refuseLinks } = yield* pair
+      refuseLinks()
+      const client = yield* connect
+      client.write(Buffer.from("1"))
+      yield* until("the client is ended", () => client.closed())
+      expect(answered()).toBe(1)
     })
   )
 })

@@ -96,9 +96,7 @@ export class DetourLinks {
         resume(Effect.succeed(stream))
         return stream
       }
-      // A connection attempt can fail before `DialedLink` is constructed.
-      const closedEarly = (reason: string) => queueMicrotask(() => giveUp(reason))
-      const hop = new DialedLink(this.direct, via, detourChannel, afterFirstFrame(answered, closedEarly), this.run)
+      const hop = new DialedLink(this.direct, via, detourChannel, afterFirstFrame(answered, giveUp), this.run)
       hop.send(encode({ is: "forward", to: nodeId, channel }))
       return Effect.sync(() => giveUp("the caller no longer waits"))
     })

@@ -1,6 +1,6 @@
 /**
  * A link to another node on one channel, as its caller has it from the first moment on: what is sent before it is open waits, and an
- * attempt that fails is its end.
+ * attempt that fails is its end. The handler never hears of that end during the constructor, when its owner cannot have registered anything yet.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -16,6 +16,7 @@ export class DialedLink {
   private link: NodeLink | undefined
   private waiting: Array<Uint8Array> = []
   private waitingBytes = 0
+  private isConstructed = false
   private readonly attempt: Fiber.RuntimeFiber<void>
 
   constructor(
@@ -40,6 +41,7 @@ export class DialedLink {
           Effect.catchAll((error) => Effect.sync(() => this.ended(error.message)))
         )
     )
+    this.isConstructed = true
   }
 
   get saturated(): boolean {
@@ -79,6 +81,7 @@ export class DialedLink {
     if (this.isEnded) return
     this.isEnded = true
     this.waiting = []
-    this.handler.onClose(reason)
+    if (this.isConstructed) this.handler.onClose(reason)
+    else queueMicrotask(() => this.handler.onClose(reason))
   }
 }
