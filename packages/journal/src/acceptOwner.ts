@@ -2,6 +2,7 @@
  * A replica's side of `journal/1`: takes an owner's messages one after the other, and reports what is synced.
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import { decodeCommit, encodeSynced } from "@effectmq/schemas/journal/CompactMessage"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import { OwnerMessage, type ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
 import { Ticker } from "@effectmq/schemas/Ticks"
@@ -34,7 +35,8 @@ class RemoteOwner implements ReplicaWriter {
     readonly epoch: number,
     readonly replica: Replica,
     private readonly link: Link,
-    private readonly canOwn: () => boolean
+    private readonly canOwn: () => boolean,
+    private readonly readsCompact: boolean
   ) {}
 
   progressed(): void {
@@ -43,7 +45,9 @@ class RemoteOwner implements ReplicaWriter {
     while (this.unsynced[0] !== undefined && this.unsynced[0].index <= index) this.unsynced.shift()?.release()
     const canOwn = fault === undefined && this.canOwn()
     const report = `${index} ${isWhole} ${canOwn}`
-    if (report !== this.reported) this.link.send({ is: "synced", index, isWhole, canOwn })
+    if (report === this.reported) return
+    const synced = { is: "synced", index, isWhole, canOwn } as const
+    this.link.send(this.readsCompact ? encodeSynced(synced) : synced)
     this.reported = report
   }
 
@@ -89,9 +93,9 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     // It may not hear of that otherwise, and would go on serving what it has.
     if (replica === undefined && host.isPast(hello.groupId, hello.epoch)) return link.send({ is: "superseded" })
     if (replica === undefined || link.isClosed) return link.close("this node is not a replica in that epoch")
-    owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId))
+    owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId), hello.readsCompact === true)
     await replica.admit(owner)
-    link.send({ is: "position", position: replica.position, repeatsCommits: true })
+    link.send({ is: "position", position: replica.position, repeatsCommits: true, readsCompact: true })
   }
   const failed = (cause: unknown): void => {
     const { message } = asStorageError(cause)
@@ -116,7 +120,8 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
       repeater?.stop()
       if (problem !== undefined) owner?.replica.options.warn(`a replica cannot follow its owner: ${problem}`)
       owner?.replica.leave(owner)
-    }
+    },
+    { decodeCompact: decodeCommit }
   )
   return link
 }

@@ -34,6 +34,22 @@ it("a replica gives credit for an entry only once it has synced it", async () =>
   expect(credits()).toBe(1)
 })
 
+it.each([
+  [{}, Buffer.from('{"is":"synced","index":7,"isWhole":true,"canOwn":true}')],
+  [{ readsCompact: true }, Buffer.from("030e06", "hex")]
+])("a replica reports in the form that the owner announces with %j", async (announced, report) => {
+  const sent: Array<Uint8Array> = []
+  const replica = { synced: 7, isWhole: true, position: {}, admit: async () => {}, cutAfter: () => {} }
+  const handler = acceptOwner(
+    { replicaFor: async () => replica as unknown as Replica, canOwn: () => true, isPast: () => false },
+    { peerNodeId: 1, peerAddress: "test", saturated: false, send: (frame) => void sent.push(frame), close: expect.fail }
+  )
+  handler.onFrame(Buffer.from(JSON.stringify({ is: "hello", groupId: 1, epoch: 1, ...announced })))
+  handler.onFrame(Buffer.from(JSON.stringify({ is: "follow", after: { epoch: 1, index: 7 } })))
+  await vi.waitUntil(() => sent.length === 2, { timeout: 10_000 })
+  expect(sent[1]).toEqual(report)
+})
+
 it("a replica repeats the last commit to itself until its link ends", async () => {
   vi.useFakeTimers({ now: 0 })
   onTestFinished(() => void vi.useRealTimers())

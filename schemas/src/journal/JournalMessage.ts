@@ -1,5 +1,5 @@
 /**
- * What an owner and a replica send each other on the stream `journal/1`. The owner connects. A message is JSON, or a `JournalEntry`.
+ * What an owner and a replica send each other on the stream `journal/1`. The owner connects. A message is JSON, a `CompactMessage` or a `JournalEntry`.
  *
  *     hello -> position;  then, if the replica's log cannot be continued:  copy -> have;  entries with index 0 -> stored, each;
  *     follow;  entries and commit -> synced
@@ -37,12 +37,15 @@ const ShardState = Schema.Struct({
 })
 export type ShardState<Options = OpenOptions> = Omit<typeof ShardState.Type, "options"> & { readonly options: Options }
 
+/** The sender can read a `CompactMessage`. Release 0.6.0 cannot. */
+const readsCompact = Schema.optional(Schema.Boolean)
+
 export const OwnerMessage = orLaterKinds(
   Schema.Union(
     /** No connected replica needs the entries up to `floor`. `index` is -1 while the owner reaches no majority. */
     kind("commit", { index: Schema.Number, floor: Schema.Number }),
     /** From now on the replica refuses older epochs. */
-    kind("hello", { groupId: Schema.Number, epoch: Schema.Number }),
+    kind("hello", { groupId: Schema.Number, epoch: Schema.Number, readsCompact }),
     kind("copy", { lineage: Schema.Number, shards: Schema.Array(ShardState) }),
     /** Entries come from `after` on. After a copy the replica is whole once it has synced up to `wholeAt`. */
     kind("follow", { after: LogEnd, wholeAt: Schema.optional(Schema.Number) }),
@@ -58,7 +61,7 @@ export const ReplicaMessage = orLaterKinds(
     /** `canOwn`: its disk takes writes, and its node serves clients. */
     kind("synced", { index: Schema.Number, isWhole: Schema.Boolean, canOwn: Schema.Boolean }),
     /** `repeatsCommits`: it repeats the last commit to itself once a second. A replica of 0.6.0 needs the owner to do that. */
-    kind("position", { position: Position, repeatsCommits: Schema.optional(Schema.Boolean) }),
+    kind("position", { position: Position, repeatsCommits: Schema.optional(Schema.Boolean), readsCompact }),
     /** Instead of `position`: the metadata name a later epoch. */
     kind("superseded", {}),
     /** Where its copy of each shard ends. */

@@ -1,6 +1,7 @@
 /**
  * A node with shard groups, a file engine on a disk that outlives it, and one controller: the ledger's.
  */
+import { decodeCommit, decodeSynced } from "@effectmq/schemas/journal/CompactMessage"
 import * as MovingGroups from "@effectmq/cluster/MovingGroups"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { Controller } from "@effectmq/metadata/Controller"
@@ -29,6 +30,9 @@ export interface JournalNodeParts {
   /** A message of the journal has reached a node. */
   readonly onMessage: (is: string, nodeIds: readonly [number, number]) => void
 }
+
+const kindOf = (frame: Uint8Array): string =>
+  frame[0] === 0x7b ? JSON.parse(Buffer.from(frame).toString()).is : ((decodeCommit(frame) ?? decodeSynced(frame))?.is ?? "entry")
 
 export class JournalNode {
   disk: SimulatedDisk
@@ -94,10 +98,7 @@ export class JournalNode {
         return {
           onFrame: (frame) => {
             handler.onFrame(frame)
-            this.parts.onMessage(frame[0] === 0x7b ? JSON.parse(Buffer.from(frame).toString()).is : "entry", [
-              link.peerNodeId,
-              this.nodeId
-            ])
+            this.parts.onMessage(kindOf(frame), [link.peerNodeId, this.nodeId])
           },
           onDrain: () => handler.onDrain?.(),
           onClose: (reason) => handler.onClose(reason)

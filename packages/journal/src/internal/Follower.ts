@@ -2,6 +2,7 @@
  * Another replica, as the owner sees it: keeps a link to it, brings it up to date, and sends entries as the stream's credit allows.
  */
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
+import { decodeSynced, encodeCommit } from "@effectmq/schemas/journal/CompactMessage"
 import { type OwnerMessage, type Position, ReplicaMessage, type ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import type { TailEntry } from "../core/EntryTail.js"
 import { commonIndex, contradicts } from "../core/Quorum.js"
@@ -62,6 +63,7 @@ export class Follower {
   /** The last commit that was sent on the current link; undefined if the next one must be sent in any case. */
   private commit: { readonly index: number; readonly floor: number } | undefined
   private repeatsCommits = false
+  private readsCompact = false
   private ticks = 0
   /** Ticks since its last message; undefined unless the volatile shards are being sent. */
   private handoverSilentTicks: number | undefined
@@ -109,7 +111,8 @@ export class Follower {
     const index = Math.min(committed, this.sent)
     if (this.commit?.index === index && this.commit.floor === floor) return
     this.commit = { index, floor }
-    this.link?.send({ is: "commit", index, floor })
+    const commit = { is: "commit", index, floor } as const
+    this.link?.send(this.readsCompact ? encodeCommit(commit) : commit)
   }
 
   async sendVolatile(): Promise<void> {
@@ -139,7 +142,7 @@ export class Follower {
         ReplicaMessage,
         (message) => this.received(message as ReplicaMessage),
         (problem) => this.unlinked(problem),
-        () => this.sendEntries()
+        { drained: () => this.sendEntries(), decodeCompact: decodeSynced }
       ))
     this.parts.connect(this.nodeId, accept).then(
       () => this.lead(made as Link),
@@ -163,9 +166,11 @@ export class Follower {
     const { epoch, groupId, opened, progressed } = this.parts
     this.link = link
     try {
-      const { position, repeatsCommits = false } = await this.ask(link, { is: "hello", groupId, epoch }, "position")
+      const hello = { is: "hello", groupId, epoch, readsCompact: true } as const
+      const { position, readsCompact = false, repeatsCommits = false } = await this.ask(link, hello, "position")
       this.position = position
       this.repeatsCommits = repeatsCommits
+      this.readsCompact = readsCompact
       progressed()
       await opened
       if (!link.isClosed) await this.catchUp(link, position)

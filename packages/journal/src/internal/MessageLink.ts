@@ -1,5 +1,5 @@
 /**
- * The journal's messages over a stream between nodes: entries as they are, the rest in JSON. An invalid message ends the link.
+ * The journal's messages over a stream between nodes: entries and compact messages as they are, the rest in JSON. An invalid message ends the link.
  */
 import { NodeStream } from "@effectmq/network/NodeStream"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
@@ -7,6 +7,12 @@ import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { entryFormat } from "@effectmq/schemas/journal/JournalEntry"
 import type * as Schema from "effect/Schema"
 import { toJson } from "./calls.js"
+
+interface MessageLinkOptions<Received> {
+  readonly drained?: () => void
+  /** Returns undefined for a frame that is not a compact message. */
+  readonly decodeCompact?: (frame: Uint8Array) => Received | undefined
+}
 
 export class MessageLink<Sent, Received> implements NodeLinkHandler {
   isClosed = false
@@ -18,11 +24,11 @@ export class MessageLink<Sent, Received> implements NodeLinkHandler {
     private readonly received: (message: Received | Buffer) => void,
     /** `problem` is set if the other node sent an invalid message. */
     private readonly closed: (problem?: string) => void,
-    drained?: () => void
+    private readonly options: MessageLinkOptions<Received> = {}
   ) {
     this.stream = new NodeStream(link, () => ({
       onFrame: (frame) => this.read(frame),
-      onDrain: () => drained?.(),
+      onDrain: () => options.drained?.(),
       onClose: () => this.ended()
     }))
   }
@@ -53,7 +59,7 @@ export class MessageLink<Sent, Received> implements NodeLinkHandler {
     if (frame[0] === entryFormat) return this.received(Buffer.from(frame.buffer, frame.byteOffset, frame.length))
     let message: Received
     try {
-      message = parseChecked(this.schema, frame)
+      message = this.options.decodeCompact?.(frame) ?? parseChecked(this.schema, frame)
     } catch (error) {
       const problem = `a message cannot be read: ${(error as SyntaxError).message}`
       this.stream.close(problem)
