@@ -26,19 +26,18 @@ import {
   type NodeTransportService,
   NodeUnreachable
 } from "@effectmq/network/NodeTransport"
-import { GenerationReport, generationReportBytesMax, generationsChannel } from "@effectmq/schemas/rpc/Generations"
+import { type GenerationReport, generationsChannel } from "@effectmq/schemas/rpc/Generations"
 import { Ticker } from "@effectmq/schemas/Ticks"
 import { Disk } from "@effectmq/storage/Disk"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { DiskWatchdog } from "./internal/DiskWatchdog.js"
 import { readGenerations, writeGenerations } from "./internal/GenerationFile.js"
 import { Generations } from "./internal/Generations.js"
 import { HeldLink } from "./internal/HeldLink.js"
+import { ReportCodec } from "./internal/ReportCodec.js"
 
 export interface RollbackGuardOptions {
   /** A file in the data directory. undefined for a node that stores nothing: it only remembers the others, in memory. */
@@ -50,6 +49,7 @@ export interface RollbackGuardOptions {
 /** A link for generations, in either direction. */
 interface Exchange {
   readonly link: NodeLink
+  readonly codec: ReportCodec
   /** The other node's latest report. */
   report: GenerationReport | undefined
   /** The number of this node's latest ping. */
@@ -62,8 +62,6 @@ interface Exchange {
 const generationMs = 5_000
 
 const unanswered = "the link ended before the node had answered"
-
-const decode = Schema.decodeUnknownOption(Schema.parseJson(GenerationReport))
 
 /** Whether the other nodes have gone on without this one in all its groups. */
 const isDispensable = (image: Image, nodeId: number): boolean =>
@@ -94,9 +92,8 @@ const make = (
     const provenOlderReleases = new Set<number>()
     const otherLinks = new Set<NodeLink>()
 
-    const send = ({ link, ping, report }: Pick<Exchange, "link" | "ping" | "report">, more: GenerationReport = {}) =>
-      link.saturated ||
-      link.send(Buffer.from(JSON.stringify({ ...generations.reportFor(link.peerNodeId), ping, pong: report?.ping, ...more })))
+    const send = ({ codec, link, ping, report }: Omit<Exchange, "waitersByPing">, more: GenerationReport = {}) =>
+      link.saturated || link.send(codec.encode({ ...generations.reportFor(link.peerNodeId), ping, pong: report?.ping, ...more }))
 
     /** A node that is starting or stopping also lacks the channel for generations, and a node that is down may come back upgraded. */
     const forgetRelease = (nodeId: number): void => {
@@ -180,17 +177,17 @@ const make = (
 
     /** `onReport` gets undefined when the link ends. */
     const exchanging =
-      (onReport: (exchange: Exchange, report: GenerationReport | undefined) => void): NodeLinkAcceptor =>
+      (codec: ReportCodec, onReport: (exchange: Exchange, report: GenerationReport | undefined) => void): NodeLinkAcceptor =>
       (link) => {
-        const exchange: Exchange = { link, report: undefined, ping: 0, waitersByPing: new Map() }
+        const exchange: Exchange = { link, codec, report: undefined, ping: 0, waitersByPing: new Map() }
         exchanges.add(exchange)
         return {
           onFrame: (frame) => {
-            const report = frame.length > generationReportBytesMax ? Option.none() : decode(Buffer.from(frame).toString())
-            if (Option.isNone(report)) return link.close("a report of generations cannot be read")
+            const report = codec.decode(frame)
+            if (report === undefined) return link.close("a report of generations cannot be read")
             const isFirst = exchange.report === undefined
-            received(exchange, report.value)
-            if (isFirst) onReport(exchange, report.value)
+            received(exchange, report)
+            if (isFirst) onReport(exchange, report)
           },
           onClose: () => {
             exchanges.delete(exchange)
@@ -204,9 +201,10 @@ const make = (
     const dial = (target: NodeTarget): Effect.Effect<void, NodeUnreachable> =>
       Effect.gen(function* () {
         const answer = yield* Deferred.make<GenerationReport | undefined>()
-        const acceptor = exchanging((_, report) => Deferred.unsafeDone(answer, Effect.succeed(report)))
+        const codec = new ReportCodec()
+        const acceptor = exchanging(codec, (_, report) => Deferred.unsafeDone(answer, Effect.succeed(report)))
         const link = yield* base.connect(target, generationsChannel, acceptor)
-        send({ link, ping: 0, report: undefined })
+        send({ codec, link, ping: 0, report: undefined })
         if ((yield* answer) === undefined) yield* new NodeUnreachable({ target, message: unanswered })
       }).pipe(
         Effect.catchIf(
@@ -286,9 +284,8 @@ const make = (
       }
 
     if (generations.isRolledBack) withdraw()
-    yield* base.accept(
-      generationsChannel,
-      exchanging((exchange, report) => report !== undefined && send(exchange))
+    yield* base.accept(generationsChannel, (link) =>
+      exchanging(new ReportCodec(), (exchange, report) => report !== undefined && send(exchange))(link)
     )
     const tick = (): void => {
       // A node that runs alone must not advance, or it could pass the generation that the others have seen.

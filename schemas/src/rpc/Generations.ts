@@ -1,6 +1,7 @@
 /**
  * The channel on which two nodes tell each other how far their data directories have come, so that a directory which was replaced by an older
- * copy is recognised. Each frame is one `GenerationReport` as JSON. The caller sends the first, and both sides then send one every few seconds.
+ * copy is recognised. Each frame is one `GenerationReport` or `GenerationAdvance` as JSON.
+ * The caller sends the first, and both sides then send one every few seconds.
  */
 import * as Schema from "effect/Schema"
 
@@ -35,3 +36,7 @@ export const GenerationReport = Schema.Struct({
   pong: Schema.optional(Schema.Int)
 })
 export type GenerationReport = typeof GenerationReport.Type
+
+/** Repeats the previous report on the link, with these numbers in `own` and `yours`. A field that the report lacked stays absent. */
+export const GenerationAdvance = Schema.Tuple(Schema.Int, Schema.Int)
+export type GenerationAdvance = typeof GenerationAdvance.Type

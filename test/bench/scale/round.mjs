@@ -2,7 +2,7 @@
  * Runs workloads on new brokers, and computes what one operation costs. Each workload runs once to warm up and once to be measured.
  *
  * All figures come from the kernel's counters. The clock is used only to subtract the idle load, which is the lowest that was seen in any
- * pause: in the other pauses the compiler or a checkpoint was still at work.
+ * pause: in the other pauses the compiler or a checkpoint was still at work. A pause lasts five seconds, because some idle work has that period.
  */
 import { join } from "node:path"
 import { sleep } from "../processes.mjs"
@@ -34,7 +34,7 @@ export const runRound = async ({
   isIdle = false,
   scale = 1,
   clientsFactor = 1,
-  pauseMs = 4000,
+  pauseMs = 5000,
   profiles,
   say = () => {},
   ...brokers
