@@ -142,7 +142,7 @@ class Joined implements SharedTopics {
     deniedKeys: ReadonlyArray<string> = [],
     actor?: Binder
   ): void {
-    if (message.sizeBytes > limits.delayedBytesMax) return publisher?.settled(tag, false)
+    if (message.sizeBytes > limits.delayedBytesMax) return publisher?.settled(tag, false, true)
     work.units += workUnits.rewrite
     const nowMs = this.space.time.nowMs()
     this.schedule(toWaiting(exchange, message, deniedKey, deniedKeys, nowMs, actor), nowMs + delayMs, publisher, tag)

@@ -3,6 +3,8 @@
  *
  * Invariants
  * - A gate opens when everything that was marked before it is durable, however often it takes.
+ * - A session with very many filters is written in several parts, so that no batch exceeds the engine's limit. The header of an ended session
+ *   is deleted in the last part, because filters that outlived it would become part of the client's next session.
  * - A will that is being published is in the shard before the session that it was of is without it.
  */
 import { type ChangedState, StateWriter } from "@effectmq/eventsource/StateWriter"
@@ -41,9 +43,23 @@ interface Put {
   readonly done: (ok: boolean) => void
 }
 
+/** What one round writes of a session. All its parts share this object. */
+interface SessionWrite {
+  readonly kind: "session"
+  readonly session: Session
+  readonly marks: Marks
+  readonly gates: ReadonlyArray<Gate>
+  /** The parts that are not durable yet, including the one that is being encoded. */
+  openParts: number
+  isRefused: boolean
+}
+
+/** Far below the lowest limit of an engine. */
+const partBytes = 256 * 1024
+
 /** What one round has written of a session, a will or something else. */
 type Write =
-  | { readonly kind: "session"; readonly session: Session; readonly marks: Marks; readonly gates: ReadonlyArray<Gate> }
+  | SessionWrite
   | { readonly kind: "will"; readonly origin: string; readonly write: WillWrite }
   | { readonly kind: "put"; readonly done: (ok: boolean) => void }
 
@@ -99,9 +115,8 @@ export class SessionWriter implements ChangedState<Write> {
       yield { kind: "will", origin, write }
     }
     for (const [session, marks] of marked) {
-      const gates = session.takeGates()
-      this.encode(builder, session, marks, nowMs)
-      yield { kind: "session", session, marks, gates }
+      const write: SessionWrite = { kind: "session", session, marks, gates: session.takeGates(), openParts: 1, isRefused: false }
+      yield* this.encode(builder, write, nowMs)
     }
     for (const { key, value, done } of puts) {
       builder.append(nowMs, key, value)
@@ -111,9 +126,9 @@ export class SessionWriter implements ChangedState<Write> {
 
   written(writes: ReadonlyArray<Write>): void {
     for (const write of writes) {
-      if (write.kind === "session") write.session.openGates(write.gates)
-      else if (write.kind === "will") write.write.done?.()
-      else write.done(true)
+      if (write.kind === "will") write.write.done?.()
+      else if (write.kind === "put") write.done(true)
+      else if (--write.openParts === 0) write.session.openGates(write.gates)
     }
   }
 
@@ -131,28 +146,36 @@ export class SessionWriter implements ChangedState<Write> {
     this.willsByOrigin = new Map([...willsByOrigin, ...this.willsByOrigin])
     for (const write of writes) {
       if (write.kind === "put") write.done(false)
-      if (write.kind !== "session" || write.gates.length === 0) continue
+      if (write.kind !== "session" || write.gates.length === 0 || write.isRefused) continue
+      write.isRefused = true
       write.session.putBackGates(write.gates)
       write.session.storageFailed(error.message)
     }
   }
 
-  private encode(builder: RecordBatchBuilder, session: Session, marks: Marks, nowMs: number): void {
+  private *encode(builder: RecordBatchBuilder, write: SessionWrite, nowMs: number): Generator<Write> {
+    const { marks, session } = write
     const { clientId } = session
-    if (marks.ended !== undefined) {
-      builder.append(nowMs, headerKey(clientId), undefined)
-      builder.append(nowMs, progressKey(clientId), undefined)
-      for (const filter of marks.ended) builder.append(nowMs, subscriptionKey(clientId, filter), undefined)
-      return
-    }
-    if (marks.header) builder.append(nowMs, headerKey(clientId), encodeHeader(session.header()))
-    for (const filter of marks.filters ?? []) {
-      const stored = session.storedSubscription(filter)
+    const isEnded = marks.ended !== undefined
+    let partStart = builder.sizeBytes
+    if (!isEnded && marks.header) builder.append(nowMs, headerKey(clientId), encodeHeader(session.header()))
+    // A new subscription may have made the feed: where it begins must be known.
+    if (!isEnded && (marks.progress || marks.filters !== undefined))
+      builder.append(nowMs, progressKey(clientId), encodeProgress(session.progress()))
+    for (const filter of marks.ended ?? marks.filters ?? []) {
+      if (builder.sizeBytes - partStart >= partBytes) {
+        write.openParts++
+        yield write
+        partStart = builder.sizeBytes
+      }
+      const stored = isEnded ? undefined : session.storedSubscription(filter)
       builder.append(nowMs, subscriptionKey(clientId, filter), stored && encodeSubscription(stored))
     }
-    // A new subscription may have made the feed: where it begins must be known.
-    if (marks.progress || marks.filters !== undefined)
-      builder.append(nowMs, progressKey(clientId), encodeProgress(session.progress()))
+    if (isEnded) {
+      builder.append(nowMs, headerKey(clientId), undefined)
+      builder.append(nowMs, progressKey(clientId), undefined)
+    }
+    yield write
   }
 }
 

@@ -2,6 +2,7 @@
 import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
 import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
+import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -49,6 +50,25 @@ it("is refused after a limited time if the end cannot be written, and admitted o
   world.advance(1000)
   expect(world.connect("device").connack).toMatchObject({ reasonCode: 0 })
   expect((await world.crash()).tenant.registry.size).toBe(0)
+})
+
+it("ends a session whose filters are too many for one batch", async () => {
+  const world = await MqttWorld.make()
+  const appends = [...world.shards].map((shard) => vi.spyOn(shard, "append"))
+  const old = world.connect("device", { clean: false, properties: { sessionExpiryInterval: 100 } })
+  for (let index = 0; index < 500; index++) old.subscribe(`${index}/${"x".repeat(3000)}`)
+  old.cut()
+  expect(world.connect("device").connack).toMatchObject({ reasonCode: 0 })
+  const largest = Math.max(...appends.flatMap(({ mock }) => mock.calls.map(([batch]) => batch.length)))
+  expect(largest).toBeGreaterThan(256 * 1024)
+  expect(largest).toBeLessThanOrEqual(batchLimitsOf({}).sharedBytesMax)
+  world.connect("device", { clean: false, properties: { sessionExpiryInterval: 100 } }).cut()
+  const restarted = await world.crash()
+  const device = restarted.connect("device", { clean: false })
+  expect(device.connack).toMatchObject({ sessionPresent: true })
+  restarted.connect("publisher").publish(`0/${"x".repeat(3000)}`, "for the old session")
+  restarted.settle()
+  expect(device.take()).toEqual([])
 })
 
 it("holds back the client's end until a PUBLISH behind its CONNECT is handled", async () => {

@@ -8,6 +8,7 @@
  * - Offsets are those that were given when it was made; nobody follows it.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -36,6 +37,8 @@ const waitingBytesMax = 32 * 1024 * 1024
 const congestedBytes = waitingBytesMax / 4
 /** Of one call, unless one batch has more. */
 const sentBytesMax = 4 * 1024 * 1024
+/** Every engine accepts a batch of this size. A larger one is sent in a call of its own. */
+const acceptedBytes = batchLimitsOf({}).sharedBytesMax
 /** Of one answer. */
 const readBytesMax = 4 * 1024 * 1024
 
@@ -120,9 +123,11 @@ export class RemoteShard implements Shard {
       let bytes = 0
       let count = 0
       for (const { batch } of this.waiting) {
-        if (count > 0 && bytes + batch.length > sentBytesMax) break
+        const mayBeTooLarge = batch.length > acceptedBytes
+        if (count > 0 && (mayBeTooLarge || bytes + batch.length > sentBytesMax)) break
         bytes += batch.length
         count++
+        if (mayBeTooLarge) break
       }
       const sent = this.waiting.splice(0, count)
       const answer = yield* Effect.either(this.calls.append(sent.map(({ batch }) => batch)))

@@ -23,15 +23,16 @@ it("stores nothing that waited behind an append that fails, and goes on afterwar
   expect(await Promise.all(outcomes)).toEqual(["io", "io", 7])
 })
 
-it("goes on behind a batch that is too large", async () => {
+it.each([2, 17])("goes on behind a batch of %d MiB that is too large", async (mebibytes) => {
   const error = new StorageError({ reason: "too-large", message: "over the limit" })
   const remote = {
-    append: (batches: ReadonlyArray<Uint8Array>) => (batches[0].length > 1 ? Effect.fail(error) : Effect.succeed([7])),
+    append: (batches: ReadonlyArray<Uint8Array>) =>
+      batches.some(({ length }) => length > 1) ? Effect.fail(error) : Effect.succeed([7]),
     read: () => Effect.fail(error),
     offsetForTimestamp: () => Effect.fail(error)
   }
   const shard = new RemoteShard({ tenant: "default", topic: "t", partition: 0 }, remote, Effect.runFork)
-  const outcomes = [1, 17 * 1024 * 1024, 1].map(
+  const outcomes = [1, mebibytes * 1024 * 1024, 1].map(
     (size) => new Promise((resolve) => shard.append(new Uint8Array(size), (failed, offset) => resolve(failed?.reason ?? offset)))
   )
   expect(await Promise.all(outcomes)).toEqual([7, "too-large", 7])

@@ -5,6 +5,7 @@ import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { MessageReach, MessageSource } from "@effectmq/messaging/Interceptor"
+import type { GatheringPublisher } from "@effectmq/queues/Gathering"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
 import type { Router } from "../exchanges/Router.js"
@@ -91,15 +92,16 @@ export const passMessage = (
 /** Routes a sampled message by `route`, which answers how many took it. */
 export const routeTraced = (
   trace: PublishTrace,
-  publisher: Publisher | undefined,
-  route: (publisher: Publisher) => number
+  publisher: GatheringPublisher | undefined,
+  route: (publisher: GatheringPublisher) => number
 ): number => {
   trace.routing()
   const count = route({
     settled: (tag, accepted, isByRule) => {
       trace.end(accepted ? undefined : "refused")
       publisher?.settled(tag, accepted, isByRule)
-    }
+    },
+    refusedByRule: () => publisher?.refusedByRule?.()
   })
   if (count === 0) trace.end(undefined, { "effectmq.matched": 0 })
   else trace.routed()
