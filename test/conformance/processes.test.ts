@@ -27,7 +27,7 @@ describe("several processes", () => {
   }
 
   beforeAll(async () => {
-    const settings = { "cluster.rpc.port": await freePort(), "kafka.tcp.port": 0, "log.level": "warn", "mqtt.warmUp": true }
+    const settings = { "cluster.rpc.port": await freePort(), "kafka.tcp.port": 0, "log.level": "warn", "node.warmUp": true }
     broker = await BrokerProcess.prepare({ dataDir, settings, startArguments: ["--processes", "3"] })
     await broker.start()
     // The first process may listen a moment before the others, and get all clients. A backup needs them all.

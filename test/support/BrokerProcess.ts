@@ -276,7 +276,8 @@ export class BrokerProcess {
       "mqtt.ws.port": this.wsPort,
       "admin.http.port": this.adminPort,
       ...(this.kafkaPort === 0 ? {} : { "kafka.tcp.port": this.kafkaPort, "amqp.tcp.port": this.amqpPort }),
-      ...(this.bin === undefined ? { "registry.http.port": 0 } : {}),
+      // The suites start hundreds of nodes, and measure no latency.
+      ...(this.bin === undefined ? { "registry.http.port": 0, "node.warmUp": false } : {}),
       ...(this.kafkaPort === 0 || this.bin !== undefined ? {} : { "amqp.http.port": 0 }),
       ...(tls === undefined
         ? {}

@@ -17,7 +17,7 @@ const ofProtocols = (rest: RegExp): ReadonlyArray<KeyName> =>
 
 export const atStartGroups: ReadonlyArray<Group> = [
   { reason: "it identifies the node", keys: ["node.id", "node.name", "node.roles", "node.host", "node.rack"] },
-  { reason: "it concerns only the start", keys: ["mqtt.warmUp"] },
+  { reason: "it concerns only the start", keys: ["node.warmUp"] },
   {
     reason: "nodes need it to find and authenticate each other",
     keys: [

@@ -13,10 +13,6 @@ export const mqttKeys = {
     fallback: true,
     doc: "Whether a client may choose another tenant with the user name `<tenant>:<user>`."
   }),
-  "mqtt.warmUp": flag({
-    fallback: false,
-    doc: "Whether the node sends a few hundred MQTT messages through a temporary broker in memory before it starts. The start takes about half a second longer, and the slowest messages of the first seconds become faster."
-  }),
   "mqtt.tcp.enabled": flag({ fallback: true, doc: "Whether MQTT is served over TCP." }),
   "mqtt.tcp.host": optionalText({ doc: hostDoc }),
   "mqtt.tcp.port": port({ fallback: 1883, doc: "Port of MQTT over TCP; 0 lets the system choose." }),

@@ -17,6 +17,10 @@ export const nodeKeys = {
     doc: "The machine that this node runs on; by default its host name. Replicas are spread over hosts."
   }),
   "node.rack": optionalText({ doc: "The rack or zone of this node. Replicas are spread over racks." }),
+  "node.warmUp": flag({
+    fallback: true,
+    doc: "Whether the node sends some MQTT, Kafka and AMQP messages through a temporary broker in memory before it starts, so that the first messages of clients do not wait for the compiler. The start takes up to a second longer."
+  }),
   "data.dir": text({ fallback: "./data", doc: "Data directory. Only one process at a time can use it." }),
 
   "storage.engine": engineName({

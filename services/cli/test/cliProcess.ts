@@ -83,8 +83,8 @@ export const startBroker = async (
   more: ReadonlyArray<string> = [],
   environment: Readonly<Record<string, string>> = {}
 ): Promise<Broker> => {
-  const free = ["mqtt.tcp.port=0", "mqtt.ws.port=0", "admin.http.port=0"].flatMap((each) => ["--set", each])
-  const child = launch(["start", "--data-dir", dataDir, ...free, ...more], environment)
+  const settings = ["mqtt.tcp.port=0", "mqtt.ws.port=0", "admin.http.port=0", "node.warmUp=false"]
+  const child = launch(["start", "--data-dir", dataDir, ...settings.flatMap((each) => ["--set", each]), ...more], environment)
   const banner = await said(child, /Try it:[\s\S]*mosquitto_pub.*\n/)
   const mqttPort = portIn(banner, / mqtt:\/\/[^\s]*?:(\d+)\n/)
   const adminUrl = /(http:\/\/[^\s]*)\n/.exec(banner)?.[1] ?? ""

@@ -62,7 +62,10 @@ export const run = (
       )
     const started = yield* Deferred.make<Context.Context<NodeState>>()
     yield* onHangup(Effect.flatMap(Deferred.await(started), reloadIn))
-    if (settings["mqtt.warmUp"]) yield* (yield* Effect.promise(() => import("./internal/warmUp.js"))).warmUp
+    if (settings["node.warmUp"]) {
+      const { warmUp } = yield* Effect.promise(() => import("./internal/warmUp/warmUp.js"))
+      yield* warmUp(settings, protocols)
+    }
     const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)
     const state = Context.get(context, NodeState)
     // Released first: who asks whether the node is ready hears of the drain before it begins.

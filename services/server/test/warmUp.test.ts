@@ -1,11 +1,31 @@
+/** The warm-up sends its messages for the protocols that the node serves, and for no others. */
+import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
+import * as LogLevel from "effect/LogLevel"
 import { expect, it } from "vitest"
-import { warmUp } from "../src/internal/warmUp.js"
+import { resolveGiven } from "../src/internal/protocolPresets.js"
+import { warmUp } from "../src/internal/warmUp/warmUp.js"
 
-it("sends its messages, and logs nothing of the temporary broker", async () => {
+const linesOf = async (given: Partial<Settings>, offered?: ReadonlyArray<string>) => {
   const lines: Array<unknown> = []
   const logger = Logger.make(({ annotations, message }) => void lines.push([String(message), Object.fromEntries(annotations)]))
-  await Effect.runPromise(Effect.provide(warmUp, Logger.replace(Logger.defaultLogger, logger)))
-  expect(lines).toEqual([["the message path is warmed up", { messages: 450 }]])
+  const protocols = offered?.map((name) => ({ name }))
+  await Effect.flatMap(resolveGiven(given), ({ settings }) => warmUp(settings, protocols)).pipe(
+    Logger.withMinimumLogLevel(LogLevel.Debug),
+    Effect.provide(Logger.replace(Logger.defaultLogger, logger)),
+    Effect.runPromise
+  )
+  return lines
+}
+
+it("sends its messages, and logs nothing of the temporary broker", async () => {
+  expect(await linesOf({})).toEqual([["the message paths are warmed up", { mqtt: 90, kafka: 90, amqp: 90 }]])
+})
+
+it("leaves out the protocols that the node does not serve", async () => {
+  const onlyAmqp = await linesOf({ "kafka.tcp.enabled": false }, ["kafka", "amqp", "custom"])
+  expect(onlyAmqp).toEqual([["the message paths are warmed up", { amqp: 90 }]])
+  expect(await linesOf({}, ["custom"])).toEqual([])
+  expect(await linesOf({ "mqtt.tcp.enabled": false, "kafka.tcp.enabled": false, "amqp.tcp.enabled": false })).toEqual([])
 })

@@ -83,7 +83,7 @@ export const protocols = <List extends ReadonlyArray<Protocols.AnyProtocol>>(
 export const listeners = Effect.map(NodeState.NodeState, (state) => [...state.listeners])
 
 /** Keys of parts that only `server` has. */
-type ServerKey = `mqtt.flapping.${string}` | "mqtt.tenantInUsername" | "mqtt.warmUp" | `amqp.${"http" | "prometheus"}${string}`
+type ServerKey = `mqtt.flapping.${string}` | "mqtt.tenantInUsername" | `amqp.${"http" | "prometheus"}${string}`
 
 type ProtocolKey =
   | Exclude<Extract<keyof Settings, `${"mqtt" | "kafka" | "amqp"}.${string}`>, ServerKey>

@@ -1,0 +1,90 @@
+/**
+ * Sends messages through a temporary broker in this process, so that V8 has begun to compile their path when the first real client comes.
+ *
+ * That broker shares only code with the node. It has its own memory, meters and settings, writes no log, and listens on free loopback ports
+ * for a password that only this process knows.
+ */
+import { randomBytes } from "node:crypto"
+import { type AddressInfo, connect, createServer } from "node:net"
+import * as AmqpProtocol from "@effectmq/amqp/AmqpProtocol"
+import * as KafkaProtocol from "@effectmq/kafka/KafkaProtocol"
+import * as MqttProtocol from "@effectmq/mqtt/MqttProtocol"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as LogLevel from "effect/LogLevel"
+import * as Presets from "../protocolPresets.js"
+import { amqpScript } from "./amqpScript.js"
+import { Conversation, type Script } from "./Conversation.js"
+import { kafkaScript } from "./kafkaScript.js"
+import { mqttScript } from "./mqttScript.js"
+
+const host = "127.0.0.1"
+
+const warmable = [
+  { name: "mqtt", registration: MqttProtocol.registration, script: mqttScript },
+  { name: "kafka", registration: KafkaProtocol.registration, script: kafkaScript },
+  { name: "amqp", registration: AmqpProtocol.registration, script: amqpScript }
+] as const
+
+/** The processes of one node would share a listener on port 0, so each finds ports of its own. All are held until the last is found. */
+const freePorts = (count: number): Effect.Effect<ReadonlyArray<number>, Error> => {
+  const listening = Effect.async<ReturnType<typeof createServer>, Error>((resume) => {
+    const probe = createServer().on("error", (error) => resume(Effect.fail(error)))
+    probe.listen({ host, port: 0, exclusive: true }, () => resume(Effect.succeed(probe)))
+  })
+  const held = Effect.acquireRelease(listening, (probe) =>
+    Effect.async<void>((resume) => void probe.close(() => resume(Effect.void)))
+  )
+  const port = Effect.map(held, (probe) => (probe.address() as AddressInfo).port)
+  return Effect.scoped(Effect.replicateEffect(port, count))
+}
+
+const converse = (script: Script, port: number, password: string) =>
+  Effect.acquireUseRelease(
+    Effect.sync(() => connect({ host, port, noDelay: true }).on("error", () => {})),
+    (socket) => Effect.tryPromise({ try: () => script(new Conversation(socket), password), catch: (cause) => cause }),
+    (socket) => Effect.sync(() => socket.destroy())
+  )
+
+/** Succeeds with the number of messages of each protocol. */
+const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>) =>
+  Effect.gen(function* () {
+    const password = randomBytes(16).toString("hex")
+    const ports = yield* freePorts(chosen.length)
+    const listeners = chosen.flatMap(({ name }, index) => [
+      [`${name}.tcp.host`, host],
+      [`${name}.tcp.port`, ports[index]]
+    ])
+    const broker = Presets.protocols(...chosen.map(({ registration }) => registration)).pipe(
+      Layer.provide([Presets.passwords((_, given) => given === password), Presets.allowAll, Presets.minimal]),
+      Layer.provideMerge(Presets.inMemory({ ...Object.fromEntries(listeners), "mqtt.ws.enabled": false }))
+    )
+    const counts = Effect.forEach(chosen, ({ name, script }, index) =>
+      Effect.map(converse(script, ports[index] as number, password), (count) => [name, count] as const)
+    )
+    return Object.fromEntries(yield* Effect.provide(counts, broker))
+  }).pipe(
+    Logger.withMinimumLogLevel(LogLevel.None),
+    Effect.mapInputContext((_: Context.Context<never>) => Context.empty())
+  )
+
+/**
+ * Warms up those of MQTT, Kafka and AMQP that the node serves over TCP or TLS. `offered` names the node's protocols, if it does not have all.
+ * A failure costs only speed, so it is logged and the node starts all the same.
+ */
+export const warmUp = (settings: Settings, offered?: ReadonlyArray<{ readonly name: string }>): Effect.Effect<void> => {
+  const chosen = warmable.filter(
+    ({ name }) =>
+      (offered?.some((protocol) => protocol.name === name) ?? true) &&
+      (settings[`${name}.tcp.enabled`] || (settings[`${name}.tls.enabled`] && settings[`${name}.tls.certFile`] !== undefined))
+  )
+  if (chosen.length === 0 || !settings["node.roles"].includes("broker")) return Effect.void
+  return sendMessages(chosen).pipe(
+    Effect.timeout("10 seconds"),
+    Effect.flatMap((counts) => Effect.annotateLogs(Effect.logDebug("the message paths are warmed up"), counts)),
+    Effect.catchAllCause((cause) => Effect.logWarning("the message paths could not be warmed up", cause))
+  )
+}
