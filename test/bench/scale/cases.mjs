@@ -105,8 +105,11 @@ const idle = async ({ cluster, note, profiled }) => {
   note("processor time of the start", "ms", startMs)
   // The compiler and the first checkpoints keep a new broker busy.
   await sleep(25_000)
-  const { processes, seconds } = await profiled("idle", () => sleep(15_000))
-  const percent = processes.map(({ cpu }) => cpu / seconds / 10_000)
+  // V8 shrinks the heap once, at some time in the first minute. The median of three periods leaves that out.
+  const periods = []
+  for (const index of range(3)) periods.push(await profiled(`idle ${index}`, () => sleep(5000)))
+  const percentsOf = (index) => periods.map(({ processes, seconds }) => processes[index].cpu / seconds / 10_000)
+  const percent = range(cluster.pids.length).map((index) => percentsOf(index).sort((one, other) => one - other)[1])
   note("idle", "% of a core", percent)
   const resident = (await cluster.probe("memory")).map(({ rss }) => rss / mebibyte)
   note("resident memory, empty", "MiB", resident)
