@@ -7,6 +7,7 @@ const generation = (number: number, incarnation = "a") => ({ directoryId: "d", n
 
 it("shortens a report only if nothing but its numbers has changed", () => {
   const [sender, receiver] = [new ReportCodec(), new ReportCodec()]
+  sender.decode(receiver.encode({}))
   const reports: ReadonlyArray<readonly [GenerationReport, isShort: boolean]> = [
     [{ own: generation(1) }, false],
     [{ own: generation(2) }, true],
@@ -21,8 +22,14 @@ it("shortens a report only if nothing but its numbers has changed", () => {
   ]
   for (const [report, isShort] of reports) {
     const frame = sender.encode(report)
-    expect([receiver.decode(frame), frame.length < 10]).toEqual([report, isShort])
+    expect([receiver.decode(frame), frame.length < 10]).toEqual([{ ...report, readsAdvances: true }, isShort])
   }
+})
+
+it("sends whole reports to a node that has not announced the short form", () => {
+  const sender = new ReportCodec()
+  sender.decode(Buffer.from("{}"))
+  for (const number of [1, 2]) expect(JSON.parse(String(sender.encode({ own: generation(number) }))).own.number).toBe(number)
 })
 
 it("refuses numbers that follow no report, and frames that are not reports", () => {

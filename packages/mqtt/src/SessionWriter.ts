@@ -3,8 +3,9 @@
  *
  * Invariants
  * - A gate opens when everything that was marked before it is durable, however often it takes.
+ * - The end of a session is written before the client's next session, whose keys it deletes. If the end is refused, both are written again.
  * - A session with very many filters is written in several parts, so that no batch exceeds the engine's limit. The header of an ended session
- *   is deleted in the last part, because filters that outlived it would become part of the client's next session.
+ *   is deleted in the last part, because filters that outlived it would become part of the client's next session. The other parts mark it as expired.
  * - A will that is being published is in the shard before the session that it was of is without it.
  */
 import { type ChangedState, StateWriter } from "@effectmq/eventsource/StateWriter"
@@ -49,13 +50,18 @@ interface SessionWrite {
   readonly session: Session
   readonly marks: Marks
   readonly gates: ReadonlyArray<Gate>
-  /** The parts that are not durable yet, including the one that is being encoded. */
+  /** The parts that are not durable yet, including the one that is being encoded, and the client's earlier session in this round. */
   openParts: number
   isRefused: boolean
+  /** The client's next session in this round. */
+  next: SessionWrite | undefined
 }
 
 /** Far below the lowest limit of an engine. */
 const partBytes = 256 * 1024
+
+/** A restart ends a session with these fields in its header at once. */
+const expired = { expirySeconds: 0, disconnectedAtMs: 1, will: undefined }
 
 /** What one round has written of a session, a will or something else. */
 type Write =
@@ -114,8 +120,16 @@ export class SessionWriter implements ChangedState<Write> {
       builder.append(nowMs, origin, write.will && encodeWill(write.will))
       yield { kind: "will", origin, write }
     }
-    for (const [session, marks] of marked) {
-      const write: SessionWrite = { kind: "session", session, marks, gates: session.takeGates(), openParts: 1, isRefused: false }
+    const endsByClientId = new Map<string, SessionWrite>()
+    for (const [session, marks] of endedFirst(marked)) {
+      const gates = session.takeGates()
+      const write: SessionWrite = { kind: "session", session, marks, gates, openParts: 1, isRefused: false, next: undefined }
+      const before = endsByClientId.get(session.clientId)
+      if (before !== undefined && before.openParts > 0) {
+        before.next = write
+        write.openParts++
+      }
+      if (marks.ended !== undefined) endsByClientId.set(session.clientId, write)
       yield* this.encode(builder, write, nowMs)
     }
     for (const { key, value, done } of puts) {
@@ -128,28 +142,29 @@ export class SessionWriter implements ChangedState<Write> {
     for (const write of writes) {
       if (write.kind === "will") write.write.done?.()
       else if (write.kind === "put") write.done(true)
-      else if (--write.openParts === 0) write.session.openGates(write.gates)
+      else partWritten(write)
     }
   }
 
   /** Clients that wait for the write are told, others go on; the state is written again as soon as that works. */
   refused(writes: ReadonlyArray<Write>, error: StorageError): void {
-    const marked = new Map<Session, Marks>()
     const willsByOrigin = new Map<string, WillWrite>()
-    // The older first: where a client has a new session, the end of the one before must not come behind it.
+    const sessions: Array<SessionWrite> = []
     for (const write of writes) {
-      if (write.kind === "session") marked.set(write.session, write.marks)
-      else if (write.kind === "will") willsByOrigin.set(write.origin, write.write)
+      if (write.kind === "will") willsByOrigin.set(write.origin, write.write)
+      if (write.kind !== "session") continue
+      for (let one: SessionWrite | undefined = write; one !== undefined && !one.isRefused; one = one.next) {
+        one.isRefused = true
+        sessions.push(one)
+        this.marked.set(one.session, merge(one.marks, this.marked.get(one.session)))
+      }
     }
-    for (const [session, marks] of this.marked) marked.set(session, merge(marked.get(session), marks))
-    this.marked = marked
     this.willsByOrigin = new Map([...willsByOrigin, ...this.willsByOrigin])
-    for (const write of writes) {
-      if (write.kind === "put") write.done(false)
-      if (write.kind !== "session" || write.gates.length === 0 || write.isRefused) continue
-      write.isRefused = true
-      write.session.putBackGates(write.gates)
-      write.session.storageFailed(error.message)
+    for (const write of writes) if (write.kind === "put") write.done(false)
+    for (const { gates, session } of sessions) {
+      if (gates.length === 0) continue
+      session.putBackGates(gates)
+      session.storageFailed(error.message)
     }
   }
 
@@ -164,6 +179,7 @@ export class SessionWriter implements ChangedState<Write> {
       builder.append(nowMs, progressKey(clientId), encodeProgress(session.progress()))
     for (const filter of marks.ended ?? marks.filters ?? []) {
       if (builder.sizeBytes - partStart >= partBytes) {
+        if (isEnded) builder.append(nowMs, headerKey(clientId), encodeHeader({ ...session.header(), ...expired }))
         write.openParts++
         yield write
         partStart = builder.sizeBytes
@@ -179,8 +195,20 @@ export class SessionWriter implements ChangedState<Write> {
   }
 }
 
-const merge = (before: Marks | undefined, marks: Marks): Marks => {
-  if (before === undefined) return marks
+const endedFirst = (marked: ReadonlyMap<Session, Marks>): ReadonlyArray<readonly [Session, Marks]> => {
+  const all = [...marked]
+  const ended = all.filter(([, marks]) => marks.ended !== undefined)
+  return ended.length === 0 ? all : [...ended, ...all.filter(([, marks]) => marks.ended === undefined)]
+}
+
+const partWritten = (write: SessionWrite): void => {
+  for (let one: SessionWrite | undefined = write; one !== undefined && --one.openParts === 0; one = one.next) {
+    one.session.openGates(one.gates)
+  }
+}
+
+const merge = (before: Marks, marks: Marks | undefined): Marks => {
+  if (marks === undefined) return before
   const filters = [...(before.filters ?? []), ...(marks.filters ?? [])]
   return {
     header: before.header || marks.header,

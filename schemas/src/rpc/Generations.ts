@@ -33,7 +33,9 @@ export const GenerationReport = Schema.Struct({
   /** Counts the sender's requests for a sign of life. The receiver sends a report at once when it rises. */
   ping: Schema.optional(Schema.Int),
   /** The latest `ping` that the sender has received. */
-  pong: Schema.optional(Schema.Int)
+  pong: Schema.optional(Schema.Int),
+  /** The sender can read a `GenerationAdvance`. */
+  readsAdvances: Schema.optional(Schema.Boolean)
 })
 export type GenerationReport = typeof GenerationReport.Type
 

@@ -37,8 +37,8 @@ const freePort = (): Promise<number> =>
   })
 
 const againMs = 1_000
-/** A process that ends by itself before could not start. */
-const startMsMax = 10_000
+/** A process that fails within this time could not start. It includes the longest warm-up. */
+const startMsMax = 20_000
 /** How long they may take to stop. */
 const stopMsMax = 30_000
 
@@ -59,11 +59,11 @@ const stopped = (worker: Worker): Effect.Effect<void> =>
 export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
   Effect.gen(function* () {
     const secret = randomBytes(32).toString("hex")
-    const parts: Array<ProcessPart> = []
-    for (let index = 1; index <= count; index++) {
-      const rpcPort = index === 1 ? 0 : yield* Effect.promise(freePort)
-      parts.push({ index, rpcPort, secret })
-    }
+    const reservedPorts = new Set<number>()
+    while (reservedPorts.size < count - 1) reservedPorts.add(yield* Effect.promise(freePort))
+    const parts = [0, ...reservedPorts].map(
+      (rpcPort, at): ProcessPart => ({ index: at + 1, rpcPort, reservedPorts: [...reservedPorts], secret })
+    )
     const workers = new Map<number, Worker>()
     const restored = new Set<number>()
     const answerPortClaims = portClaims()

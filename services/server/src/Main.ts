@@ -37,12 +37,14 @@ export interface RunOptions {
   readonly replaced?: Server.Replaced
   /** The protocols to serve. Default: all protocols of the server. */
   readonly protocols?: ReadonlyArray<Server.ServerProtocol>
+  /** Ports on which other processes are about to listen. The warm-up leaves them free. */
+  readonly reservedPorts?: ReadonlyArray<number>
 }
 
 /** Runs the server until it is interrupted. Fails if the server cannot start. */
 export const run = (
   resolved: Resolved,
-  { isQuiet = false, readAgain = Effect.succeed(resolved), replaced, protocols }: RunOptions = {}
+  { isQuiet = false, readAgain = Effect.succeed(resolved), replaced, protocols, reservedPorts }: RunOptions = {}
 ): Effect.Effect<never, StartError> => {
   const { settings } = resolved
   const serverSettings = ServerSettings.make(resolved)
@@ -64,7 +66,7 @@ export const run = (
     yield* onHangup(Effect.flatMap(Deferred.await(started), reloadIn))
     if (settings["node.warmUp"]) {
       const { warmUp } = yield* Effect.promise(() => import("./internal/warmUp/warmUp.js"))
-      yield* warmUp(settings, protocols)
+      yield* warmUp(settings, protocols, reservedPorts)
     }
     const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)
     const state = Context.get(context, NodeState)

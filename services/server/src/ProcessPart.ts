@@ -25,6 +25,8 @@ export interface ProcessPart {
   readonly index: number
   /** Where the process hears the others; the first one's is `cluster.rpc.port`. */
   readonly rpcPort: number
+  /** The `rpcPort` of every process. They are free until those processes listen, so this one must not take them. */
+  readonly reservedPorts?: ReadonlyArray<number>
   /** Generated at each start. It keeps other programs of this machine out where no cluster and no `cluster.secret` is configured. */
   readonly secret?: string
 }

@@ -1,6 +1,6 @@
 /**
  * Writes and reads the reports on one link for generations. Every node reports to every other one every few seconds, and usually only the two
- * generation numbers have changed. Such a report is sent as a `GenerationAdvance`, from which the receiver rebuilds it.
+ * generation numbers have changed. Such a report is sent as a `GenerationAdvance`, from which the receiver rebuilds it, if the receiver has announced that it can.
  */
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type Generation, GenerationAdvance, GenerationReport, generationReportBytesMax } from "@effectmq/schemas/rpc/Generations"
@@ -28,7 +28,8 @@ export class ReportCodec {
     const before = this.sent
     this.sent = JSON.stringify(advanced(report, [0, 0]))
     const advance: GenerationAdvance = [report.own?.number ?? 0, report.yours?.number ?? 0]
-    return Buffer.from(JSON.stringify(this.sent === before ? advance : report))
+    const isShort = this.sent === before && this.received?.readsAdvances === true
+    return Buffer.from(JSON.stringify(isShort ? advance : { ...report, readsAdvances: true }))
   }
 
   /** Returns undefined if the frame cannot be read. */

@@ -52,7 +52,11 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
       Effect.mapError(run(ownOf(settings), { readAgain, ...more }), (error) => failed(error.message))
     if (part === undefined) return yield* serve({})
     const { protocolsOfProcess } = yield* Effect.promise(() => import("@effectmq/server/ProcessProtocols"))
-    const running = serve({ isQuiet: part.index > 1, protocols: protocolsOfProcess(part.index) })
+    const running = serve({
+      isQuiet: part.index > 1,
+      protocols: protocolsOfProcess(part.index),
+      reservedPorts: part.reservedPorts ?? []
+    })
     const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
     return yield* Effect.provideService(running, OtherProcesses, {
       restored: allRestored,

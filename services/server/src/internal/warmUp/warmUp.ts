@@ -30,7 +30,7 @@ const warmable = [
 ] as const
 
 /** The processes of one node would share a listener on port 0, so each finds ports of its own. All are held until the last is found. */
-const freePorts = (count: number): Effect.Effect<ReadonlyArray<number>, Error> => {
+const freePorts = (count: number, reserved: ReadonlyArray<number>): Effect.Effect<ReadonlyArray<number>, Error> => {
   const listening = Effect.async<ReturnType<typeof createServer>, Error>((resume) => {
     const probe = createServer().on("error", (error) => resume(Effect.fail(error)))
     probe.listen({ host, port: 0, exclusive: true }, () => resume(Effect.succeed(probe)))
@@ -39,7 +39,7 @@ const freePorts = (count: number): Effect.Effect<ReadonlyArray<number>, Error> =
     Effect.async<void>((resume) => void probe.close(() => resume(Effect.void)))
   )
   const port = Effect.map(held, (probe) => (probe.address() as AddressInfo).port)
-  return Effect.scoped(Effect.replicateEffect(port, count))
+  return Effect.scoped(Effect.replicateEffect(Effect.repeat(port, { while: (found) => reserved.includes(found) }), count))
 }
 
 const converse = (script: Script, port: number, password: string) =>
@@ -50,10 +50,10 @@ const converse = (script: Script, port: number, password: string) =>
   )
 
 /** Succeeds with the number of messages of each protocol. */
-const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>) =>
+const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reservedPorts: ReadonlyArray<number>) =>
   Effect.gen(function* () {
     const password = randomBytes(16).toString("hex")
-    const ports = yield* freePorts(chosen.length)
+    const ports = yield* freePorts(chosen.length, reservedPorts)
     const listeners = chosen.flatMap(({ name }, index) => [
       [`${name}.tcp.host`, host],
       [`${name}.tcp.port`, ports[index]]
@@ -75,14 +75,18 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>) =>
  * Warms up those of MQTT, Kafka and AMQP that the node serves over TCP or TLS. `offered` names the node's protocols, if it does not have all.
  * A failure costs only speed, so it is logged and the node starts all the same.
  */
-export const warmUp = (settings: Settings, offered?: ReadonlyArray<{ readonly name: string }>): Effect.Effect<void> => {
+export const warmUp = (
+  settings: Settings,
+  offered?: ReadonlyArray<{ readonly name: string }>,
+  reservedPorts: ReadonlyArray<number> = []
+): Effect.Effect<void> => {
   const chosen = warmable.filter(
     ({ name }) =>
       (offered?.some((protocol) => protocol.name === name) ?? true) &&
       (settings[`${name}.tcp.enabled`] || (settings[`${name}.tls.enabled`] && settings[`${name}.tls.certFile`] !== undefined))
   )
   if (chosen.length === 0 || !settings["node.roles"].includes("broker")) return Effect.void
-  return sendMessages(chosen).pipe(
+  return sendMessages(chosen, reservedPorts).pipe(
     Effect.timeout("10 seconds"),
     Effect.flatMap((counts) => Effect.annotateLogs(Effect.logDebug("the message paths are warmed up"), counts)),
     Effect.catchAllCause((cause) => Effect.logWarning("the message paths could not be warmed up", cause))
