@@ -8,7 +8,7 @@ export const EncryptedStore = Schema.Struct({
   name: Schema.String,
   /** All that it holds has a key of this generation or a newer one; 0: there may be plain data. */
   generation: Schema.Int,
-  /** Of the pass that runs, or ran last. */
+  /** This value describes the current pass, or the last one if none is running. */
   doneBytes: Schema.Number,
   totalBytes: Schema.Number,
   isRunning: Schema.Boolean,
@@ -24,7 +24,7 @@ export const NodeEncryption = Schema.Struct({
   keys: Schema.optional(
     Schema.Struct({
       wantedGeneration: Schema.Int,
-      /** Of the key that encrypts. */
+      /** This value describes the key that encrypts new data. */
       generation: Schema.Int,
       keyId: Schema.String,
       /** `file:` and a fingerprint, or `vault:` and a version. */
