@@ -2,7 +2,7 @@
  * The table of docs/concepts/between-protocols.md, for every pair of protocols.
  */
 import type { ConfirmChannel, Message } from "amqplib"
-import type { IPublishPacket } from "mqtt"
+import { type IPublishPacket, Store } from "mqtt"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { until } from "../support/Until.js"
 import { allProtocols } from "./AllProtocols.js"
@@ -113,4 +113,46 @@ it("acknowledged records reach a queue over a crash, past another queue that is 
   await world.broker.start()
   const messages = await consumed(await world.amqp(), "all")
   await until(() => new Set(messages.map(({ content }) => String(content))).size === codes.length, "every record")
+})
+
+/** A queue that is bound to `NAME/#` and has no room for another message. */
+const fullQueue = async (name: string) => {
+  const channel = await world.amqp()
+  await channel.assertQueue(name, { arguments: { "x-max-length": 1, "x-overflow": "reject-publish" } })
+  await channel.bindQueue(name, "amq.topic", `${name}.#`)
+  channel.sendToQueue(name, Buffer.from("filler"), { persistent: true })
+  await channel.waitForConfirms()
+  return channel
+}
+
+const persistent = (clientId: string) => ({ clientId, clean: false, protocolVersion: 4 }) as const
+
+it("a QoS 2 message that a queue has refused reaches the queue when it is sent again after a crash", async () => {
+  await fullQueue("retried")
+  const subscriber = await world.mqtt(persistent("retried-subscriber"))
+  await subscriber.subscribeAsync("retried/#", { qos: 2 })
+  const outgoingStore = new Store({ clean: false })
+  const publisher = await world.mqtt({ ...persistent("retried-publisher"), outgoingStore })
+  publisher.publish("retried/a", "message", { qos: 2 })
+  await until(() => !publisher.connected, "the refusal")
+  await world.broker.kill9()
+  await world.broker.start()
+  const channel = await world.amqp()
+  await channel.purgeQueue("retried")
+  await world.mqtt({ ...persistent("retried-publisher"), outgoingStore })
+  expect(String((await consumed(channel, "retried"))[0]?.content)).toBe("message")
+})
+
+it("a will reaches subscribers while a queue is full, and the queue when it has room", async () => {
+  const channel = await fullQueue("wills")
+  const subscriber = await world.mqtt(persistent("will-subscriber"))
+  const payloads: Array<string> = []
+  subscriber.on("message", (_, payload) => payloads.push(String(payload)))
+  await subscriber.subscribeAsync("wills/#", { qos: 2 })
+  const device = await world.mqtt({ ...persistent("device"), will: { topic: "wills/a", payload: Buffer.from("gone"), qos: 2 } })
+  device.stream.destroy()
+  await until(() => payloads.length > 0, "the will")
+  await channel.purgeQueue("wills")
+  expect(String((await consumed(channel, "wills"))[0]?.content)).toBe("gone")
+  expect(payloads).toEqual(["gone"])
 })

@@ -52,6 +52,11 @@ export class PendingPublish implements LogEntry {
     readonly token: number
   ) {}
 
+  /** A will has no publisher who could be told of a refusal. */
+  get isWill(): boolean {
+    return this.acknowledger?.isWill === true
+  }
+
   refused(reason: string, isOverLimit?: boolean): void {
     this.acknowledger?.refused?.(this.token, reason, isOverLimit)
   }

@@ -1,5 +1,5 @@
 /**
- * A message with an origin enters the log only when its bound topics have it.
+ * A message with an origin enters the log only when its bound topics, queues and rules have it.
  */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it } from "vitest"
@@ -40,13 +40,35 @@ it("waits for the bound topic, in order, and holds up no other topic", () => {
   expect(logged).toEqual(["other", "first", "second", "unbound"])
 })
 
-it("is not logged if a topic fails, and is if a queue refuses it", () => {
+it("is not logged if a topic or a queue fails, because a restart would then acknowledge its retry", () => {
   const { copies, logged, write } = setUp()
   const publishes = [write("a", "topic", [{}]), write("a", "queue", [{ taker: {} }])]
   for (const copy of copies) copy.done(refusal)
-  expect(logged).toEqual(["queue"])
+  expect(logged).toEqual([])
   expect(publishes.map(({ error, waiting }) => [error, waiting])).toEqual([
     [refusal, 0],
-    [refusal, 1]
+    [refusal, 0]
   ])
+})
+
+it("fails a publisher's later messages with the one that failed, so that they do not overtake its retry", () => {
+  const { copies, logged, write } = setUp()
+  const publishes = ["first", "second", "third"].map((text) => write("a", text, [{}]))
+  copies[2]?.done(undefined)
+  copies[1]?.done(refusal)
+  copies[0]?.done(undefined)
+  expect(logged).toEqual(["first"])
+  expect(publishes.map(({ error }) => error)).toEqual([undefined, refusal, refusal])
+  write("a", "second", [])
+  write("a", "third", [])
+  expect(logged).toEqual(["first", "second", "third"])
+})
+
+it("gives a retry to the queues again unless all of their bindings have stored the message", () => {
+  const { copies, write } = setUp()
+  const [topic, storing, overlapping] = [{}, { taker: {} }, { taker: {} }]
+  write("a", "text", [topic, storing, overlapping])
+  for (const [index, copy] of copies.splice(0).entries()) copy.done(index === 1 ? refusal : undefined)
+  write("a", "text", [topic, overlapping])
+  expect(copies.length).toBe(1)
 })

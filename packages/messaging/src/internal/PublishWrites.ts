@@ -2,7 +2,8 @@
  * Writes a publish to all places that store it: the tenant's log, the retained messages, bound topics, queues and other shard groups.
  *
  * Invariants
- * - A message with an origin enters the log last. There it says that the message was received, so after a crash nobody writes its copies again.
+ * - A message with an origin enters the log last, and only if every other place has stored it. After a crash, its origin in the log
+ *   counts as proof that the message was received, so a retry is acknowledged without writing anything.
  * - The messages of a topic enter the log in the order of publishing [MQTT-4.6.0-6]. A copy that takes long holds up no other topic.
  * - A message from another group never waits behind one of this group. That one may be waiting for the other group in turn.
  * - If a QoS 2 publish fails in some places and is stored in others, its retry is written only to those that lack it.
@@ -18,10 +19,12 @@ import type { Retained } from "../retained/Retained.js"
 import type { Streams } from "../bound/Streams.js"
 import type { SpacePeers } from "../SpacePeers.js"
 import { WaitingOrder } from "../WaitingOrder.js"
+import { isForQueues } from "./Takers.js"
 
 /** A part of a publish that is waited for by itself. It is open until its first `done`. */
 const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) => void): PendingPublish => {
   const acknowledger: Acknowledger = {
+    isWill: whole.isWill,
     acknowledged: (_, error) => done(error),
     refused: (_, reason, isOverLimit) => whole.refused(reason, isOverLimit)
   }
@@ -30,8 +33,10 @@ const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) =
   return part
 }
 
-/** A place that has stored a message. */
-type Place = StreamBinding | "log"
+/** A place that has stored a message. The bindings of queues are one place, because one of them stores the message for all. */
+type Place = StreamBinding | "queues" | "log"
+
+const placeOf = (binding: StreamBinding): Place => (isForQueues(binding) ? "queues" : binding)
 
 type Orders = Map<string, WaitingOrder<PendingPublish>>
 
@@ -78,6 +83,11 @@ export class PublishWrites {
 
   private readonly append = (publish: PendingPublish): void => this.log.append(publish.route.source, publish)
 
+  private readonly appendInTurn = (publish: PendingPublish): void => {
+    if (publish.error !== undefined && publish.message.origin !== undefined) publish.done(undefined)
+    else this.append(publish)
+  }
+
   private ordersOf({ route }: PendingPublish): Orders {
     return route.isReceived ? this.receivedOrdersByTopic : this.ownOrdersByTopic
   }
@@ -98,16 +108,25 @@ export class PublishWrites {
     return places
   }
 
-  /** Takes the publish's turn in the log. The returned function appends it, or gives up the turn. */
-  private reserveLog(publish: PendingPublish): (isAppended: boolean) => void {
-    const { topic } = publish.message
+  /**
+   * Takes the publish's turn in the log. The returned function appends it, or gives up the turn if there is an error. The publisher's later
+   * messages then fail too, because they would overtake the retry.
+   */
+  private reserveLog(publish: PendingPublish): (error: StorageError | undefined) => void {
+    const { publisher, topic } = publish.message
     const orders = this.ordersOf(publish)
-    const order = orders.get(topic) ?? new WaitingOrder(this.append)
+    const order = orders.get(topic) ?? new WaitingOrder(this.appendInTurn)
     orders.set(topic, order)
     const goOn = order.hold(publish)
-    return (isAppended) => {
-      goOn(isAppended)
-      if (order.isEmpty) orders.delete(topic)
+    return (error) => {
+      // Later messages have been marked already if an earlier one has failed.
+      if (error !== undefined && publish.error === undefined) {
+        for (const later of order.behind(publish)) {
+          if (later.message.publisher === publisher && later.message.origin !== undefined) later.error ??= error
+        }
+      }
+      goOn(error === undefined)
+      if (order.isEmpty && orders.get(topic) === order) orders.delete(topic)
     }
   }
 
@@ -116,23 +135,20 @@ export class PublishWrites {
     const places = this.placesOf(publish)
     const finishLog = isLogged && !places.has("log") ? this.reserveLog(publish) : undefined
     publish.waiting++
+    const resultsByPlace = new Map<Place, boolean>()
     const copies = partOf(publish, (error) => {
-      finishLog?.(error === undefined)
+      for (const [place, isStored] of resultsByPlace) if (isStored) places.add(place)
+      finishLog?.(error)
       if (error !== undefined || finishLog === undefined) publish.done(error)
     })
-    // A queue that is full does not keep the message from sessions.
-    const taken = (error: StorageError | undefined) => {
-      if (publish.error === undefined || error?.isOutcomeUnknown === true) publish.error = error
-      copies.done(undefined)
-    }
     if (message.retain) this.storeRetained(copies)
     for (const binding of route.streams) {
-      if (places.has(binding)) continue
+      const place = placeOf(binding)
+      if (places.has(place)) continue
       copies.waiting++
       const copy = partOf(publish, (error) => {
-        if (error === undefined) places.add(binding)
-        if (binding.taker === undefined) copies.done(error)
-        else taken(error)
+        resultsByPlace.set(place, error === undefined && resultsByPlace.get(place) !== false)
+        copies.done(error)
       })
       this.streams.append(binding, message, copy)
     }

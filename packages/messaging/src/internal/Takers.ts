@@ -7,6 +7,9 @@ import type { Message } from "../Message.js"
 
 const hasTaker = ({ taker }: StreamBinding): boolean => taker !== undefined
 
+/** Whether the binding leads to queues. The other takers are rules. */
+export const isForQueues = ({ taker }: StreamBinding): boolean => taker !== undefined && taker.isOnEveryNode !== true
+
 /** Answers once for several takers. */
 class AllTaken implements PendingTake {
   openCount = 1

@@ -11,6 +11,7 @@ import type { PeerMessage, WillChange } from "@effectmq/schemas/rpc/PeerMessages
 import { Message } from "../../Message.js"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import { passWill } from "../../pipeline/passWill.js"
+import type { Acknowledger } from "../../Publish.js"
 import type { KeptWill } from "../../SpacePeers.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 
@@ -138,7 +139,9 @@ export class PeerWills {
       const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
       const publish = () => {
         this.finish(clientId, onlyCopyOf)
-        this.publishOne(renewed(message, space.time.nowMs()), user, external)
+        // The client's group publishes its own copy on its return, unless it is told that the will is handled.
+        const failed = () => this.handledByGroup.get(groupId)?.delete(clientId)
+        this.publishOne(renewed(message, space.time.nowMs()), user, external, failed)
       }
       if (delaySeconds === 0) publish()
       else {
@@ -181,7 +184,7 @@ export class PeerWills {
     this.handledByGroup.set(onlyCopyOf, (this.handledByGroup.get(onlyCopyOf) ?? new Set<string>()).add(clientId))
   }
 
-  private publishOne(will: Message, user: string | undefined, external: ExternalIdentity | undefined): void {
+  private publishOne(will: Message, user: string | undefined, external: ExternalIdentity | undefined, failed: () => void): void {
     const { space } = this
     const { delayed, pipeline, rules, tenant } = space
     // Where MQTT has not opened the tenant, nobody can say.
@@ -191,7 +194,9 @@ export class PeerWills {
     const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
     if (passed === undefined) return
     const { message, trace } = passed
-    if (trace === undefined) space.publish(message)
-    else trace.around(message, undefined, (acknowledger) => space.publish(message, acknowledger))
+    const acknowledged: Acknowledger["acknowledged"] = (_, error) => error !== undefined && failed()
+    const acknowledger = message.qos === 0 ? undefined : { isWill: true, acknowledged }
+    if (trace === undefined) space.publish(message, acknowledger)
+    else trace.around(message, acknowledger, (traced) => space.publish(message, traced))
   }
 }
