@@ -37,6 +37,19 @@ export const unpackRecords = (batch: Uint8Array, bytesMax: number): Buffer | und
   }
 }
 
+/**
+ * Decompresses the records of a batch into pooled memory, which the caller returns with `leaveFrame` of `FrameMemory`. Returns undefined
+ * if that is not possible for this batch. The caller then uses `unpackRecords`.
+ */
+export const unpackRecordsPooled = (batch: Uint8Array, bytesMax: number): Buffer | undefined => {
+  const compression = batchCompression(batch)
+  try {
+    return compression === "none" ? undefined : codecOf(compression).unpackPooled?.(recordsOf(batch), bytesMax)
+  } catch (error) {
+    throw unreadable(batch, error)
+  }
+}
+
 /** Decompresses raw bytes. Returns undefined if the result could exceed `bytesMax`. Throws the codec's own errors. */
 export const unpackBytes = (compression: Compression, packed: Buffer, bytesMax: number): Buffer | undefined =>
   codecOf(compression).unpack(packed, bytesMax)

@@ -14,8 +14,10 @@ import {
   unpackedBytesMax,
   unpackedInlineBytesMax,
   unpackRecords,
-  unpackRecordsAsync
+  unpackRecordsAsync,
+  unpackRecordsPooled
 } from "@effectmq/storage/DecompressBatch"
+import { leaveFrame } from "@effectmq/storage/FrameMemory"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { type BatchProblem, checkBatch } from "../topics/checkBatch.js"
@@ -115,6 +117,10 @@ export class BatchAdmission {
     const problem = checkBatch(batch, call.version, this.bytesMax(topic))
     if (problem !== undefined) return problem
     try {
+      // Interceptors and recompression may keep the records. The check alone does not.
+      const isOnlyChecked = call.client.pipeline?.isActive !== true && topicLimits(topic).compression === undefined
+      const pooled = isOnlyChecked ? unpackRecordsPooled(batch, unpackedInlineBytesMax) : undefined
+      if (pooled !== undefined) return this.admitPooled(batch, pooled, topic, target, call)
       const records = unpackRecords(batch, unpackedInlineBytesMax)
       return records === undefined ? this.checkLarge(batch, topic, target, call) : this.admit(batch, records, topic, target, call)
     } catch (error) {
@@ -126,6 +132,13 @@ export class BatchAdmission {
 
   private bytesMax(topic: Topic): number {
     return topicLimits(topic).batchBytesMax ?? this.usualBytesMax()
+  }
+
+  private admitPooled(batch: Buffer, records: Buffer, topic: Topic, target: BatchTarget, call: Call): Verdict | Promise<Verdict> {
+    const verdict = this.admit(batch, records, topic, target, call)
+    if (verdict instanceof Promise) return verdict.finally(() => leaveFrame(records))
+    leaveFrame(records)
+    return verdict
   }
 
   private admit(batch: Buffer, records: Buffer, topic: Topic, target: BatchTarget, call: Call): Verdict | Promise<Verdict> {

@@ -33,6 +33,20 @@ const keyless = { errorCode: ErrorCode.invalidRecord, message: "a record of a co
 /** The first that any record has is that of the batch. */
 const problems: ReadonlyArray<BatchProblem> = [denied, mistimed, keyless]
 
+/**
+ * Reads a varint of up to three bytes. The lowest two bits of the result are its size, and the others its value. The size is 0 for any other.
+ * Beyond the end a byte is undefined, which fails every comparison.
+ */
+const shortVarint = (bytes: Buffer, at: number): number => {
+  const first = bytes[at]
+  if (first < 0x80) return (((first >>> 1) ^ -(first & 1)) << 2) | 1
+  const second = bytes[at + 1]
+  const low = ((first & 0x7f) >>> 1) | ((second & 0x7f) << 6)
+  if (second < 0x80) return ((low ^ -(first & 1)) << 2) | 2
+  const third = bytes[at + 2]
+  return third < 0x80 ? (((low | (third << 13)) ^ -(first & 1)) << 2) | 3 : 0
+}
+
 export class RecordCheck {
   /** -1 where no record has a timestamp. */
   maxTimestampMs = noTimestamp
@@ -68,6 +82,7 @@ export class RecordCheck {
     const baseMs = batchBaseTimestampMs(batch)
     const count = batchRecordCount(batch)
     const stop = this.at + bytesMax
+    if (mqttFilter === undefined) this.passSimple(count, stop, needsKeys ? 0 : -1, baseMs, earliestMs, latestMs)
     let { maxTimestampMs } = this
     for (; this.index < count && this.at < stop; this.index++) {
       const end = this.varint() + this.at
@@ -92,6 +107,38 @@ export class RecordCheck {
     if (this.index < count) return false
     if (this.at !== bytes.length) throw new BytesError("bytes after the last record")
     return true
+  }
+
+  /** Passes valid records without headers and with short numbers, which most batches consist of. It stops before any other record. */
+  private passSimple(
+    count: number,
+    stop: number,
+    keySizeMin: number,
+    baseMs: number,
+    earliestMs: number,
+    latestMs: number
+  ): void {
+    const { bytes } = this
+    let { at, index, maxTimestampMs } = this
+    for (; index < count && at < stop; index++) {
+      const length = shortVarint(bytes, at)
+      let next = at + (length & 3)
+      const end = next + (length >> 2)
+      const time = shortVarint(bytes, ++next)
+      const offset = shortVarint(bytes, (next += time & 3))
+      const key = shortVarint(bytes, (next += offset & 3))
+      const value = shortVarint(bytes, (next += (key & 3) + Math.max(key >> 2, 0)))
+      next += (value & 3) + Math.max(value >> 2, 0)
+      if (length === 0 || time === 0 || offset === 0 || key === 0 || value === 0) break
+      if (offset >> 2 !== index || key >> 2 < keySizeMin || value >> 2 < -1 || next + 1 !== end || bytes[next] !== 0) break
+      const timestampMs = baseMs + (time >> 2)
+      if (timestampMs > latestMs || timestampMs < earliestMs) break
+      if (timestampMs > maxTimestampMs) maxTimestampMs = timestampMs
+      at = end
+    }
+    this.at = at
+    this.index = index
+    this.maxTimestampMs = maxTimestampMs
   }
 
   private mayPublish(filter: string, keySize: number, keyEnd: number): boolean {
@@ -130,24 +177,11 @@ export class RecordCheck {
     return this.number(10, Number.MAX_SAFE_INTEGER - 1)
   }
 
-  /** Numbers of up to three bytes are read without a loop. Beyond the end a byte is undefined, which fails every comparison. */
   private number(sizeMax: number, magnitudeMax: number): number {
-    const { at, bytes } = this
-    const first = bytes[at]
-    if (first < 0x80) {
-      this.at = at + 1
-      return (first >>> 1) ^ -(first & 1)
-    }
-    const second = bytes[at + 1]
-    const low = ((first & 0x7f) >>> 1) | ((second & 0x7f) << 6)
-    if (second < 0x80) {
-      this.at = at + 2
-      return low ^ -(first & 1)
-    }
-    const third = bytes[at + 2]
-    if (!(third < 0x80)) return this.longNumber(sizeMax, magnitudeMax)
-    this.at = at + 3
-    return (low | (third << 13)) ^ -(first & 1)
+    const short = shortVarint(this.bytes, this.at)
+    if (short === 0) return this.longNumber(sizeMax, magnitudeMax)
+    this.at += short & 3
+    return short >> 2
   }
 
   private longNumber(sizeMax: number, magnitudeMax: number): number {

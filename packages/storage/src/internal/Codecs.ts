@@ -9,12 +9,16 @@ import { promisify } from "node:util"
 import * as zlib from "node:zlib"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { Compression } from "@effectmq/schemas/record/RecordBatch"
+import { frameBytesMin, leaveFrame, takeFrame } from "../FrameMemory.js"
+import { decodePlainFrame, isPlainFrame, overrunBytes } from "./lz4Blocks.js"
 
 export interface Codec {
   /** undefined where the result could exceed `bytesMax`. */
   unpack(bytes: Buffer, bytesMax: number): Buffer | undefined
   /** The same on the thread pool. */
   unpackAsync(bytes: Buffer, bytesMax: number): Promise<Buffer | undefined>
+  /** Unpacks into pooled memory, which the caller returns with `leaveFrame`. undefined if only `unpack` can tell the result. */
+  unpackPooled?(bytes: Buffer, bytesMax: number): Buffer | undefined
   /** Only gzip and zstd have levels. */
   pack(bytes: Buffer, level?: number): Promise<Buffer>
 }
@@ -112,7 +116,6 @@ const snappy: Codec = {
 
 const lz4Library = () =>
   load("lz4-napi") as {
-    uncompressSync: Convert
     decompressFrameSync: Convert
     decompressFrame: ConvertAsync
     compressFrame: ConvertAsync
@@ -137,46 +140,24 @@ const lz4Bound = (bytes: Buffer): number => {
   return bound
 }
 
-/** Flags, largest block and their checksum, of frames with independent blocks and no other checksum: those that Kafka's clients write. */
-const lz4PlainDescriptors = [0x604082, 0x6050fb, 0x606051, 0x607073]
-const lz4FirstBlockAt = 11
-
-/** What a block unpacks to, if it is valid. A sequence is a token, literals, and, except in the last, the offset of a match. */
-const lz4BlockSize = (block: Buffer): number => {
-  let size = 0
-  for (let at = 0; at < block.length; ) {
-    const token = block[at++]
-    let literals = token >> 4
-    for (let more = literals === 15 ? 255 : 0; more === 255; literals += more) more = block[at++]
-    size += literals
-    at += literals + 2
-    if (at > block.length) break
-    size += 4 + (token & 15)
-    for (let more = (token & 15) === 15 ? 255 : 0; more === 255; size += more) more = block[at++]
-  }
-  return size
-}
-
-/**
- * The library's decoder of frames allocates the largest block twice and then copies. So a plain frame of one block, which most batches are, is
- * unpacked as a block of its exact size. `bound` is that of the frame.
- */
-const lz4Unpack = (bytes: Buffer, bound: number): Buffer => {
-  const { decompressFrameSync, uncompressSync } = lz4Library()
-  const block = bytes.subarray(lz4FirstBlockAt, -4)
-  const isPlain = lz4PlainDescriptors.includes(bytes.readUIntBE(4, 3)) && bytes.readUInt32LE(lz4FirstBlockAt - 4) === block.length
-  const size = isPlain ? lz4BlockSize(block) : 0
-  if (!(size > 0 && size <= bound && block.length <= bound)) return decompressFrameSync(bytes)
-  const sized = Buffer.allocUnsafe(4 + block.length)
-  sized.writeUInt32LE(size)
-  sized.set(block, 4)
-  return uncompressSync(sized)
+const lz4UnpackPooled = (bytes: Buffer, bytesMax: number): Buffer | undefined => {
+  const bound = lz4Bound(bytes)
+  if (bound > bytesMax || !isPlainFrame(bytes)) return undefined
+  const memory = takeFrame(Math.max(bound + overrunBytes, frameBytesMin))
+  const size = decodePlainFrame(bytes, memory.subarray(0, bound + overrunBytes))
+  if (size >= 0) return memory.subarray(0, size)
+  leaveFrame(memory)
+  return undefined
 }
 
 const lz4: Codec = {
+  unpackPooled: lz4UnpackPooled,
   unpack: (bytes, bytesMax) => {
-    const bound = lz4Bound(bytes)
-    return bound > bytesMax ? undefined : lz4Unpack(bytes, bound)
+    const pooled = lz4UnpackPooled(bytes, bytesMax)
+    if (pooled === undefined) return lz4Bound(bytes) > bytesMax ? undefined : lz4Library().decompressFrameSync(bytes)
+    const copy = Buffer.from(pooled)
+    leaveFrame(pooled)
+    return copy
   },
   unpackAsync: async (bytes, bytesMax) => (lz4Bound(bytes) > bytesMax ? undefined : lz4Library().decompressFrame(bytes)),
   pack: (bytes) => lz4Library().compressFrame(bytes)
