@@ -201,7 +201,7 @@ class Joined implements SharedTopics {
         forwarding === undefined
           ? given
           : forwarding.finish(given, isAcknowledged ? this.keeperOf(host, message, taken, message) : undefined)
-      if (isDue) this.deliverDelayed(message, taken, route, pending)
+      if (isDue || given?.isWill === true) this.deliverDelayed(message, taken, route, pending)
       else if (pending?.isAccepted === true) this.handOver(taken, route.queues, pending)
       else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
       const high = route.queues.length === 0 ? undefined : this.pressure?.takeHigh()
@@ -323,7 +323,7 @@ class Joined implements SharedTopics {
     })
   }
 
-  /** Each new try of one of MQTT would go to its subscribers again. So a copy takes its place, and waits for the full queues alone. */
+  /** Each retry of a delayed MQTT message or a will would go to its subscribers again. So a copy takes its place, and waits only for the full queues. */
   private deliverDelayed(waiting: Message, message: AmqpMessage, route: Route, pending: Pending): void {
     const done = (error: StorageError | undefined): void => {
       if (error !== undefined && this.last === waiting) this.last = undefined

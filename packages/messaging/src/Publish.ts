@@ -13,6 +13,8 @@ import type { LogEntry } from "./Subscriber.js"
 export interface Acknowledger {
   /** The message is the will of a client: where this node was lost, another has published it. */
   readonly isWill?: boolean
+  /** The will is that of another shard group's client, so no outage of this group has published it. */
+  readonly isOfOtherGroup?: boolean
   /**
    * @param token as given to `publish`
    * @param matched subscribers and streams that the message was for; 0 is MQTT's "no matching subscribers"

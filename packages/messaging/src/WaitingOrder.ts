@@ -17,11 +17,6 @@ export class WaitingOrder<T> {
     return this.waiting.length === 0
   }
 
-  /** The items that came after this one and still wait. */
-  behind(item: T): ReadonlyArray<T> {
-    return this.waiting.slice(this.waiting.findIndex((one) => one.item === item) + 1).map((one) => one.item)
-  }
-
   /** Goes on as soon as everything before it has. */
   push(item: T): void {
     if (this.waiting.length === 0) this.goOn(item)

@@ -106,3 +106,17 @@ it("removes all filters of a group that has left the cluster", () => {
   offlineFilters.remove(groupId)
   expect(commitAll().at(-1)).toEqual([])
 })
+
+it.each([
+  ["the same outage", "2@100", []],
+  ["a later outage, before which the group may have granted subscriptions", "2@900", [groupId]]
+])("after a restart during %s, decides whether the stored filters are complete", (_, outage, unknown) => {
+  const first = starting(["a"])
+  for (const group of [online, { ...offline, outage: "2@100" } as PeerGroup]) {
+    first.offlineFilters.follow(group)
+    first.commitAll()
+  }
+  const { offlineFilters } = starting([], first.shard.afterCrash(0))
+  offlineFilters.follow({ ...groupThatIs(true, false), outage } as PeerGroup)
+  expect([...offlineFilters.unknown]).toEqual(unknown)
+})

@@ -72,3 +72,14 @@ it("gives a retry to the queues again unless all of their bindings have stored t
   write("a", "text", [topic, overlapping])
   expect(copies.length).toBe(1)
 })
+
+it("gives a queue no later message while one that it has refused still waits for another place", () => {
+  const { copies, write } = setUp()
+  const bindings = [{}, { taker: {} }]
+  write("a", "first", bindings)
+  const [topic, queue] = copies.splice(0)
+  queue?.done(refusal)
+  expect([write("a", "second", bindings).error, copies.length]).toEqual([refusal, 0])
+  topic?.done(undefined)
+  expect([write("a", "first", bindings).error, copies.length]).toEqual([undefined, 1])
+})

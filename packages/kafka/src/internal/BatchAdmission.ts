@@ -98,9 +98,9 @@ const walkOn = async (
 
 const walk = (batch: Buffer, records: Buffer, topic: Topic, check: RecordCheck, call: Call): Verdict | Promise<Verdict> => {
   const { budget } = call.session
-  const unpackedBytes = batchCompression(batch) === "none" ? 0 : records.length
+  const [unpackedBytes, heldBytes] = batchCompression(batch) === "none" ? [0, 0] : [records.length, records.buffer.byteLength]
   budget.charge((unpackedBytes >> 7) + (batchRecordCount(batch) >> (topic.mqttFilter === undefined ? 3 : 0)))
-  while (!check.advance(stepBytesOf(topic))) if (budget.charge(stepUnits)) return walkOn(batch, unpackedBytes, topic, check, call)
+  while (!check.advance(stepBytesOf(topic))) if (budget.charge(stepUnits)) return walkOn(batch, heldBytes, topic, check, call)
   return conclude(batch, topic, check)
 }
 

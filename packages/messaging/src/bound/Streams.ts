@@ -12,7 +12,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import { topicHash, type PendingTake, type RouteTable, type StreamBinding } from "../core/RouteTable.js"
-import { isForQueues, Takers } from "../internal/Takers.js"
+import { Takers } from "../internal/Takers.js"
 import { coversFilter } from "../core/TopicFilter.js"
 import { type ReplayRequest, TopicReplay } from "../internal/TopicReplay.js"
 import type { Message } from "../Message.js"
@@ -127,8 +127,7 @@ export class Streams {
   /** Appends to the stream's partition for the message's topic; `publish.done` follows where one is given. */
   append(binding: StreamBinding, message: Message, publish: PendingPublish | undefined): void {
     if (binding.taker !== undefined) {
-      const isAccepted = publish !== undefined && (publish.route.isReceived === true || (publish.isWill && isForQueues(binding)))
-      this.takers.give(binding.taker, message, isAccepted ? this.accepted(publish) : publish)
+      this.takers.give(binding.taker, message, publish?.route.isReceived === true ? this.received(publish) : publish)
       return
     }
     const partitions = this.boundByTopic.get(binding.topic)?.partitions
@@ -300,8 +299,8 @@ export class Streams {
     })
   }
 
-  /** A will, or a message from another node, is sent again if it fails here. That is right for a failing disk, but not for a full queue. */
-  private accepted(publish: PendingPublish): PendingTake {
+  /** Another node sends again what fails here, and holds back all behind it: right for a disk that fails, not for a queue that is full. */
+  private received(publish: PendingPublish): PendingTake {
     return {
       isAccepted: true,
       isOnlyCopy: true,

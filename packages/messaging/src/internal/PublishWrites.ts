@@ -19,7 +19,7 @@ import type { Retained } from "../retained/Retained.js"
 import type { Streams } from "../bound/Streams.js"
 import type { SpacePeers } from "../SpacePeers.js"
 import { WaitingOrder } from "../WaitingOrder.js"
-import { isForQueues } from "./Takers.js"
+import { PublishSequences } from "./PublishSequences.js"
 
 /** A part of a publish that is waited for by itself. It is open until its first `done`. */
 const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) => void): PendingPublish => {
@@ -36,7 +36,8 @@ const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) =
 /** A place that has stored a message. The bindings of queues are one place, because one of them stores the message for all. */
 type Place = StreamBinding | "queues" | "log"
 
-const placeOf = (binding: StreamBinding): Place => (isForQueues(binding) ? "queues" : binding)
+const placeOf = (binding: StreamBinding): Place =>
+  binding.taker === undefined || binding.taker.isOnEveryNode === true ? binding : "queues"
 
 type Orders = Map<string, WaitingOrder<PendingPublish>>
 
@@ -48,6 +49,7 @@ const retryKeyOf = ({ origin, payload, topic }: Message): string =>
   `${crc32c(payload, 0, payload.length, crc32c(Buffer.from(topic)))} ${origin}`
 
 export class PublishWrites {
+  private readonly sequences = new PublishSequences()
   private readonly placesByFailedPublish = new Map<string, Set<Place>>()
   private readonly ownOrdersByTopic: Orders = new Map()
   private readonly receivedOrdersByTopic: Orders = new Map()
@@ -84,8 +86,9 @@ export class PublishWrites {
   private readonly append = (publish: PendingPublish): void => this.log.append(publish.route.source, publish)
 
   private readonly appendInTurn = (publish: PendingPublish): void => {
-    if (publish.error !== undefined && publish.message.origin !== undefined) publish.done(undefined)
-    else this.append(publish)
+    const error = this.sequences.leave(publish)
+    if (error === undefined) this.append(publish)
+    else publish.done(error)
   }
 
   private ordersOf({ route }: PendingPublish): Orders {
@@ -108,24 +111,15 @@ export class PublishWrites {
     return places
   }
 
-  /**
-   * Takes the publish's turn in the log. The returned function appends it, or gives up the turn if there is an error. The publisher's later
-   * messages then fail too, because they would overtake the retry.
-   */
-  private reserveLog(publish: PendingPublish): (error: StorageError | undefined) => void {
-    const { publisher, topic } = publish.message
+  /** Takes the publish's turn in the log. The returned function appends it, or gives up the turn. */
+  private reserveLog(publish: PendingPublish): (isAppended: boolean) => void {
+    const { topic } = publish.message
     const orders = this.ordersOf(publish)
     const order = orders.get(topic) ?? new WaitingOrder(this.appendInTurn)
     orders.set(topic, order)
     const goOn = order.hold(publish)
-    return (error) => {
-      // Later messages have been marked already if an earlier one has failed.
-      if (error !== undefined && publish.error === undefined) {
-        for (const later of order.behind(publish)) {
-          if (later.message.publisher === publisher && later.message.origin !== undefined) later.error ??= error
-        }
-      }
-      goOn(error === undefined)
+    return (isAppended) => {
+      goOn(isAppended)
       if (order.isEmpty && orders.get(topic) === order) orders.delete(topic)
     }
   }
@@ -133,13 +127,19 @@ export class PublishWrites {
   private logLast(publish: PendingPublish, isLogged: boolean): void {
     const { message, route } = publish
     const places = this.placesOf(publish)
-    const finishLog = isLogged && !places.has("log") ? this.reserveLog(publish) : undefined
     publish.waiting++
+    // The inbox keeps the order of messages from other groups.
+    const earlierError = route.isReceived ? undefined : this.sequences.enter(publish)
+    if (earlierError !== undefined) return publish.done(earlierError)
+    const finishLog = isLogged && !places.has("log") ? this.reserveLog(publish) : undefined
     const resultsByPlace = new Map<Place, boolean>()
     const copies = partOf(publish, (error) => {
       for (const [place, isStored] of resultsByPlace) if (isStored) places.add(place)
-      finishLog?.(error)
-      if (error !== undefined || finishLog === undefined) publish.done(error)
+      if (error !== undefined) this.sequences.fail(publish, error)
+      finishLog?.(error === undefined)
+      if (error === undefined && finishLog !== undefined) return
+      const sequenceError = this.sequences.leave(publish)
+      publish.done(error ?? sequenceError)
     })
     if (message.retain) this.storeRetained(copies)
     for (const binding of route.streams) {
@@ -148,6 +148,7 @@ export class PublishWrites {
       copies.waiting++
       const copy = partOf(publish, (error) => {
         resultsByPlace.set(place, error === undefined && resultsByPlace.get(place) !== false)
+        if (error !== undefined) this.sequences.fail(publish, error)
         copies.done(error)
       })
       this.streams.append(binding, message, copy)

@@ -7,9 +7,6 @@ import type { Message } from "../Message.js"
 
 const hasTaker = ({ taker }: StreamBinding): boolean => taker !== undefined
 
-/** Whether the binding leads to queues. The other takers are rules. */
-export const isForQueues = ({ taker }: StreamBinding): boolean => taker !== undefined && taker.isOnEveryNode !== true
-
 /** Answers once for several takers. */
 class AllTaken implements PendingTake {
   openCount = 1
@@ -23,6 +20,10 @@ class AllTaken implements PendingTake {
 
   get isOnlyCopy(): boolean {
     return this.pending.isOnlyCopy === true
+  }
+
+  get isWill(): boolean {
+    return this.pending.isWill === true
   }
 
   refused(reason: string): void {

@@ -85,6 +85,7 @@ export class PublishTrace {
     const later = inner?.deliverLater?.bind(inner)
     const traced: Acknowledger = {
       isWill: inner?.isWill === true,
+      isOfOtherGroup: inner?.isOfOtherGroup === true,
       acknowledged,
       refused: (...refusal) => inner?.refused?.(...refusal),
       storedInPart: (token) => inner?.storedInPart?.(token),

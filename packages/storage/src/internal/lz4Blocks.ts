@@ -6,6 +6,8 @@
 /** Flags, largest block and their checksum, of frames with independent blocks and no other checksum. */
 const plainDescriptors = [0x604082, 0x6050fb, 0x606051, 0x607073]
 const firstBlockAt = 7
+/** The library is faster for frames of many tiny blocks. */
+const blocksMax = 128
 const matchBytesMin = 4
 /** The format ends a block with at least this many literals. */
 const lastLiteralsMin = 5
@@ -65,10 +67,11 @@ const decodeBlock = (block: Uint8Array, output: Uint8Array, sizeMax: number): nu
 export const decodePlainFrame = (frame: Buffer, output: Uint8Array): number => {
   const blockBytesMax = 2 ** (8 + 2 * (frame[5] >> 4))
   let size = 0
+  let blockCount = 0
   for (let at = firstBlockAt, header = frame.readInt32LE(at); header !== 0; header = frame.readInt32LE(at)) {
     const block = frame.subarray(at + 4, (at += 4 + (header & 0x7fffffff)))
     const sizeMax = Math.min(blockBytesMax, output.length - overrunBytes - size)
-    if (block.length === 0 || block.length > sizeMax) return -1
+    if (++blockCount > blocksMax || block.length === 0 || block.length > sizeMax) return -1
     // The highest bit marks a block that is not compressed.
     if (header < 0) output.set(block, size)
     const blockSize = header < 0 ? block.length : decodeBlock(block, output.subarray(size), sizeMax)

@@ -7,6 +7,8 @@ import { everyGroup } from "./PeerWills.js"
 export interface KnownGroup {
   readonly groupId: number
   readonly isOffline: boolean
+  /** Set while the group is offline. If it has not changed, the group has not been online in between. */
+  readonly outage?: string | undefined
   readonly isDedicated: boolean
   /** It runs in this process. */
   readonly isNear: boolean

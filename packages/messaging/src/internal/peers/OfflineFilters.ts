@@ -35,11 +35,13 @@ export class OfflineFilters {
   }
 
   /** To be called when the group appears, goes offline, returns, or its `isSynced` changes. */
-  follow({ groupId, hasSubscribers, isOffline, isSynced }: PeerGroup): void {
+  follow({ groupId, hasSubscribers, isOffline, isSynced, outage }: PeerGroup): void {
     if (!hasSubscribers) return
     const filters = this.filtersOf(groupId)
     const isNew = this.store.position(groupId) === undefined
-    if ((isNew || !isOffline) && !filters.has(everything)) {
+    // The group may have returned and granted subscriptions while this one was down.
+    const isOutdated = !isSynced && this.store.outage(groupId) !== outage
+    if ((isNew || isOutdated || !isOffline) && !filters.has(everything)) {
       const operation = this.barrier.begin()
       this.add(groupId, everything)
       this.store.whenWritten(() => this.barrier.end(operation))
@@ -48,13 +50,14 @@ export class OfflineFilters {
     if (!isSynced && filters.has(everything)) this.unknown.add(groupId)
     else if (!isSynced) this.load(groupId, filters)
     if (!isOffline) this.run(groupId, this.removeAllBut(groupId, everything))
-    else if (isSynced) this.run(groupId, this.save(groupId))
+    else if (isSynced) this.run(groupId, this.save(groupId, outage))
     this.space.routes.invalidate()
   }
 
   /** The group has left the cluster. */
   remove(groupId: number): void {
     this.forget(groupId)
+    this.store.setOutage(groupId, undefined)
     this.run(groupId, this.removeAllBut(groupId, undefined))
   }
 
@@ -74,13 +77,14 @@ export class OfflineFilters {
     this.run(-groupId, this.table.sweep())
   }
 
-  private *save(groupId: number): Generator<void> {
+  private *save(groupId: number, outage: string | undefined): Generator<void> {
     let wantsEverything = false
     for (const filter of this.routes.storedFilters(groupId)) {
       if (filter === everything) wantsEverything = true
       else if (filter !== undefined && !this.filtersOf(groupId).has(filter)) this.add(groupId, filter)
       yield
     }
+    this.store.setOutage(groupId, outage)
     if (wantsEverything) return
     const task = this.tasksByGroup.get(groupId)
     this.store.whenWritten(() => {

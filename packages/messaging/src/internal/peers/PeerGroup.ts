@@ -70,6 +70,8 @@ export class PeerGroup {
   /** The group may have missed retained messages. */
   isBehind = true
   isOffline = false
+  /** As in `KnownGroup`. */
+  outage: string | undefined
   /** Both groups run in the same process. */
   isNear = false
   /** The group was offline, and does not know that yet. */

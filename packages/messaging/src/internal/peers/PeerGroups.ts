@@ -17,11 +17,11 @@ import type { LogPositions } from "./LogName.js"
 import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./PeerInbox.js"
-import { encodeMessage, type PeerMessage, type NamedTenant } from "./PeerMessages.js"
+import { encodeMessage, type NamedTenant } from "./PeerMessages.js"
 import type { PeerStore } from "./PeerStore.js"
 import { everyGroup, noGroup } from "./PeerWills.js"
 import { type GateParts, PublishGate } from "./PublishGate.js"
-import { RouteFeed } from "./RouteFeed.js"
+import { RouteFeed, wholeTable } from "./RouteFeed.js"
 import type { Router, RouterMember } from "./Router.js"
 import { type TenantHost, TenantPeers } from "./TenantPeers.js"
 
@@ -56,7 +56,6 @@ const joinMsMax = 10_000
 const restoreMsMax = 30_000
 /** How long changes of routes wait for the confirmation of the previous change. */
 const gatherMsMax = 20
-const changesPerMessage = 5_000
 
 export class PeerGroups implements TenantHost, RouterMember {
   readonly groupId: number
@@ -149,10 +148,13 @@ export class PeerGroups implements TenantHost, RouterMember {
     for (const one of known) {
       const group = this.groupsById.get(one.groupId) ?? this.add(one)
       group.isNear = one.isNear
-      if (one.isOffline === group.isOffline) continue
-      if (one.isOffline) this.wentOffline(group)
-      if (one.isOffline) lost.push(group)
+      if (one.isOffline === group.isOffline && one.outage === group.outage) continue
+      if (one.isOffline && !group.isOffline) {
+        this.wentOffline(group)
+        lost.push(group)
+      }
       group.isOffline = one.isOffline
+      group.outage = one.outage
       for (const tenant of this.tenants()) tenant.follow(group)
     }
     if (isOwnOffline !== this.isOwnOffline) this.missingUntilMs = this.uptimeMs() + joinMsMax
@@ -174,9 +176,10 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.unsync(by)
   }
 
-  private add({ groupId, isDedicated, isOffline }: KnownGroup): PeerGroup {
+  private add({ groupId, isDedicated, isOffline, outage }: KnownGroup): PeerGroup {
     // A group that is created later knows this one from its start, and waits for its confirmations.
     const group = new PeerGroup(groupId, !isDedicated, this.missing !== undefined, this.counters, () => this.mark())
+    group.outage = outage
     if (isOffline) this.wentOffline(group)
     this.groupsById.set(groupId, group)
     for (const tenant of this.tenants()) tenant.add(group)
@@ -324,7 +327,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   /** The group has called from the process with this router. */
   feedFor(group: PeerGroup, router: string): RouteFeed {
-    const feed = this.feedsByRouter.get(router) ?? new RouteFeed(() => this.wholeTable(this.routeNumber))
+    const feed = this.feedsByRouter.get(router) ?? new RouteFeed(() => wholeTable(this.tenantsByName, this.routeNumber))
     this.feedsByRouter.set(router, feed)
     group.feed = feed
     group.isConfirming = false
@@ -340,20 +343,6 @@ export class PeerGroups implements TenantHost, RouterMember {
     group.areWillsPublished = false
     for (const { wills } of this.tenants()) wills.handedBack(group.groupId)
     this.confirmed()
-  }
-
-  private *wholeTable(number: number): Generator<PeerMessage> {
-    for (const { own, space } of [...this.tenants()]) {
-      let changes: Array<readonly [string, number]> = []
-      for (const change of own.whole()) {
-        changes.push(change)
-        if (changes.length < changesPerMessage) continue
-        yield { is: "routes", tenant: space.tenant, isWhole: true, changes }
-        changes = []
-      }
-      if (changes.length > 0) yield { is: "routes", tenant: space.tenant, isWhole: true, changes }
-    }
-    yield { is: "whole", number }
   }
 
   whenTold(goOn: () => void): void {

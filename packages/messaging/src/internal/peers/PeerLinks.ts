@@ -2,7 +2,7 @@
  * Connects a shard group to all other groups that are online, and keeps its view of them in step with the metadata.
  */
 import { groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import { streamed } from "@effectmq/network/NodeStream"
@@ -13,7 +13,7 @@ import { retainedChannel } from "@effectmq/schemas/rpc/RetainedMessages"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
-import { groupPeersOf, type Peer } from "../../BrokerNodes.js"
+import { groupIdOf, groupPeersOf, type Peer } from "../../BrokerNodes.js"
 import { keepLinks, type WantedLink } from "../../cluster/keepLinks.js"
 import type { Time } from "../../Time.js"
 import { ClusterRetained } from "../retained/ClusterRetained.js"
@@ -52,13 +52,17 @@ const failingTogether = (own: ReadonlyArray<number>, other: ReadonlyArray<number
   return shared === own.length ? "always" : "sometimes"
 }
 
+/** An offline group can return only if one of its fenced replicas does, which changes the time of that node's fence. */
+const outageOf = ({ nodesById }: Image, replicas: ReadonlyArray<number>): string =>
+  replicas.map((nodeId) => `${nodeId}@${nodesById.get(String(nodeId))?.fencedAtMs ?? ""}`).join(" ")
+
 /** No tenant is opened before `connect` has run. */
 export const make = (
   parts: PeerLinksParts
 ): Effect.Effect<{ readonly peers: PeerGroups; readonly connect: Effect.Effect<void, never, Scope> }, never, Scope> =>
   Effect.gen(function* () {
     const { transport, metadata, meters, router, time, random } = parts
-    const groupId = transport.nodeId
+    const groupId = groupIdOf(transport)
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
     const warn: PeerGroupsParts["warn"] = (message, fields) =>
       void runFork(Effect.annotateLogs(Effect.logWarning(message), fields))
@@ -91,13 +95,15 @@ export const make = (
       group.host = host
       return host
     }
-    const linksTo = ({ address, isLegacy, nodeId }: Peer): ReadonlyArray<WantedLink> => {
-      const publish = (link: NodeLink) => new OutboundLink(link, peers.group(nodeId) as PeerGroup, peers)
-      const open = (link: NodeLink) => (peers.group(nodeId) === undefined ? refused(link) : publish(link))
+    const linksTo = (peer: Peer): ReadonlyArray<WantedLink> => {
+      const otherId = groupIdOf(peer)
+      const publish = (link: NodeLink) => new OutboundLink(link, peers.group(otherId) as PeerGroup, peers)
+      const open = (link: NodeLink) => (peers.group(otherId) === undefined ? refused(link) : publish(link))
       const messages =
-        isLegacy === true ? { channel: brokerChannel, open } : { channel: brokerStreamChannel, open: streamed(open) }
-      const owned = { channel: retainedChannel, open: streamed((link) => retained.called(nodeId, link)) }
-      return (retained.calls(nodeId) ? [messages, owned] : [messages]).map((link) => ({ ...link, nodeId, address }))
+        peer.isLegacy === true ? { channel: brokerChannel, open } : { channel: brokerStreamChannel, open: streamed(open) }
+      const owned = { channel: retainedChannel, open: streamed((link) => retained.called(otherId, link)) }
+      const target = { nodeId: otherId, address: peer.address }
+      return (retained.calls(otherId) ? [messages, owned] : [messages]).map((link) => ({ ...link, ...target }))
     }
     const connect = Effect.gen(function* () {
       const want = yield* keepLinks(transport)
@@ -105,14 +111,20 @@ export const make = (
         const image = metadata.image()
         const own = groupOf(image, groupId)
         const all = groupPeersOf(image)
-        const others = all.filter(({ nodeId }) => nodeId !== groupId)
-        const known = others.map(({ isLost, nodeId }) => {
-          const { isDedicated = false, owner, replicas = [] } = groupOf(image, nodeId) ?? {}
-          const failsTogether = failingTogether(own?.replicas ?? [], replicas)
-          return { groupId: nodeId, isOffline: isLost, isDedicated, isNear: owner === own?.owner, failsTogether }
+        const others = all.filter((peer) => groupIdOf(peer) !== groupId)
+        const known = others.map((peer): KnownGroup => {
+          const { isDedicated = false, owner, replicas = [] } = groupOf(image, groupIdOf(peer)) ?? {}
+          return {
+            groupId: groupIdOf(peer),
+            isOffline: peer.isLost,
+            outage: peer.isLost ? outageOf(image, replicas) : undefined,
+            isDedicated,
+            isNear: owner === own?.owner,
+            failsTogether: failingTogether(own?.replicas ?? [], replicas)
+          }
         })
         const isMixed = !isEveryNodeAtLeast(image, scaleOutSince)
-        const isOffline = all.some(({ isLost, nodeId }) => isLost && nodeId === groupId)
+        const isOffline = all.some((peer) => peer.isLost && groupIdOf(peer) === groupId)
         retained.follow(isMixed ? undefined : retainedLayoutOf(image, groupId), wasOffline)
         if (wasOffline) peers.follow(known, true, isMixed)
         peers.follow(known, isOffline, isMixed)

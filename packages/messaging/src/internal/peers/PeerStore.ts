@@ -75,6 +75,15 @@ export class PeerStore {
     this.replace(positionKey(groupId), positions)
   }
 
+  /** The outage of the group during which its stored filters are complete. */
+  outage(groupId: number): string | undefined {
+    return this.found.get(outageKey(groupId)) as string | undefined
+  }
+
+  setOutage(groupId: number, outage: string | undefined): void {
+    this.replace(outageKey(groupId), outage)
+  }
+
   copied(groupId: number): Copied | undefined {
     return this.found.get(copiedKey(groupId)) as Copied | undefined
   }
@@ -116,5 +125,6 @@ export class PeerStore {
 }
 
 const positionKey = (groupId: number): string => `position/${groupId}`
+const outageKey = (groupId: number): string => `outage/${groupId}`
 const copiedKey = (groupId: number): string => `copied/${groupId}`
 const heardKey = (groupId: number): string => `heard/${groupId}`

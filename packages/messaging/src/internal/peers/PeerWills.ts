@@ -195,7 +195,7 @@ export class PeerWills {
     if (passed === undefined) return
     const { message, trace } = passed
     const acknowledged: Acknowledger["acknowledged"] = (_, error) => error !== undefined && failed()
-    const acknowledger = message.qos === 0 ? undefined : { isWill: true, acknowledged }
+    const acknowledger = message.qos === 0 ? undefined : { isWill: true, isOfOtherGroup: true, acknowledged }
     if (trace === undefined) space.publish(message, acknowledger)
     else trace.around(message, acknowledger, (traced) => space.publish(message, traced))
   }

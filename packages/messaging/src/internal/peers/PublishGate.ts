@@ -78,7 +78,10 @@ export class PublishGate {
     this.held = []
     this.heldBytes = 0
     for (const { space, message, acknowledger, token } of held) {
-      const isHandled = acknowledger?.isWill === true && outage.isWillHandled(space.tenant, message.publisher)
+      const isHandled =
+        acknowledger?.isWill === true &&
+        acknowledger.isOfOtherGroup !== true &&
+        outage.isWillHandled(space.tenant, message.publisher)
       if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
       else space.publish(message, acknowledger, token)
     }

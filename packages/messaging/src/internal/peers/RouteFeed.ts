@@ -1,11 +1,32 @@
 /**
  * This group's routes on their way to one process. The groups of that process each have a link to this group, and the oldest link carries them.
  */
+import type { OwnRoutes } from "../../core/OwnRoutes.js"
 import type { PeerMessage } from "./PeerMessages.js"
 
 export interface RouteCarrier {
   send(frame: Buffer): void
   sendAll(words: Iterator<PeerMessage>): void
+}
+
+const changesPerMessage = 5_000
+
+/** All routes of a group up to the change with this number. */
+export function* wholeTable(
+  tenantsByName: ReadonlyMap<string, { readonly own: OwnRoutes }>,
+  number: number
+): Generator<PeerMessage> {
+  for (const [tenant, { own }] of [...tenantsByName]) {
+    let changes: Array<readonly [string, number]> = []
+    for (const change of own.whole()) {
+      changes.push(change)
+      if (changes.length < changesPerMessage) continue
+      yield { is: "routes", tenant, isWhole: true, changes }
+      changes = []
+    }
+    if (changes.length > 0) yield { is: "routes", tenant, isWhole: true, changes }
+  }
+  yield { is: "whole", number }
 }
 
 export class RouteFeed {
