@@ -18,14 +18,16 @@ const setUp = () => {
   const copies: Array<PendingPublish> = []
   const log = { append: (_: number, { message }: PendingPublish) => logged.push(message.payload.toString()) }
   const streams = { append: (_: unknown, __: Message, publish: PendingPublish) => copies.push(publish) }
-  const writes = new PublishWrites(log as unknown as MessageLog, {} as Retained, streams as unknown as Streams)
-  const write = (topic: string, text: string, bindings: ReadonlyArray<object>) => {
-    const message = new Message(topic, Buffer.from(text), 0, text.length, 2, false, undefined, 0, 0, "p", `q:${text}`)
+  const retainedTexts: Array<string> = []
+  const retained = { publish: ({ payload }: Message) => void retainedTexts.push(String(payload)) }
+  const writes = new PublishWrites(log as unknown as MessageLog, retained as unknown as Retained, streams as unknown as Streams)
+  const write = (topic: string, text: string, bindings: ReadonlyArray<object>, retain = false) => {
+    const message = new Message(topic, Buffer.from(text), 0, text.length, 2, retain, undefined, 0, 0, "p", `q:${text}`)
     const publish = new PendingPublish(message, { source: 0, streams: bindings } as unknown as Route, 1, undefined, 0)
     writes.write(publish, true)
     return publish
   }
-  return { copies, logged, write }
+  return { copies, logged, retainedTexts, write }
 }
 
 it("waits for the bound topic, in order, and holds up no other topic", () => {
@@ -82,4 +84,14 @@ it("gives a queue no later message while one that it has refused still waits for
   expect([write("a", "second", bindings).error, copies.length]).toEqual([refusal, 0])
   topic?.done(undefined)
   expect([write("a", "first", bindings).error, copies.length]).toEqual([undefined, 1])
+})
+
+it("does not store a retained message again for its retry, which would replace a newer one", () => {
+  const { copies, retainedTexts, write } = setUp()
+  const bindings = [{ taker: {} }]
+  write("a", "offline", bindings, true)
+  copies[0]?.done(refusal)
+  write("a", "online", [], true)
+  write("a", "offline", bindings, true)
+  expect(retainedTexts).toEqual(["offline", "online"])
 })

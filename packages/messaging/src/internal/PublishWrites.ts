@@ -13,6 +13,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import type { MessageLog } from "../log/MessageLog.js"
 import type { StreamBinding } from "../core/RouteTable.js"
 import { isNodeFigure } from "../core/TopicFilter.js"
+import { delayedPrefix } from "../delayed/Delayed.js"
 import type { Message } from "../Message.js"
 import { type Acknowledger, PendingPublish } from "../Publish.js"
 import type { Retained } from "../retained/Retained.js"
@@ -34,7 +35,7 @@ const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) =
 }
 
 /** A place that has stored a message. The bindings of queues are one place, because one of them stores the message for all. */
-type Place = StreamBinding | "queues" | "log"
+type Place = StreamBinding | "queues" | "retained" | "log"
 
 const placeOf = (binding: StreamBinding): Place =>
   binding.taker === undefined || binding.taker.isOnEveryNode === true ? binding : "queues"
@@ -128,8 +129,9 @@ export class PublishWrites {
     const { message, route } = publish
     const places = this.placesOf(publish)
     publish.waiting++
-    // The inbox keeps the order of messages from other groups.
-    const earlierError = route.isReceived ? undefined : this.sequences.enter(publish)
+    // The inbox keeps the order of messages from other groups. Wills and delayed messages are retried by timers, in no order.
+    const isRetriedByClient = !route.isReceived && !publish.isWill && message.origin?.startsWith(delayedPrefix) !== true
+    const earlierError = isRetriedByClient ? this.sequences.enter(publish) : undefined
     if (earlierError !== undefined) return publish.done(earlierError)
     const finishLog = isLogged && !places.has("log") ? this.reserveLog(publish) : undefined
     const resultsByPlace = new Map<Place, boolean>()
@@ -141,17 +143,23 @@ export class PublishWrites {
       const sequenceError = this.sequences.leave(publish)
       publish.done(error ?? sequenceError)
     })
-    if (message.retain) this.storeRetained(copies)
-    for (const binding of route.streams) {
-      const place = placeOf(binding)
-      if (places.has(place)) continue
+    const copyFor = (place: Place): PendingPublish => {
       copies.waiting++
-      const copy = partOf(publish, (error) => {
+      return partOf(publish, (error) => {
         resultsByPlace.set(place, error === undefined && resultsByPlace.get(place) !== false)
         if (error !== undefined) this.sequences.fail(publish, error)
         copies.done(error)
       })
-      this.streams.append(binding, message, copy)
+    }
+    // A retry must not replace a retained message that was published since the first attempt.
+    if (message.retain && !places.has("retained")) {
+      const copy = copyFor("retained")
+      this.storeRetained(copy)
+      copy.done(undefined)
+    }
+    for (const binding of route.streams) {
+      const place = placeOf(binding)
+      if (!places.has(place)) this.streams.append(binding, message, copyFor(place))
     }
     route.peers?.send(message.qos === 1 ? copies : publish)
     copies.done(undefined)

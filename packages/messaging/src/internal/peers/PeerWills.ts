@@ -138,10 +138,8 @@ export class PeerWills {
       if (!isOnlyCopy && !isLowest) continue
       const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
       const publish = () => {
-        this.finish(clientId, onlyCopyOf)
-        // The client's group publishes its own copy on its return, unless it is told that the will is handled.
-        const failed = () => this.handledByGroup.get(groupId)?.delete(clientId)
-        this.publishOne(renewed(message, space.time.nowMs()), user, external, failed)
+        this.dueByClientId.delete(clientId)
+        this.publishOne(renewed(message, space.time.nowMs()), user, external, () => this.markHandled(clientId, onlyCopyOf))
       }
       if (delaySeconds === 0) publish()
       else {
@@ -174,17 +172,18 @@ export class PeerWills {
     const due = this.dueByClientId.get(clientId)
     if (due === undefined) return
     due.stop()
+    this.dueByClientId.delete(clientId)
     if (startsNew) due.publish()
-    else this.finish(clientId, due.onlyCopyOf)
+    else this.markHandled(clientId, due.onlyCopyOf)
   }
 
-  private finish(clientId: string, onlyCopyOf: number | undefined): void {
-    this.dueByClientId.delete(clientId)
+  /** Without this mark, the client's group publishes its own copy of the will when it returns. */
+  private markHandled(clientId: string, onlyCopyOf: number | undefined): void {
     if (onlyCopyOf === undefined) return
     this.handledByGroup.set(onlyCopyOf, (this.handledByGroup.get(onlyCopyOf) ?? new Set<string>()).add(clientId))
   }
 
-  private publishOne(will: Message, user: string | undefined, external: ExternalIdentity | undefined, failed: () => void): void {
+  private publishOne(will: Message, user: string | undefined, external: ExternalIdentity | undefined, handled: () => void): void {
     const { space } = this
     const { delayed, pipeline, rules, tenant } = space
     // Where MQTT has not opened the tenant, nobody can say.
@@ -192,9 +191,10 @@ export class PeerWills {
       delayed.mayPublish?.(renewed(will, will.publishedAtMs, topic), { user, external, receivedAtMs: will.publishedAtMs }) ===
       true
     const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
+    if (passed === undefined || passed.message.qos === 0) handled()
     if (passed === undefined) return
     const { message, trace } = passed
-    const acknowledged: Acknowledger["acknowledged"] = (_, error) => error !== undefined && failed()
+    const acknowledged: Acknowledger["acknowledged"] = (_, error) => error === undefined && handled()
     const acknowledger = message.qos === 0 ? undefined : { isWill: true, isOfOtherGroup: true, acknowledged }
     if (trace === undefined) space.publish(message, acknowledger)
     else trace.around(message, acknowledger, (traced) => space.publish(message, traced))
