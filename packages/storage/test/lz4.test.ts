@@ -1,11 +1,14 @@
 /**
  * The decoder of plain lz4 frames, against the library's.
  */
+import { readFileSync } from "node:fs"
 import fc from "fast-check"
 import { compressFrameSync, decompressFrameSync } from "lz4-napi"
 import { expect, it } from "vitest"
+import wabt from "wabt"
 import { leaveFrame } from "../src/FrameMemory.js"
 import { codecOf } from "../src/internal/Codecs.js"
+import { decoderBase64 } from "../src/internal/lz4Blocks.js"
 
 const unpack = (frame: Buffer) => codecOf("lz4").unpack(frame, 2 ** 26)
 
@@ -56,4 +59,10 @@ it("decodes compressed and stored blocks of one frame, and shows nothing of what
     const frame = frameOf(Buffer.from(`0b0000001f61${distance}f0506262626262`, "hex"))
     expect(codecOf("lz4").unpackPooled?.(frame, 2 ** 26)).toBeUndefined()
   }
+})
+
+it("runs the compiled form of lz4Block.wat", async () => {
+  const source = readFileSync(new URL("../src/internal/lz4Block.wat", import.meta.url), "utf8")
+  const compiled = Buffer.from((await wabt()).parseWat("lz4Block.wat", source).toBinary({}).buffer).toString("base64")
+  expect(decoderBase64, `set decoderBase64 to ${compiled}`).toBe(compiled)
 })

@@ -74,6 +74,8 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   private inboundAliases: InboundAliases | undefined = undefined
   private outboundAliases: OutboundAliases | undefined = undefined
   private owed: PublishAnswers | undefined = undefined
+  /** In this turn, the pipeline has declined a message without user properties, so further ones do not ask again. */
+  isPipelineIdle = false
   /** The last topic published to, and what it came to (see packets/Publish). */
   lastTopic = ""
   lastRetain = false
@@ -122,6 +124,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     context.counters.bytesReceived += chunk.length
     context.receivedAtMs = context.nowMs()
     const bytes = chunk.length
+    this.isPipelineIdle = false
     this.parser.push(chunk)
     if (this.state === "connected") this.limitRate(bytes)
     this.holdBack()
@@ -144,6 +147,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   private parseHeld(): void {
     if (this.hasYielded || this.pausedForAcks) return
     this.context.receivedAtMs = this.context.nowMs()
+    this.isPipelineIdle = false
     resumeParser(this)
     if (this.state === "connected") this.limitRate(0)
   }

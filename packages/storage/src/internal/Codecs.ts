@@ -9,8 +9,8 @@ import { promisify } from "node:util"
 import * as zlib from "node:zlib"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { Compression } from "@effectmq/schemas/record/RecordBatch"
-import { frameBytesMin, leaveFrame, takeFrame } from "../FrameMemory.js"
-import { decodePlainFrame, isPlainFrame, overrunBytes } from "./lz4Blocks.js"
+import { frameBytesMin, takeFrame } from "../FrameMemory.js"
+import { decodePlainFrame } from "./lz4Blocks.js"
 
 export interface Codec {
   /** undefined where the result could exceed `bytesMax`. */
@@ -140,24 +140,20 @@ const lz4Bound = (bytes: Buffer): number => {
   return bound
 }
 
-const lz4UnpackPooled = (bytes: Buffer, bytesMax: number): Buffer | undefined => {
-  const bound = lz4Bound(bytes)
-  if (bound > bytesMax || !isPlainFrame(bytes)) return undefined
-  const memory = takeFrame(Math.max(bound + overrunBytes, frameBytesMin))
-  const size = decodePlainFrame(bytes, memory.subarray(0, bound + overrunBytes))
-  if (size >= 0) return memory.subarray(0, size)
-  leaveFrame(memory)
-  return undefined
-}
-
 const lz4: Codec = {
-  unpackPooled: lz4UnpackPooled,
   unpack: (bytes, bytesMax) => {
-    const pooled = lz4UnpackPooled(bytes, bytesMax)
-    if (pooled === undefined) return lz4Bound(bytes) > bytesMax ? undefined : lz4Library().decompressFrameSync(bytes)
-    const copy = Buffer.from(pooled)
-    leaveFrame(pooled)
-    return copy
+    const bound = lz4Bound(bytes)
+    if (bound > bytesMax) return undefined
+    const decoded = decodePlainFrame(bytes, bound)
+    return decoded === undefined ? lz4Library().decompressFrameSync(bytes) : Buffer.from(decoded)
+  },
+  unpackPooled: (bytes, bytesMax) => {
+    const bound = lz4Bound(bytes)
+    const decoded = bound > bytesMax ? undefined : decodePlainFrame(bytes, bound)
+    if (decoded === undefined) return undefined
+    const memory = takeFrame(Math.max(decoded.length, frameBytesMin))
+    memory.set(decoded)
+    return memory.subarray(0, decoded.length)
   },
   unpackAsync: async (bytes, bytesMax) => (lz4Bound(bytes) > bytesMax ? undefined : lz4Library().decompressFrame(bytes)),
   pack: (bytes) => lz4Library().compressFrame(bytes)

@@ -176,8 +176,14 @@ const send = (
   )
   if (target === topic && dueMs === undefined) message.cache = receivedFrame(publish, machine.version)
   const { pipeline } = context
-  if (pipeline?.isActiveFor(publish.properties?.userProperties) === true) pass(machine, pipeline, message, token)
+  if (pipeline !== undefined && isIntercepted(machine, pipeline, publish)) pass(machine, pipeline, message, token)
   else if (!route(machine, message, qos === 0 ? undefined : machine.answers, token)) refuseOverLimit(machine, qos, token)
+}
+
+const isIntercepted = (machine: ConnectionMachine, pipeline: Pipeline, { properties }: ParsedPublish): boolean => {
+  if (properties?.userProperties !== undefined) return pipeline.isActiveFor(properties.userProperties)
+  machine.isPipelineIdle ||= !pipeline.isActiveFor(undefined)
+  return !machine.isPipelineIdle
 }
 
 /** False where a limit of delayed or retained messages refuses it. */
