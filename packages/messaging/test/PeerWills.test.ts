@@ -47,20 +47,27 @@ it("the will of a lost node's client passes the pipeline, within the rights of i
 
 it("a will that could not be stored is left to the client's group when that returns", () => {
   const full = new StorageError({ reason: "full", message: "the disk is full" })
+  let answerLate = () => {}
   const space = {
     tenant: "default",
     rules: new PublishRules(),
     delayed: { mayPublish: () => true },
     time: { nowMs: () => 1 },
-    publish: ({ publisher }: Message, acknowledger: Acknowledger) =>
-      acknowledger.acknowledged(0, publisher === "failed" ? full : undefined, 1, -1, -1)
+    publish: ({ publisher }: Message, acknowledger: Acknowledger) => {
+      const answer = () => acknowledger.acknowledged(0, publisher === "failed" ? full : undefined, 1, -1, -1)
+      if (publisher === "slow") answerLate = answer
+      else answer()
+    }
   } as unknown as TenantSpace
   const [lost, standIn] = [willsOf(space), willsOf(space)]
-  for (const clientId of ["stored", "failed"]) {
+  for (const clientId of ["stored", "failed", "slow"]) {
     const message = new Message("t", Buffer.from("gone"), 0, 4, 1, false, undefined, 1, 0, clientId, undefined)
     lost.set(clientId, { message, delaySeconds: 0, user: undefined })
   }
   for (const word of lost.whole(1)) standIn.learn(2, JSON.parse(JSON.stringify(word)).changes, true)
   standIn.publish(2, false)
   expect([...standIn.handBack(2)]).toEqual([{ is: "willsHandled", tenant: "default", clientIds: ["stored"] }])
+  standIn.handedBack(2)
+  answerLate()
+  expect([...standIn.handBack(2)]).toEqual([])
 })

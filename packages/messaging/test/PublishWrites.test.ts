@@ -21,9 +21,15 @@ const setUp = () => {
   const retainedTexts: Array<string> = []
   const retained = { publish: ({ payload }: Message) => void retainedTexts.push(String(payload)) }
   const writes = new PublishWrites(log as unknown as MessageLog, retained as unknown as Retained, streams as unknown as Streams)
-  const write = (topic: string, text: string, bindings: ReadonlyArray<object>, retain = false) => {
-    const message = new Message(topic, Buffer.from(text), 0, text.length, 2, retain, undefined, 0, 0, "p", `q:${text}`)
-    const publish = new PendingPublish(message, { source: 0, streams: bindings } as unknown as Route, 1, undefined, 0)
+  const write = (topic: string, text: string, bindings: ReadonlyArray<object>, retain = false, qos: 1 | 2 = 2) => {
+    const message = new Message(topic, Buffer.from(text), 0, text.length, qos, retain, undefined, 0, 0, "p", `q:${text}`)
+    const publish = new PendingPublish(
+      message,
+      { source: 0, streams: bindings } as unknown as Route,
+      1,
+      { isWill: retain, acknowledged: () => {} },
+      0
+    )
     writes.write(publish, true)
     return publish
   }
@@ -86,12 +92,15 @@ it("gives a queue no later message while one that it has refused still waits for
   expect([write("a", "first", bindings).error, copies.length]).toEqual([undefined, 1])
 })
 
-it("does not store a retained message again for its retry, which would replace a newer one", () => {
-  const { copies, retainedTexts, write } = setUp()
-  const bindings = [{ taker: {} }]
-  write("a", "offline", bindings, true)
-  copies[0]?.done(refusal)
-  write("a", "online", [], true)
-  write("a", "offline", bindings, true)
-  expect(retainedTexts).toEqual(["offline", "online"])
-})
+it.each([1, 2] as const)(
+  "does not store a retained will of QoS %i again for its retry, which would replace a newer message",
+  (qos) => {
+    const { copies, retainedTexts, write } = setUp()
+    const bindings = [{ taker: {} }]
+    write("a", "offline", bindings, true, qos)
+    copies[0]?.done(refusal)
+    write("a", "online", [], true)
+    write("a", "offline", bindings, true, qos)
+    expect(retainedTexts).toEqual(["offline", "online"])
+  }
+)

@@ -6,7 +6,7 @@
  *   counts as proof that the message was received, so a retry is acknowledged without writing anything.
  * - The messages of a topic enter the log in the order of publishing [MQTT-4.6.0-6]. A copy that takes long holds up no other topic.
  * - A message from another group never waits behind one of this group. That one may be waiting for the other group in turn.
- * - If a QoS 2 publish fails in some places and is stored in others, its retry is written only to those that lack it.
+ * - If a QoS 2 publish or a will fails in some places and is stored in others, its retry is written only to those that lack it.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -49,6 +49,9 @@ const failedPublishesMax = 10_000
 const retryKeyOf = ({ origin, payload, topic }: Message): string =>
   `${crc32c(payload, 0, payload.length, crc32c(Buffer.from(topic)))} ${origin}`
 
+/** Whether a retry comes with the same origin, and must skip the places that have stored the message. */
+const keepsPlaces = ({ isWill, message }: PendingPublish): boolean => message.qos === 2 || (isWill && message.qos === 1)
+
 export class PublishWrites {
   private readonly sequences = new PublishSequences()
   private readonly placesByFailedPublish = new Map<string, Set<Place>>()
@@ -67,7 +70,7 @@ export class PublishWrites {
     const { message, route } = publish
     const isForwardedCopy = message.qos === 1 && route.peers !== undefined
     const hasCopies = message.origin !== undefined && (message.retain || route.streams.length > 0 || isForwardedCopy)
-    if (hasCopies && (isLogged || message.qos === 2)) return this.logLast(publish, isLogged)
+    if (hasCopies && (isLogged || keepsPlaces(publish))) return this.logLast(publish, isLogged)
     if (isLogged) {
       publish.waiting++
       const orders = this.ordersOf(publish)
@@ -100,7 +103,7 @@ export class PublishWrites {
   private placesOf(publish: PendingPublish): Set<Place> {
     const { message } = publish
     const failed = this.placesByFailedPublish
-    if (message.qos < 2) return new Set()
+    if (!keepsPlaces(publish)) return new Set()
     const places = (failed.size === 0 ? undefined : failed.get(retryKeyOf(message))) ?? new Set()
     if (places.size > 0) failed.delete(retryKeyOf(message))
     publish.onFailed = () => {

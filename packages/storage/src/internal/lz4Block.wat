@@ -1,7 +1,7 @@
 ;; Decodes one lz4 block. lz4Blocks.ts holds the compiled form, and lz4.test.ts prints it again when this file changes.
 ;;
 ;; A block consists of sequences. Each has a token, literals and, except for the last, a match that repeats earlier output.
-;; Copies move 16 bytes at a time, so they may read and write up to 15 bytes beyond their ends.
+;; Copies move 16 bytes at a time, so they may read and write up to 16 bytes beyond their ends.
 (module
   (memory (export "memory") 1)
 

@@ -139,7 +139,9 @@ export class PeerWills {
       const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
       const publish = () => {
         this.dueByClientId.delete(clientId)
-        this.publishOne(renewed(message, space.time.nowMs()), user, external, () => this.markHandled(clientId, onlyCopyOf))
+        // If the group returns before the will is stored, this set is discarded, and says nothing about a later outage.
+        const handled = this.handledOf(onlyCopyOf)
+        this.publishOne(renewed(message, space.time.nowMs()), user, external, () => handled?.add(clientId))
       }
       if (delaySeconds === 0) publish()
       else {
@@ -174,13 +176,14 @@ export class PeerWills {
     due.stop()
     this.dueByClientId.delete(clientId)
     if (startsNew) due.publish()
-    else this.markHandled(clientId, due.onlyCopyOf)
+    else this.handledOf(due.onlyCopyOf)?.add(clientId)
   }
 
-  /** Without this mark, the client's group publishes its own copy of the will when it returns. */
-  private markHandled(clientId: string, onlyCopyOf: number | undefined): void {
-    if (onlyCopyOf === undefined) return
-    this.handledByGroup.set(onlyCopyOf, (this.handledByGroup.get(onlyCopyOf) ?? new Set<string>()).add(clientId))
+  /** When the group returns, it publishes its own copy of each will whose client is not in this set. */
+  private handledOf(groupId: number | undefined): Set<string> | undefined {
+    if (groupId === undefined) return undefined
+    if (!this.handledByGroup.has(groupId)) this.handledByGroup.set(groupId, new Set())
+    return this.handledByGroup.get(groupId)
   }
 
   private publishOne(will: Message, user: string | undefined, external: ExternalIdentity | undefined, handled: () => void): void {
