@@ -23,7 +23,7 @@ export interface PendingTake {
   readonly isAccepted?: boolean
   /** It is accepted and stored nowhere else: the taker keeps it for a queue that is full. */
   readonly isOnlyCopy?: boolean
-  /** Nobody can be told of a refusal, so the taker keeps the message for a queue that is full. After a failure it is published again. */
+  /** A will has no publisher to refuse, so the taker keeps the message for a queue that is full. After a failure it is published again. */
   readonly isWill?: boolean
   /** Before `done`: a destination does not accept such a payload. A publisher that can be told is; trying again is of no use. */
   refused?(reason: string): void
