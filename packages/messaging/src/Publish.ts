@@ -31,6 +31,8 @@ export interface Acknowledger {
   refused?(token: number, reason: string, isOverLimit?: boolean): void
   /** Told before the failure of a QoS 2 publish that some places have stored. A retry with the same origin skips those places. */
   storedInPart?(token: number): void
+  /** Asked for a message that was held back: whether another message of its publisher has failed meanwhile, and will be sent again. */
+  wouldOvertake?(token: number): boolean
 }
 
 export class PendingPublish implements LogEntry {

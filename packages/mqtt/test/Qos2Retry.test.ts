@@ -1,6 +1,7 @@
 /**
  * A QoS 2 publish that is stored in some of its destinations and fails in another, and the client's retry of it [MQTT-4.3.3-10].
  */
+import type { Acknowledger } from "@effectmq/messaging/Publish"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { beforeEach, expect, it } from "vitest"
@@ -103,4 +104,16 @@ it("a restart recognizes the retry of a refused message that was stored nowhere"
   expect(loggedCount(world)).toBe(1)
   const again = await world.crash()
   expect([publishAgain(again, "plain"), loggedCount(again)]).toEqual([["pubrec"], 1])
+})
+
+it("a message that was held back learns that it would overtake a retry, and the retry does not", () => {
+  const held: Array<readonly [Acknowledger, number]> = []
+  world.tenant.space.publish = (_, acknowledger, token = 0) => held.push([acknowledger as Acknowledger, token])
+  const client = world.connect("p", { version: 4, clean: false })
+  for (const messageId of [1, 2]) client.publish("in/a", "x", { qos: 2, messageId })
+  const wouldOvertake = (index: number) => held[index][0].wouldOvertake?.(held[index][1])
+  expect(wouldOvertake(1)).toBe(false)
+  held[0][0].acknowledged(held[0][1], refusal, 0, -1, -1)
+  publish(4)
+  expect([wouldOvertake(1), wouldOvertake(2)]).toEqual([true, false])
 })

@@ -89,6 +89,7 @@ export class PublishTrace {
       acknowledged,
       refused: (...refusal) => inner?.refused?.(...refusal),
       storedInPart: (token) => inner?.storedInPart?.(token),
+      wouldOvertake: (token) => inner?.wouldOvertake?.(token) === true,
       ...(later && { deliverLater: later })
     }
     this.routing()

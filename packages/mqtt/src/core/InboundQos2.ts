@@ -31,6 +31,8 @@ export interface InboundUse extends StoredUse {
   isStoredInPart?: boolean | undefined
   /** True from a failure until the client sends the PUBLISH again. */
   awaitsRetry?: boolean | undefined
+  /** The session's `retryCount` when the latest attempt began. */
+  retriesBefore?: number | undefined
   /** Lets live subscribers have the message, or not. */
   deliver?: ((isReceived: boolean) => void) | undefined
   /** A later connection sent the same PUBLISH while it was pending, and waits for the outcome. */
@@ -41,6 +43,8 @@ export interface InboundUse extends StoredUse {
 const failedUsesMax = 1024
 
 export class InboundQos2 {
+  /** How often a publish has failed that the client will send again. */
+  retryCount = 0
   private readonly usesByPacketId = new Map<number, InboundUse>()
   /** `nextUse` of the progress this was restored from: what later uses are judged by while the log is folded in. */
   private restoredNext = 1

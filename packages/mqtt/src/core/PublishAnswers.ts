@@ -127,6 +127,12 @@ export class PublishAnswers implements Acknowledger, AckSender {
     if (use !== undefined) use.isStoredInPart = true
   }
 
+  wouldOvertake(token: number): boolean {
+    const inbound = this.queue.kind(token) === "pubrec" ? this.publisher.owner?.inbound : undefined
+    const retriesBefore = inbound?.get(this.queue.packetId(token))?.retriesBefore
+    return retriesBefore !== undefined && retriesBefore !== inbound?.retryCount
+  }
+
   deliverLater(token: number, deliver: () => void): void {
     this.publisher.owner?.inbound.deliverLater(this.queue.packetId(token), deliver)
   }
@@ -146,6 +152,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
     if (!isUnknown && version === 5 && state === "connected") return undefined
     use.failure = isUnknown ? "unknown" : "not-stored"
     use.awaitsRetry = true
+    ;(owner as Session).inbound.retryCount++
     return use
   }
 

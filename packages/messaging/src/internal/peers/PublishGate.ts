@@ -33,6 +33,7 @@ const leaseMs = tickMs + 500
 const heldBytesMax = 64 * 1024 * 1024
 
 const tooMuch = new StorageError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
+const outOfOrder = new StorageError({ reason: "io", message: "an earlier message of the publisher must be sent again first" })
 
 export class PublishGate {
   openUntilMs = 0
@@ -72,7 +73,7 @@ export class PublishGate {
     this.held.push({ space, message: kept, acknowledger, token })
   }
 
-  /** Publishes the held messages, apart from wills that another group has published. */
+  /** Publishes the held messages, apart from wills that another group has published, and messages that would overtake a retry. */
   release(): void {
     const { held, outage } = this
     this.held = []
@@ -83,6 +84,7 @@ export class PublishGate {
         acknowledger.isOfOtherGroup !== true &&
         outage.isWillHandled(space.tenant, message.publisher)
       if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
+      else if (acknowledger?.wouldOvertake?.(token) === true) acknowledger.acknowledged(token, outOfOrder, 0, -1, -1)
       else space.publish(message, acknowledger, token)
     }
     outage.clear()

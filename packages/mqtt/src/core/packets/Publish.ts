@@ -89,10 +89,11 @@ const publishQos2 = (machine: ConnectionMachine, publish: ParsedPublish, topic: 
   // A retry has the origin of the first attempt, so the places that have stored that one are skipped.
   if (known !== undefined) known.awaitsRetry = false
   const checksum = session.durable ? crc32c(publish.buffer, publish.payloadStart, publish.payloadEnd) : 0
-  const { use } = known ?? session.inbound.begin(packetId, checksum, publish.dup)
+  const attempt = known ?? session.inbound.begin(packetId, checksum, publish.dup)
+  attempt.retriesBefore = session.inbound.retryCount
   let origin: string | undefined
   if (session.durable) {
-    origin = originOf(session.clientId, session.incarnation, packetId, use)
+    origin = originOf(session.clientId, session.incarnation, packetId, attempt.use)
     session.progressMoved()
   }
   send(machine, publish, topic, origin, token)
