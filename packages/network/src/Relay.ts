@@ -20,7 +20,7 @@ import { ConnectionHome, scanIntervalMs } from "./internal/ConnectionHome.js"
 import { listenedTime } from "./internal/listenedTime.js"
 import { type PassedEvents, RelayCaller } from "./internal/RelayCaller.js"
 import { type RelayAcceptor, RelayHost } from "./internal/RelayHost.js"
-import { socketFlush } from "./internal/TickFlush.js"
+import { eventLoopFlush } from "./internal/TickFlush.js"
 import { type NodeTarget, NodeTransport } from "./NodeTransport.js"
 
 export interface RelayOffer extends PassedEvents {
@@ -81,6 +81,8 @@ export const make = Effect.gen(function* () {
   const meters = yield* Meters
   const memory = Option.getOrUndefined(yield* Effect.serviceOption(ConnectionLimits))?.memory
   const run = Runtime.runFork(yield* Effect.runtime<never>())
+  // Simulated nodes share their modules. A flush that they shared too would stay scheduled for ever if one of them stopped before it ran.
+  const flush = eventLoopFlush()
   const callersByNode = new Map<number, RelayCaller>()
   const hosts = new Set<RelayHost>()
   const homesByProtocol = new Map<string, ProtocolHomes>()
@@ -97,7 +99,7 @@ export const make = Effect.gen(function* () {
     return home.accept(carrier, end, opening, opening.peerCertificate)
   }
   yield* transport.accept(relayChannel, (link) => {
-    const host = new RelayHost(link, take, (task) => socketFlush.later(task))
+    const host = new RelayHost(link, take, (task) => flush.later(task))
     hosts.add(host)
     return {
       onFrame: (frame) => host.onFrame(frame),
@@ -127,7 +129,7 @@ export const make = Effect.gen(function* () {
           new ConnectionHome(
             kind,
             given,
-            socketFlush,
+            flush,
             (connection) => acceptor(connection, homes.word),
             meters,
             (error, { remoteAddress }) => {

@@ -92,6 +92,24 @@ const pair = Effect.gen(function* () {
 })
 
 describe("Relay", () => {
+  it.scopedLive("schedules its own flush, because another simulated node of this process may stop before its flush has run", () =>
+    Effect.gen(function* () {
+      const pairs = [yield* pair, yield* pair]
+      const clients = yield* Effect.forEach(pairs, ({ connect }) => connect)
+      for (const client of clients) client.write(Buffer.from("a"))
+      yield* until("both are relayed", () => clients.every((client) => client.received().length === 1))
+      const { setImmediate } = globalThis
+      yield* Effect.promise(() => new Promise((resolve) => setImmediate(resolve)))
+      const scheduled: Array<() => void> = []
+      Object.assign(globalThis, { setImmediate: (task: () => void) => scheduled.push(task) })
+      for (const { taken } of pairs) taken[0]?.connection.write(Buffer.from("b"))
+      Object.assign(globalThis, { setImmediate })
+      for (const task of scheduled) setImmediate(task)
+      expect(scheduled.length).toBe(2)
+      yield* until("both have written", () => clients.every((client) => client.received().length === 2))
+    })
+  )
+
   it.scopedLive("carries bytes both ways, with what is known of the client", () =>
     Effect.gen(function* () {
       const { answered, connect, taken } = yield* pair

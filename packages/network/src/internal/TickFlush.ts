@@ -99,9 +99,12 @@ export class TickFlush {
   }
 }
 
+export const eventLoopFlush = (): TickFlush =>
+  new TickFlush(
+    (run) => void setImmediate(run),
+    undefined,
+    () => Math.floor(performance.now())
+  )
+
 /** The one of all sockets of the process. */
-export const socketFlush = new TickFlush(
-  (run) => void setImmediate(run),
-  undefined,
-  () => Math.floor(performance.now())
-)
+export const socketFlush = eventLoopFlush()
