@@ -10,7 +10,12 @@ it("fails the held messages that would overtake their publisher's retry, and pub
   const failed: Array<boolean> = []
   const message = new Message("t", Buffer.from("x"), 0, 1, 2, false, undefined, 0, 0, "p", undefined)
   for (const overtakes of [true, false]) {
-    gate.hold(space, message, { wouldOvertake: () => overtakes, acknowledged: (_, error) => failed.push(error !== undefined) }, 0)
+    gate.hold(
+      space,
+      message,
+      { wouldOvertake: () => overtakes, acknowledged: (_, error) => failed.push(error?.isOutcomeUnknown === true) },
+      0
+    )
   }
   gate.release()
   expect([failed, space.counters.messagesIn]).toEqual([[true, false], 1])

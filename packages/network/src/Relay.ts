@@ -20,7 +20,7 @@ import { ConnectionHome, scanIntervalMs } from "./internal/ConnectionHome.js"
 import { listenedTime } from "./internal/listenedTime.js"
 import { type PassedEvents, RelayCaller } from "./internal/RelayCaller.js"
 import { type RelayAcceptor, RelayHost } from "./internal/RelayHost.js"
-import { eventLoopFlush } from "./internal/TickFlush.js"
+import { eventLoopFlush, socketFlush, type TickFlush } from "./internal/TickFlush.js"
 import { type NodeTarget, NodeTransport } from "./NodeTransport.js"
 
 export interface RelayOffer extends PassedEvents {
@@ -50,6 +50,11 @@ export interface RelayService {
 }
 
 export class Relay extends Context.Tag("@effectmq/network/Relay")<Relay, RelayService>() {}
+
+/** Relayed connections share the turns of the process's sockets, so that large messages slow down their publishers on either. */
+class RelayFlush extends Context.Reference<RelayFlush>()("@effectmq/network/RelayFlush", {
+  defaultValue: (): TickFlush => socketFlush
+}) {}
 
 /** The largest packet of any protocol has room. */
 const relayedOptions: Partial<ConnectionOptions> = { outputBytesMax: 320 * 1024 * 1024 }
@@ -81,8 +86,7 @@ export const make = Effect.gen(function* () {
   const meters = yield* Meters
   const memory = Option.getOrUndefined(yield* Effect.serviceOption(ConnectionLimits))?.memory
   const run = Runtime.runFork(yield* Effect.runtime<never>())
-  // Simulated nodes share their modules. A flush that they shared too would stay scheduled for ever if one of them stopped before it ran.
-  const flush = eventLoopFlush()
+  const flush = yield* RelayFlush
   const callersByNode = new Map<number, RelayCaller>()
   const hosts = new Set<RelayHost>()
   const homesByProtocol = new Map<string, ProtocolHomes>()
@@ -187,3 +191,9 @@ const drained = (home: ConnectionHome, timeoutMs: number): Effect.Effect<void> =
   })
 
 export const layer: Layer.Layer<Relay, never, NodeTransport | Meters> = Layer.scoped(Relay, make)
+
+/** For simulated nodes, which share a process. A common flush would stay scheduled for ever if one of them stopped before it ran. */
+export const layerSimulated: Layer.Layer<Relay, never, NodeTransport | Meters> = Layer.scoped(
+  Relay,
+  Effect.suspend(() => Effect.provideService(make, RelayFlush, eventLoopFlush()))
+)

@@ -21,80 +21,83 @@ interface Taken {
   shutdowns: number
 }
 
-const pair = Effect.gen(function* () {
-  const hub = new MemoryNodes()
-  let isRefusing = false
-  const refusal = new NodeUnreachable({ target: { nodeId: 2, address: "node-2:1" }, message: "the disk hangs" })
-  const refusing = Layer.effect(
-    NodeTransport,
-    Effect.map(NodeTransport, (transport) => ({
-      ...transport,
-      connect: (...given) => (isRefusing ? Effect.fail(refusal) : transport.connect(...given))
-    }))
-  )
-  const nodeOf = (nodeId: number) =>
-    Effect.map(
-      Layer.build(Layer.provide(Relay.layer, [Layer.provide(refusing, hub.layer(nodeId)), PrometheusMeters.layer()])),
-      (context) => Context.get(context, Relay.Relay)
+const pairOf = (relay: typeof Relay.layer) =>
+  Effect.gen(function* () {
+    const hub = new MemoryNodes()
+    let isRefusing = false
+    const refusal = new NodeUnreachable({ target: { nodeId: 2, address: "node-2:1" }, message: "the disk hangs" })
+    const refusing = Layer.effect(
+      NodeTransport,
+      Effect.map(NodeTransport, (transport) => ({
+        ...transport,
+        connect: (...given) => (isRefusing ? Effect.fail(refusal) : transport.connect(...given))
+      }))
     )
-  const [here, there] = [yield* nodeOf(1), yield* nodeOf(2)]
-  const taken: Array<Taken> = []
-  let isEchoing = true
-  yield* there.accept("echo", (connection, word) => {
-    const one: Taken = { connection, word, bytes: 0, reason: undefined, shutdowns: 0 }
-    taken.push(one)
-    return {
+    const nodeOf = (nodeId: number) =>
+      Effect.map(
+        Layer.build(Layer.provide(relay, [Layer.provide(refusing, hub.layer(nodeId)), PrometheusMeters.layer()])),
+        (context) => Context.get(context, Relay.Relay)
+      )
+    const [here, there] = [yield* nodeOf(1), yield* nodeOf(2)]
+    const taken: Array<Taken> = []
+    let isEchoing = true
+    yield* there.accept("echo", (connection, word) => {
+      const one: Taken = { connection, word, bytes: 0, reason: undefined, shutdowns: 0 }
+      taken.push(one)
+      return {
+        onData: (chunk) => {
+          one.bytes += chunk.length
+          if (isEchoing) connection.write(chunk)
+        },
+        onDrain: () => {},
+        onClose: (reason) => {
+          one.reason = reason
+        },
+        onShutdown: () => {
+          one.shutdowns++
+          connection.write(Buffer.from("goodbye"))
+          connection.close("drain")
+        }
+      }
+    })
+    let answered = 0
+    /** Gives the connection away at its first bytes. */
+    const acceptor: ConnectionAcceptor = (connection) => ({
       onData: (chunk) => {
-        one.bytes += chunk.length
-        if (isEchoing) connection.write(chunk)
+        const offer = { protocol: "echo", word: { name: "one" }, first: [chunk], answered: () => void answered++ }
+        connection.established()
+        connection.handTo?.(here.pass(connection, { nodeId: 2, address: "node-2:1" }, offer))
       },
       onDrain: () => {},
-      onClose: (reason) => {
-        one.reason = reason
+      onClose: () => {},
+      onShutdown: () => {}
+    })
+    const limits = Layer.provideMerge(ConnectionLimits.layer(), PrometheusMeters.layer())
+    const { port } = yield* Effect.provide(
+      listen({ kind: "tcp", host: "127.0.0.1", port: 0 }, acceptor),
+      yield* Layer.build(limits)
+    )
+    const connect = Effect.promise(() => tcpClient(port))
+    return {
+      hub,
+      taken,
+      connect,
+      answered: () => answered,
+      refuseLinks: () => {
+        isRefusing = true
       },
-      onShutdown: () => {
-        one.shutdowns++
-        connection.write(Buffer.from("goodbye"))
-        connection.close("drain")
+      stopEcho: () => {
+        isEchoing = false
       }
     }
   })
-  let answered = 0
-  /** Gives the connection away at its first bytes. */
-  const acceptor: ConnectionAcceptor = (connection) => ({
-    onData: (chunk) => {
-      const offer = { protocol: "echo", word: { name: "one" }, first: [chunk], answered: () => void answered++ }
-      connection.established()
-      connection.handTo?.(here.pass(connection, { nodeId: 2, address: "node-2:1" }, offer))
-    },
-    onDrain: () => {},
-    onClose: () => {},
-    onShutdown: () => {}
-  })
-  const limits = Layer.provideMerge(ConnectionLimits.layer(), PrometheusMeters.layer())
-  const { port } = yield* Effect.provide(
-    listen({ kind: "tcp", host: "127.0.0.1", port: 0 }, acceptor),
-    yield* Layer.build(limits)
-  )
-  const connect = Effect.promise(() => tcpClient(port))
-  return {
-    hub,
-    taken,
-    connect,
-    answered: () => answered,
-    refuseLinks: () => {
-      isRefusing = true
-    },
-    stopEcho: () => {
-      isEchoing = false
-    }
-  }
-})
+
+const pair = pairOf(Relay.layer)
 
 describe("Relay", () => {
-  it.scopedLive("schedules its own flush, because another simulated node of this process may stop before its flush has run", () =>
+  it.scopedLive("of a simulated node schedules its own flush, because another node may stop before its flush has run", () =>
     Effect.gen(function* () {
-      const pairs = [yield* pair, yield* pair]
+      const pairs = [yield* pairOf(Relay.layerSimulated), yield* pairOf(Relay.layerSimulated)]
       const clients = yield* Effect.forEach(pairs, ({ connect }) => connect)
       for (const client of clients) client.write(Buffer.from("a"))
       yield* until("both are relayed", () => clients.every((client) => client.received().length === 1))

@@ -17,6 +17,7 @@ import type * as Layer from "effect/Layer"
 
 /** It fits `Machine` of the server. */
 export interface SimulatedMachine {
+  readonly isSimulated?: boolean
   readonly disk: Layer.Layer<Disk>
   /** Clients come to the usual ports: 1883, 9092 and 5672. */
   readonly network: Layer.Layer<Network, never, ConnectionLimits | Meters>

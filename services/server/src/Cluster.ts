@@ -127,7 +127,7 @@ const rollbackGuard = (settings: Settings, waits: Waits): RollbackGuard =>
   })
 
 const transport = (settings: Settings, belonging: Belonging, known: KnownNodes, guard: RollbackGuard) =>
-  Relay.layer.pipe(
+  Machine.adapter(({ isSimulated }) => (isSimulated === true ? Relay.layerSimulated : Relay.layer)).pipe(
     Layer.provideMerge(Layer.provide(guard.layerTransport, Machine.disk)),
     Layer.provide(DetourTransport.layer(known)),
     Layer.provide(KnownAddresses.layer(membersOf(settings["cluster.nodes"]))),

@@ -16,6 +16,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
 export interface MachineService {
+  /** The node shares this process with others, and may stop without it. */
+  readonly isSimulated?: boolean
   readonly disk: Layer.Layer<Disk>
   /** For clients. */
   readonly network: Layer.Layer<Network.Network, never, ConnectionLimits | Meters>

@@ -3,7 +3,7 @@
  *
  * Invariant: the gate is open only for a short lease that each tick renews, so a process that stood still finds it closed.
  */
-import { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import type { Message } from "../../Message.js"
 import type { Acknowledger } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"
@@ -33,7 +33,10 @@ const leaseMs = tickMs + 500
 const heldBytesMax = 64 * 1024 * 1024
 
 const tooMuch = new StorageError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
-const outOfOrder = new StorageError({ reason: "io", message: "an earlier message of the publisher must be sent again first" })
+/** An unknown outcome makes the client send the message again, whereas a refusal would make it give up. */
+const outOfOrder = withUnknownOutcome(
+  new StorageError({ reason: "io", message: "another message of the publisher must be sent again first" })
+)
 
 export class PublishGate {
   openUntilMs = 0

@@ -145,6 +145,7 @@ export class ClusterNode {
         setInterval(() => network.advance(deadlinesMs), deadlinesMs)
       })
     return {
+      isSimulated: true,
       disk: Layer.succeed(Disk, Object.assign(disk, { freeBytes })),
       network: Layer.tap(MemoryNetwork.layer(), listen),
       nodeTransport: () =>
