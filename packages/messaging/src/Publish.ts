@@ -2,7 +2,7 @@
  * One publish that waits for storage: what is still open before its publisher may be told. Once it has committed it is the entry
  * of the log that subscribers get.
  */
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import type { Destinations } from "./core/Destinations.js"
 import type { Route } from "./core/RouteTable.js"
 import type { Message } from "./Message.js"
@@ -34,6 +34,11 @@ export interface Acknowledger {
   /** Asked for a message that was held back: whether another message of its publisher has failed meanwhile, and will be sent again. */
   wouldOvertake?(token: number): boolean
 }
+
+/** Fails a message that would overtake a retry. It was not written, but only an unknown outcome makes the client send it again. */
+export const outOfOrder = withUnknownOutcome(
+  new StorageError({ reason: "io", message: "another message of the publisher must be sent again first" })
+)
 
 export class PendingPublish implements LogEntry {
   /** Appends that have not committed yet. */

@@ -20,3 +20,24 @@ it("fails the held messages that would overtake their publisher's retry, and pub
   gate.release()
   expect([failed, space.counters.messagesIn]).toEqual([[true, false], 1])
 })
+
+it("publishes the will of a publisher that it disconnects after that publisher's held messages", () => {
+  const { space, time } = World.make()
+  const gate = new PublishGate({ time, isCut: () => false, catchUp: () => {} }, new OwnOutage(time, () => []), () => {})
+  const published: Array<string> = []
+  const messageOf = (topic: string) => new Message(topic, Buffer.from("x"), 0, 1, 2, false, undefined, 0, 0, "p", undefined)
+  space.publish = (message) => {
+    if (gate.openUntilMs > 0) published.push(message.topic)
+    else gate.hold(space, message, undefined, 0)
+  }
+  gate.hold(
+    space,
+    messageOf("failed"),
+    { wouldOvertake: () => true, acknowledged: () => space.publish(messageOf("will"), undefined, 0) },
+    0
+  )
+  gate.hold(space, messageOf("online"), undefined, 0)
+  expect(gate.renew(0, true)).toBe(true)
+  gate.release()
+  expect(published).toEqual(["online", "will"])
+})

@@ -1,7 +1,7 @@
 /**
  * A QoS 2 publish that is stored in some of its destinations and fails in another, and the client's retry of it [MQTT-4.3.3-10].
  */
-import type { Acknowledger } from "@effectmq/messaging/Publish"
+import { type Acknowledger, outOfOrder } from "@effectmq/messaging/Publish"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { beforeEach, expect, it } from "vitest"
@@ -67,6 +67,13 @@ it("a retry that is refused is not called 'not stored' after an attempt with an 
   publish(5)
   fail("second", refusal)
   expect(publish(5)).toEqual(["disconnect"])
+})
+
+it("a message that was only sent back to keep its order can still be refused", () => {
+  fail("second", outOfOrder)
+  expect(publish(5)).toEqual(["disconnect"])
+  fail("second", refusal)
+  expect(publish(5)).toEqual(["pubrec"])
 })
 
 it("another message under the same identifier is stored everywhere", () => {

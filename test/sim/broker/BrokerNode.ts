@@ -118,7 +118,7 @@ export class BrokerNode {
       Layer.provide(Layer.mergeAll(Messaging.layer(messaging), SessionStore.layer({}))),
       Layer.provideMerge(MemoryNetwork.layer()),
       Layer.provide(Layer.mergeAll(ShardEngines.layerOf([engine]), ConnectionLimits.layer())),
-      Layer.provide(Layer.merge(metadata, Relay.layer)),
+      Layer.provide(Layer.merge(metadata, Relay.layerSimulated)),
       Layer.provide(watchedTransport((moment, from) => parts.onMoment(moment, [from, nodeId]))),
       Layer.provide(Layer.merge(nodes.layer(process, nodeId, address), PrometheusMeters.layerMemory))
     )

@@ -2,7 +2,7 @@
  * What the broker owes a client for its publishes: PUBACK or PUBREC, in the order of the PUBLISH packets. Storage answers here, in an
  * order of its own; from here the packet goes straight to the connection.
  */
-import type { Acknowledger } from "@effectmq/messaging/Publish"
+import { type Acknowledger, outOfOrder } from "@effectmq/messaging/Publish"
 import type { Connection } from "@effectmq/network/Connection"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { encodePuback, encodePubrec } from "../codec/Acknowledgement.js"
@@ -150,7 +150,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
     if (use === undefined) return undefined
     const isUnknown = error.isOutcomeUnknown === true || use.failure === "unknown"
     if (!isUnknown && version === 5 && state === "connected") return undefined
-    use.failure = isUnknown ? "unknown" : "not-stored"
+    use.failure = isUnknown && error !== outOfOrder ? "unknown" : (use.failure ?? "not-stored")
     use.awaitsRetry = true
     ;(owner as Session).inbound.retryCount++
     return use

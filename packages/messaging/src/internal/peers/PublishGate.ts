@@ -3,9 +3,9 @@
  *
  * Invariant: the gate is open only for a short lease that each tick renews, so a process that stood still finds it closed.
  */
-import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { StorageError } from "@effectmq/storage/StorageError"
 import type { Message } from "../../Message.js"
-import type { Acknowledger } from "../../Publish.js"
+import { type Acknowledger, outOfOrder } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import type { Time } from "../../Time.js"
 import type { OwnOutage } from "./OwnOutage.js"
@@ -33,10 +33,6 @@ const leaseMs = tickMs + 500
 const heldBytesMax = 64 * 1024 * 1024
 
 const tooMuch = new StorageError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
-/** An unknown outcome makes the client send the message again, whereas a refusal would make it give up. */
-const outOfOrder = withUnknownOutcome(
-  new StorageError({ reason: "io", message: "another message of the publisher must be sent again first" })
-)
 
 export class PublishGate {
   openUntilMs = 0
@@ -81,16 +77,28 @@ export class PublishGate {
     const { held, outage } = this
     this.held = []
     this.heldBytes = 0
+    let hasAskedForRetry = false
     for (const { space, message, acknowledger, token } of held) {
       const isHandled =
         acknowledger?.isWill === true &&
         acknowledger.isOfOtherGroup !== true &&
         outage.isWillHandled(space.tenant, message.publisher)
       if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
-      else if (acknowledger?.wouldOvertake?.(token) === true) acknowledger.acknowledged(token, outOfOrder, 0, -1, -1)
-      else space.publish(message, acknowledger, token)
+      else if (acknowledger?.wouldOvertake?.(token) === true) {
+        this.askForRetry(acknowledger, token)
+        hasAskedForRetry = true
+      } else space.publish(message, acknowledger, token)
     }
     outage.clear()
+    if (hasAskedForRetry) this.release()
+  }
+
+  /** This ends the publisher's connection. The gate is closed meanwhile, so that its will is held behind its other messages. */
+  private askForRetry(acknowledger: Acknowledger, token: number): void {
+    const { openUntilMs } = this
+    this.openUntilMs = 0
+    acknowledger.acknowledged(token, outOfOrder, 0, -1, -1)
+    this.openUntilMs = openUntilMs
   }
 
   /** Hearing of a leader again is not enough, since the news that this node was fenced comes after that. */
