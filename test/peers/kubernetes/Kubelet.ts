@@ -14,6 +14,8 @@ export interface RunningPod {
   readonly ip: string
   child?: ChildProcess | undefined
   isReady: boolean
+  /** When its readiness probe began to fail. A container that has ended gets no grace. */
+  failsSinceMs?: number | undefined
   isStopping: boolean
   starts: number
   exitCode?: number | null
@@ -86,7 +88,7 @@ export class Kubelet {
         status: { phase: running.exitCode === 0 ? "Succeeded" : "Failed" }
       })
     if (running.child === undefined) await this.start(running)
-    const isReady = await this.probe(running)
+    const isReady = await this.readinessOf(running)
     if (isReady === running.isReady && pod.status.podIP !== undefined) return
     const conditions = [{ type: "Ready", status: isReady ? "True" : "False", lastTransitionTime: new Date().toISOString() }]
     await this.plane.api("PATCH", `pods/${name}/status`, {
@@ -115,6 +117,19 @@ export class Kubelet {
     this.containers.setName(`${spec.hostname}.${spec.subdomain}.${this.plane.namespace}.svc`, undefined)
     await this.plane.api("DELETE", `pods/${name}?gracePeriodSeconds=0`)
     this.pods.delete(uid)
+  }
+
+  /** As in Kubernetes, a running container stays ready until `failureThreshold` probes in a row have failed. */
+  private async readinessOf(running: RunningPod): Promise<boolean> {
+    const askedAtMs = performance.now()
+    if (await this.probe(running)) {
+      running.failsSinceMs = undefined
+      return true
+    }
+    if (!running.isReady || running.child === undefined) return false
+    const { failureThreshold, periodSeconds } = running.pod.spec.containers[0].readinessProbe
+    running.failsSinceMs ??= askedAtMs
+    return askedAtMs - running.failsSinceMs < (failureThreshold - 1) * periodSeconds * 1000
   }
 
   private async probe({ child, ip, pod }: RunningPod): Promise<boolean> {
@@ -175,6 +190,7 @@ export class Kubelet {
       if (init === undefined) running.exitCode = code
       else if (code === 0) running.initialized++
       running.child = undefined
+      running.failsSinceMs = Number.NEGATIVE_INFINITY
     })
   }
 }
