@@ -3,6 +3,8 @@
  */
 import { readFileSync, writeFileSync } from "node:fs"
 
+const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"))
+
 export const today = () => new Date().toISOString().slice(0, 10)
 
 const beginOf = (section) => `<!-- ${section}: begin -->`
@@ -111,6 +113,6 @@ export const replaceListItem = (path, section, prefix, text) => {
   replaceSection(path, section, items.join("\n"))
 }
 
-/** Replaces a section of `page` with `lines`, followed by the date and the machine. */
+/** Replaces a section of `page` with `lines`, followed by the version, the date and the machine. */
 export const writeSection = (section, lines, machine, page) =>
-  replaceSection(page, section, `${lines.join("\n")}\n\nMeasured ${today()}; ${machine}.`)
+  replaceSection(page, section, `${lines.join("\n")}\n\nEffectMQ ${version}, measured ${today()}; ${machine}.`)

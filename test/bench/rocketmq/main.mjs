@@ -12,11 +12,11 @@ import { fileURLToPath } from "node:url"
 import { configureApache, javaArguments } from "../../peers/rocketmq/apache.mjs"
 import { cpuMicroseconds, freePort, start, stop, untilAccepts, untilReady } from "../processes.mjs"
 import { median, number, table } from "../report.mjs"
+import { compare, figureOf } from "../verdict.mjs"
 import { askRoute, consume, queues, send } from "./load.mjs"
 
 const bin = fileURLToPath(new URL("../../../services/cli/bin/effectmq.js", import.meta.url))
 const topic = "bench"
-const runsMax = 3
 const warmUpSeconds = { send: 8, consume: 4 }
 
 const peers = {
@@ -72,7 +72,8 @@ const measure = async (peer, isSynced, runs, seconds) => {
         const count = await load(port, topic, seconds)
         figures.push({ rate: (1000 * count) / (performance.now() - beganMs), cost: (cpuMicroseconds(child.pid) - used) / count })
       }
-      result[name] = { rate: median(figures.map(({ rate }) => rate)), cost: median(figures.map(({ cost }) => cost)) }
+      const rates = figures.map(({ rate }) => rate)
+      result[name] = { rates, cost: median(figures.map(({ cost }) => cost)) }
     }
     return result
   } finally {
@@ -86,9 +87,9 @@ const times = (ratio) => (Number.isNaN(ratio) ? "-" : `${ratio.toFixed(2)}x`)
 
 const rateRow = (name, own, other) => ({
   case: name,
-  EffectMQ: number(own?.rate),
-  "Apache RocketMQ": number(other?.rate),
-  ratio: times(own?.rate / other?.rate),
+  EffectMQ: figureOf(own?.rates ?? []),
+  "Apache RocketMQ": figureOf(other?.rates ?? []),
+  ratio: compare(own?.rates ?? [], other?.rates ?? [], { words: ["faster", "slower"] }).text,
   "µs of processor a message": `${number(own?.cost)} and ${number(other?.cost)}`,
   "ratio by processor": times(other?.cost / own?.cost),
   goal: "at least 1x"
@@ -105,14 +106,18 @@ export const benchRocketMq = async ({ asked = Object.keys(peers), chosen = Objec
   const rows = []
   for (const name of chosen) {
     const results = {}
-    for (const peer of asked) results[peer] = await measure(peer, cases[name], Math.min(runs, runsMax), seconds)
+    for (const peer of asked) results[peer] = await measure(peer, cases[name], runs, seconds)
     const { effectmq: own, rocketmq: other } = results
     rows.push(rateRow(`send, ${name} flush: messages a second`, own?.send, other?.send))
     if (!cases[name]) rows.push(rateRow("consume: messages a second", own?.consume, other?.consume))
     for (const [field, what] of Object.entries({ memory: "memory without mapped files", resident: "resident memory" })) {
       rows.push({
-        ...rateRow(`${what}, ${name} flush: MiB`, { rate: own?.[field] }, { rate: other?.[field] }),
+        case: `${what}, ${name} flush: MiB`,
+        EffectMQ: number(own?.[field]),
+        "Apache RocketMQ": number(other?.[field]),
+        ratio: times(own?.[field] / other?.[field]),
         "µs of processor a message": "-",
+        "ratio by processor": "-",
         goal: "at most 0.33x"
       })
     }
