@@ -126,6 +126,6 @@ const setDefault = Command.make(
 ).pipe(Command.withDescription("set the default for when no rule matches"))
 
 export const acl = Command.make("acl").pipe(
-  Command.withDescription("manage access rules"),
+  Command.withDescription("manage ACL rules"),
   Command.withSubcommands([add, listRules, deleteRule, setDefault, tryAcl])
 )

@@ -114,6 +114,6 @@ const deleteRole = Command.make("delete", { name, ...adminOptions }, (options) =
 ).pipe(Command.withDescription("delete a role that has no rules, with its grants"))
 
 export const role = Command.make("role").pipe(
-  Command.withDescription("manage roles, which are named sets of access rules"),
+  Command.withDescription("manage access roles, which are named sets of ACL rules"),
   Command.withSubcommands([set, listRoles, show, grant, revoke, deleteRole])
 )
