@@ -29,6 +29,7 @@ it("publishes the will of a publisher that it disconnects after that publisher's
   space.publish = (message) => {
     if (gate.openUntilMs > 0) published.push(message.topic)
     else gate.hold(space, message, undefined, 0)
+    return 0
   }
   gate.hold(
     space,
