@@ -20,6 +20,7 @@ import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
 import * as TopicShards from "@effectmq/storage/TopicShards"
+import { checkText } from "@effectmq/metadata/core/validate"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { AmqpError } from "./codec/ReplyCode.js"
@@ -130,7 +131,14 @@ export class StreamTopics {
       throw new AmqpError("preconditionFailed", `invalid arg 'x-max-age' for queue '${queue}': it must be more than 0`)
     }
     const topic = this.topicOf(tenant, queue)
-    if (topic === undefined) return
+    if (topic === undefined) {
+      // A setting of the new topic holds the name of its stream.
+      if (checkText("name", queue, 0) === undefined) return
+      throw new AmqpError(
+        "preconditionFailed",
+        `queue ${JSON.stringify(queue)} cannot be a stream: its name has control characters`
+      )
+    }
     const refused = (why: string) =>
       new AmqpError("preconditionFailed", `queue '${queue}' cannot be a stream: the topic '${topic.name}' ${why}`)
     if (topic.partitions !== 1) throw refused(`has ${topic.partitions} partitions, and a stream has one`)

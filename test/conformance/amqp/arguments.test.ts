@@ -144,6 +144,11 @@ describe.skipIf(isStandIn || isGuest)("arguments and policies", () => {
       await send(await declare("..", stream), "..", "a")
     })
 
+    it("refuse a name with a control character, and leave no queue behind", async () => {
+      await expect(declare("a\u0000b", stream)).rejects.toThrow("control characters")
+      await declare("a\u0000b", {})
+    })
+
     it("leave it empty when it is deleted and made again, by its queue or its topic", async () => {
       for (const path of ["amqp/queues/again", "topics/again"]) {
         await send(await declare("again", stream), "again", "old")
