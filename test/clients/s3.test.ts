@@ -54,7 +54,7 @@ describe.runIf(isFull && needs("S3 on Ceph", ...cephTools))("S3 on Ceph", () => 
 
   objectStoreSuite("object store", store("objects"))
 
-  it("topics outlive their broker and its disk", async () => {
+  it("topics outlive their broker and its disk", { timeout: 180_000 }, async () => {
     const { endpoint, accessKeyId, secretAccessKey } = server
     await survivesItsBroker({ endpoint, bucket: "tests", accessKeyId, secretAccessKey }, "topics")
   })

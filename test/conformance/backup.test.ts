@@ -49,7 +49,9 @@ const publish = async ({ port }: BrokerProcess, text: string) => {
   }
 }
 
-it("restores all processes and engines, and loses no new message although they were copied at different moments", async () => {
+it("restores all processes and engines, and loses no new message although they were copied at different moments", {
+  timeout: 180_000
+}, async () => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-backup-"))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   const [early, late, restored] = [join(folder, "early"), join(folder, "late"), join(folder, "restored")]

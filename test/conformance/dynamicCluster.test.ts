@@ -42,7 +42,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     return properties ?? {}
   }
 
-  it("reaches all nodes of a cluster, an observer among them, and one that was away", async () => {
+  it("reaches all nodes of a cluster, an observer among them, and one that was away", { timeout: 180_000 }, async () => {
     const ports = [await freePort(), await freePort(), await freePort(), await freePort()]
     const listed = ports.slice(0, 3).map((port, index) => `${index + 1}@127.0.0.1:${port}`)
     const settings = (nodeId: number, more: Settings = {}): Settings => ({

@@ -154,7 +154,9 @@ describe("several processes", () => {
     await until(() => broker.output.includes(`process ${index} of 3 was killed`), "it is missed")
     const served = new Set<string>()
     for (const clientId of names) {
-      const client = connect(`mqtt://127.0.0.1:${broker.port}`, { clientId, clean: false, reconnectPeriod: 100 })
+      // If the process takes long to start, the broker refuses the client and tells it to try again.
+      const options = { clientId, clean: false, reconnectPeriod: 100, reconnectOnConnackError: true }
+      const client = connect(`mqtt://127.0.0.1:${broker.port}`, options)
       clients.push(client)
       client.on("message", () => served.add(clientId)).on("error", () => {})
     }

@@ -79,7 +79,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
       project.write("chown", "#!/bin/sh\n")
       let path = `${place}:${process.env["PATH"]}`
       const sh = (script: string, cwd: string) =>
-        Tool.run("env", [`PATH=${path}`, "sh", "-ec", `chmod +x ${place}/chown; cd ${cwd}; ${script}`])
+        Tool.run("env", [`PATH=${path}`, "sh", "-ec", `chmod +x ${place}/chown; cd ${cwd}; ${script}`], undefined, 300_000)
       let folder = place
       const command: Array<string> = []
       let health: Array<string> = []

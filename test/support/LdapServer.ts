@@ -6,11 +6,24 @@
  * the name with `-secret`.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { connect } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { freePort } from "./BrokerProcess.js"
 import { type Certificates, makeCertificates } from "./Certificates.js"
 import { Tool } from "./Tool.js"
+import { until } from "./Until.js"
+
+const acceptsConnections = (url: string) =>
+  new Promise<boolean>((resolve) => {
+    const socket = connect(Number(new URL(url).port), "127.0.0.1")
+    socket
+      .on("error", () => resolve(false))
+      .on("connect", () => {
+        socket.destroy()
+        resolve(true)
+      })
+  })
 
 const suffix = "dc=example,dc=com"
 const person = (name: string) => `uid=${name},ou=people,${suffix}`
@@ -114,6 +127,8 @@ export class LdapServer {
       `${this.startTlsUrl} ${this.tlsUrl}`
     ])
     await this.slapd.says(/slapd starting/)
+    // slapd logs that line before it listens.
+    for (const url of [this.startTlsUrl, this.tlsUrl]) await until(() => acceptsConnections(url), `slapd listens at ${url}`)
   }
 
   signal(signal: NodeJS.Signals): void {

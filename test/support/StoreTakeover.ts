@@ -24,7 +24,8 @@ const ownersOf = async (cluster: ClusterProcesses, name = "logs") => {
 /** One record of an idempotent producer, sent to the partition's leader until it is taken. */
 const produce = (cluster: ClusterProcesses, index: number, baseSequence: number) =>
   until(async () => {
-    const { body } = await cluster.call((await ownersOf(cluster))[index] as number, "GET", "status")
+    const { body, status } = await cluster.call((await ownersOf(cluster))[index] as number, "GET", "status")
+    if (status !== 200) return false
     const { listeners } = body as { readonly listeners: ReadonlyArray<{ readonly name: string; readonly port: number }> }
     const client = await RawKafkaClient.open(listeners.find(({ name }) => name === "kafka.tcp")?.port as number)
     const batch = new RecordBatchBuilder()

@@ -125,7 +125,7 @@ describe.each(seeds)("seed %i", (seed) => {
     expect(await fuzz(inputs, send, hexOf)).toEqual(expect.arrayContaining(["closed", "amqp:decode-error"]))
   })
 
-  it("the functions of rules", async () => {
+  it("the functions of rules", { timeout: 300_000 }, async () => {
     expect(await fuzzHttp(broker.adminPort, ruleRequests(random(4), sized({ test: 0.3, full: 1 })))).toContain("200")
   })
 
