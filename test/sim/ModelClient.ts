@@ -60,6 +60,8 @@ export class ModelClient {
   readonly outgoing = new Map<number, Outgoing>()
   /** QoS 2 packet identifiers it has received and that are not released: the message by each. */
   readonly incoming = new Map<number, string>()
+  /** Identifiers in `incoming` from a session that may have expired unnoticed. The broker need not release them, and may use them again. */
+  private readonly incomingInDoubt = new Set<number>()
   readonly acknowledgements: Array<Packet> = []
   private link: MemoryClient | undefined
   private parser = mqttPacket.parser({ protocolVersion: 5 })
@@ -98,7 +100,7 @@ export class ModelClient {
     return (
       this.state === "online" &&
       this.outgoing.size === 0 &&
-      this.incoming.size === 0 &&
+      this.incoming.size === this.incomingInDoubt.size &&
       this.acknowledgements.length === 0 &&
       this.subscribing.size === 0 &&
       this.unsubscribing.size === 0
@@ -327,6 +329,7 @@ export class ModelClient {
       case "pubrel":
         this.ledger.note(`${this.clientId} <- PUBREL id ${messageId}`)
         this.incoming.delete(messageId)
+        this.incomingInDoubt.delete(messageId)
         return this.owe({ cmd: "pubcomp", messageId, reasonCode: 0 })
       case "pubcomp":
         this.ledger.note(`${this.clientId} <- PUBCOMP id ${messageId}`)
@@ -369,6 +372,7 @@ export class ModelClient {
       for (const { sent } of this.outgoing.values()) this.ledger.abandoned(sent.label)
       this.outgoing.clear()
       this.incoming.clear()
+      this.incomingInDoubt.clear()
       const before = this.epoch?.subscriptions.filter(({ closedAt }) => closedAt === undefined) ?? []
       this.epoch = this.ledger.begin(this.clientId, this.durable)
       if (this.profile.resubscribes) for (const { filter, group, qos } of before) this.subscribe(filter, group, qos)
@@ -397,7 +401,10 @@ export class ModelClient {
       this.ledger.fault(`${clientId}: its session should have expired`)
     }
     // It may have, and a CONNECT whose CONNACK never came may have made the one that is present.
-    if (sessionPresent && this.ledger.now() >= this.lostMs + expiryMs) epoch.mayHaveEnded = true
+    if (sessionPresent && this.ledger.now() >= this.lostMs + expiryMs) {
+      epoch.mayHaveEnded = true
+      for (const messageId of this.incoming.keys()) this.incomingInDoubt.add(messageId)
+    }
   }
 
   private received(packet: IPublishPacket, messageId: number): void {
@@ -422,6 +429,8 @@ export class ModelClient {
       }
     }
     if (qos === 2) {
+      const wasInDoubt = this.incomingInDoubt.delete(messageId)
+      if (wasInDoubt && this.incoming.get(messageId) !== `${label} ${topic}`) this.incoming.delete(messageId)
       const known = this.incoming.get(messageId)
       if (known !== undefined && known !== `${label} ${topic}`) {
         this.ledger.fault(`${clientId}: id ${messageId} for ${label} was not released for ${known} [MQTT-2.2.1-3]`)
