@@ -75,6 +75,7 @@ const toolsByPackage = {
   faketime: () => onPath("faketime"),
   // A real S3 server takes 60 MB, clients of other languages some hundreds: only for the tests at full size.
   ...(process.env.EFFECTMQ_TEST_FULL === "1" && {
+    "rabbitmq-server": () => existsSync("/usr/lib/rabbitmq/bin/rabbitmq-server"),
     "ruby-bunny": () => existsSync("/usr/share/doc/ruby-bunny"),
     "php-cli": () => onPath("php"),
     "php-amqplib": () => existsSync("/usr/share/doc/php-amqplib"),
