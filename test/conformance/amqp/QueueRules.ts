@@ -77,7 +77,11 @@ export const queueRules: Readonly<Record<string, Rule>> = {
   },
   "a stored message that comes back is delivered before lower priorities, and before a length limit drops it": async (world) => {
     const { channel, confirms } = world
-    for (const fields of [{ "x-max-priority": 3 }, { "x-queue-type": "quorum", "x-max-length": 1 }]) {
+    // A quorum queue of RabbitMQ 3 drops the returned message. EffectMQ follows RabbitMQ 4, which delivers it.
+    const { platform, version } = world.connection.connection.serverProperties
+    const isRabbit3 = platform.startsWith("Erlang") && version.startsWith("3.")
+    const limited = isRabbit3 ? [] : [{ "x-queue-type": "quorum", "x-max-length": 1 }]
+    for (const fields of [{ "x-max-priority": 3 }, ...limited]) {
       const queue = await declare(world, fields)
       const got: Array<ConsumeMessage> = []
       await channel.prefetch(1)
@@ -87,7 +91,7 @@ export const queueRules: Readonly<Record<string, Rule>> = {
       await send(confirms, queue, "second")
       channel.nack(got[0])
       await until(() => got.length === 2, "another is delivered")
-      expect(texts(got)).toEqual(["first", "first"])
+      expect(texts(got), JSON.stringify(fields)).toEqual(["first", "first"])
     }
   },
   "get works on a classic queue with a single active consumer": async (world) => {
