@@ -1,7 +1,7 @@
 /**
  * Backup and restore of a node in two processes, with a topic in RocksDB.
  */
-import { cpSync, mkdtempSync, rmSync } from "node:fs"
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -86,4 +86,38 @@ it("restores all processes and engines, and loses no new message although they w
   }
   const { stdout } = await second.command("topic", "read", "kept", "--token", token)
   for (const text of wanted) expect(stdout).toContain(text)
+})
+
+it("does not count a backup as complete if the part of the second process is damaged", { timeout: 180_000 }, async () => {
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-backup-"))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  const dataDir = join(folder, "data")
+  const [segments, lastBackup] = [join(dataDir, "process-2", "shards", "segments"), join(dataDir, "last-backup")]
+  const backUp = (broker: BrokerProcess, name: string) => broker.command("backup", join(folder, name), "--token", token)
+  const marker = "a record to damage"
+  const segmentWithMarker = () =>
+    readdirSync(segments)
+      .map((name) => join(segments, name))
+      .find((path) => readFileSync(path).includes(marker))
+  let broker = await start(dataDir)
+  for (const clientId of readers) {
+    const reader = await connectAsync(`mqtt://127.0.0.1:${broker.port}`, { clientId, clean: false })
+    await reader.subscribeAsync("news/#", { qos: 2 })
+    await reader.endAsync()
+  }
+  await publish(broker, marker)
+  // A restart moves the records from the write-ahead log to segments.
+  while (segmentWithMarker() === undefined) {
+    await broker.stop()
+    broker = await start(dataDir)
+  }
+  expect(await backUp(broker, "sound")).toMatchObject({ code: 0 })
+  expect(existsSync(lastBackup)).toBe(true)
+  rmSync(lastBackup)
+
+  const path = segmentWithMarker() as string
+  const bytes = readFileSync(path)
+  writeFileSync(path, bytes.fill("X", bytes.indexOf(marker), bytes.indexOf(marker) + 1), { flag: "r+" })
+  expect((await backUp(broker, "damaged")).stderr).toContain("damaged")
+  expect(existsSync(lastBackup)).toBe(false)
 })

@@ -174,7 +174,8 @@ const ofNode = (scope: Scope.CloseableScope, bytesPerSecond: number) =>
     const clusterId = (yield* Metadata).image().cluster?.clusterId
     const about = { ...(yield* aboutNow), clusterId, processes: others.length + 1, problems }
     yield* audited("", "backup", `node ${about.nodeId}`)
-    const whenComplete = recordBackup((yield* ServerSettings).atStart.settings["data.dir"], about.madeAtMs)
+    const record = recordBackup((yield* ServerSettings).atStart.settings["data.dir"], about.madeAtMs)
+    const whenComplete = Effect.suspend(() => (others.areSound() ? record : Effect.void))
     const taken = yield* closesWhenIdle(scope)
     return Stream.flatten(Stream.fromIterable(others)).pipe(
       Stream.concat(archive(Stream.concat(shards, rest), about, { whenComplete })),

@@ -3,7 +3,7 @@
  * loopback, and passes the bytes on.
  */
 import { TarReader } from "@effectmq/bytes/Tar"
-import { backupNames } from "@effectmq/schemas/admin/Backup"
+import { type BackupContents, backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -17,23 +17,36 @@ import { AdminError } from "./AdminRequest.js"
 const silent = (index: number) =>
   new AdminError({ status: 503, error: "NoBackup", message: `process ${index} of this node does not answer: try again later` })
 
-/** Fails unless the part ends with its list of files. */
-const completePart = (index: number, body: ReadableStream<Uint8Array>): Stream.Stream<Uint8Array, AdminError> => {
+/** Fails unless the part ends with its list of files. At its end, `onSound` is called if that list names no problem. */
+const completePart = (
+  index: number,
+  body: ReadableStream<Uint8Array>,
+  onSound: () => void
+): Stream.Stream<Uint8Array, AdminError> => {
   const reader = new TarReader()
+  const contentsPath = `${processFolder(index)}/${backupNames.contents}`
+  const contents: Array<Buffer> = []
   let last = ""
   const note = (chunk: Uint8Array) => {
-    for (const part of reader.push(chunk)) if (part.kind === "file") last = part.entry.path
+    for (const part of reader.push(chunk)) {
+      if (part.kind === "file") last = part.entry.path
+      else if (part.kind === "content" && last === contentsPath) contents.push(Buffer.from(part.bytes))
+    }
     return chunk
   }
-  const end = Stream.suspend(() =>
-    last === `${processFolder(index)}/${backupNames.contents}` ? Stream.empty : Stream.fail(silent(index))
-  )
+  const readContents = Effect.try({
+    try: () => {
+      if ((JSON.parse(Buffer.concat(contents).toString()) as BackupContents).problems === undefined) onSound()
+    },
+    catch: () => silent(index)
+  })
+  const end = Stream.suspend(() => (last === contentsPath ? Stream.execute(readContents) : Stream.fail(silent(index))))
   // The scope ends the request: a body that has failed cannot be cancelled.
   const chunks = Stream.fromReadableStream({ evaluate: () => body, onError: () => silent(index), releaseLockOnEnd: true })
   return Stream.concat(Stream.map(chunks, note), end)
 }
 
-const fetchPart = (index: number, port: number, token: string | undefined) =>
+const fetchPart = (index: number, port: number, token: string | undefined, onSound: () => void) =>
   Effect.gen(function* () {
     const { signal } = yield* Effect.acquireRelease(
       Effect.sync(() => new AbortController()),
@@ -43,12 +56,15 @@ const fetchPart = (index: number, port: number, token: string | undefined) =>
     const answered = <A>(call: () => Promise<A>) => Effect.tryPromise({ try: call, catch: () => silent(index) })
     const response = yield* answered(() => fetch(`http://127.0.0.1:${port}/api/v1/backup?process=${index}`, { headers, signal }))
     // The stream holds on to the response: the body of a collected one is cancelled.
-    if (response.ok) return Stream.suspend(() => completePart(index, response.body as ReadableStream<Uint8Array>))
+    if (response.ok) return Stream.suspend(() => completePart(index, response.body as ReadableStream<Uint8Array>, onSound))
     const { message } = (yield* answered(() => response.json())) as { readonly message: string }
     return yield* Effect.fail(new AdminError({ status: response.status, error: "NoBackup", message }))
   })
 
-/** The parts of all other processes, as of now. They can be read until the scope ends. */
+/**
+ * The parts of all other processes, as of now. They can be read until the scope ends. `areSound` is true once all of them have been read,
+ * if none lacks data.
+ */
 export const processBackups = Effect.gen(function* () {
   const settings = (yield* ServerSettings).live.current
   const files = yield* FileSystem.FileSystem
@@ -56,13 +72,15 @@ export const processBackups = Effect.gen(function* () {
   const count = processesIn(yield* Effect.orElseSucceed(files.readDirectory(settings["data.dir"]), () => []))
   const answers = yield* (yield* NodeState).ofProcesses?.("/api/v1/status") ?? Effect.succeed([])
   const statuses = answers.map((text) => JSON.parse(text) as Status)
-  return yield* Effect.forEach(
+  let soundCount = 0
+  const parts = yield* Effect.forEach(
     Array.from({ length: count - 1 }, (_, at) => at + 2),
     (index) => {
       const status = statuses.find(({ nodeId }) => Math.floor(nodeId / processStep) + 1 === index)
       const port = status?.listeners.find(({ name }) => name === "admin.http")?.port
-      return port === undefined ? Effect.fail(silent(index)) : fetchPart(index, port, settings["admin.token"])
+      return port === undefined ? Effect.fail(silent(index)) : fetchPart(index, port, settings["admin.token"], () => soundCount++)
     },
     { concurrency: "unbounded" }
   )
+  return Object.assign(parts, { areSound: () => soundCount === parts.length })
 }).pipe(Effect.provide(NodeFileSystem.layer))
