@@ -93,7 +93,8 @@ export class GroupOperations {
    */
   assignments({ classic, modern }: Group): ReadonlyMap<string, GroupMember["assignment"]> {
     if (modern === undefined) {
-      return readAssignedPartitions(classic.protocolType === "consumer" ? classic.members.all() : [], assignmentBytesMax)
+      const named = readAssignedPartitions(classic.protocolType === "consumer" ? classic.members.all() : [], assignmentBytesMax)
+      return new Map(Array.from(named, ([memberId, assignment]) => [memberId, this.existing(assignment)]))
     }
     return new Map(
       Array.from(modern.state.subscriptionsById.keys(), (memberId) => {
@@ -105,6 +106,19 @@ export class GroupOperations {
         return [memberId, assignment]
       })
     )
+  }
+
+  /** A classic leader can assign anything. Only partitions that exist are shown, each once. */
+  private existing(assignment: NonNullable<GroupMember["assignment"]>): GroupMember["assignment"] {
+    const partitionsByTopic = new Map<string, Set<number>>()
+    for (const { partitions, topic } of assignment) {
+      const count = this.topics.get(topic)?.partitions ?? 0
+      for (const partition of partitions) {
+        if (partition < 0 || partition >= count) continue
+        partitionsByTopic.set(topic, (partitionsByTopic.get(topic) ?? new Set<number>()).add(partition))
+      }
+    }
+    return Array.from(partitionsByTopic, ([topic, partitions]) => ({ topic, partitions: [...partitions] }))
   }
 
   /** By topic and partition, for every partition that it has committed something of. One on a lost node does not hide the others. */

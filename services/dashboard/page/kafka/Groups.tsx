@@ -9,7 +9,7 @@ import { useLive } from "../live.js"
 import { Delete } from "../ask.js"
 import { Figures } from "../details.js"
 import { number, short } from "../text.js"
-import { actionsColumn, Ago, ItemHead, Name, NameLink, pageOf, Problem, SearchTable, Table, useSearch } from "../ui.js"
+import { actionsColumn, Ago, ItemHead, Name, NameLink, pageOf, Problem, SearchTable, Table, TextLine, useSearch } from "../ui.js"
 
 const lagOf = ({ lag, unavailable }: GroupSummary): string => `${number(lag)}${unavailable ? " or more" : ""}`
 
@@ -63,7 +63,7 @@ const One = ({ name }: { readonly name: string }) => {
           { head: "Member", cell: (each) => <Name text={each.memberId} /> },
           { head: "Client id", cell: (each) => <Name text={each.clientId} /> },
           { head: "Address", cell: (each) => each.address },
-          { head: "Assigned partitions", cell: (each) => <Name text={assignmentText(each)} /> }
+          { head: "Assigned partitions", cell: (each) => <TextLine text={assignmentText(each)} /> }
         ]}
       />
       {group.data?.members === 0 ? <ResetOffsets group={["groups", name]} done={group.reload} /> : null}
