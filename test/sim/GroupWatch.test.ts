@@ -4,6 +4,7 @@
 import type { Entry } from "@effectmq/schemas/raft/Entry"
 import type { Membership } from "@effectmq/schemas/raft/Membership"
 import { expect, it } from "vitest"
+import { simulateCluster } from "./cluster/ClusterSimulation.js"
 import { GroupWatch } from "./cluster/GroupWatch.js"
 import { Violations } from "./cluster/Violations.js"
 
@@ -58,4 +59,8 @@ it("takes the first membership for committed from the beginning, also on a membe
 
 it("tells of a snapshot of what no majority has", () => {
   expect(watched([1, 2, 3])).toEqual(["node 1 calls entry 3 of term 1 committed, durable on 1 of 1,2,3 learning 4"])
+})
+
+it("accepts a commit that a former leader stored without announcing it", async () => {
+  expect((await simulateCluster(175)).faults).toEqual([])
 })

@@ -105,6 +105,14 @@ export class GroupWatch {
     for (const { index } of changes) checkStep(this.violations, nodeId, told, index)
     const holders = (index: number, term: number) => this.holders(index, term)
     for (const { index } of own) checkBegun(this.violations, nodeId, told, index, holders)
+    if (hardState !== undefined) this.storedCommit(nodeId, told, hardState.commitIndex)
+  }
+
+  /** A leader can commit an entry of its term and lose its leadership before it tells anybody. Then only its store shows the commit. */
+  private storedCommit(nodeId: number, told: LogView, index: number): void {
+    const term = told.termAt(index)
+    if (term === undefined || this.electionWatch.leaderOf(told.term) === nodeId) return
+    if (term < told.term && this.electionWatch.leaderOf(term) === nodeId) this.claimed(nodeId, told, index, term)
   }
 
   storeDurable(nodeId: number, write: RaftWrite): void {
