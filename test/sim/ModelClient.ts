@@ -401,8 +401,9 @@ export class ModelClient {
       this.ledger.fault(`${clientId}: its session should have expired`)
     }
     // It may have, and a CONNECT whose CONNACK never came may have made the one that is present.
-    if (sessionPresent && this.ledger.now() >= this.lostMs + expiryMs) {
-      epoch.mayHaveEnded = true
+    if (sessionPresent && this.ledger.now() >= this.lostMs + expiryMs) epoch.mayHaveEnded = true
+    // The identifiers are in doubt only if such an unanswered connection really ended after the expiry.
+    if (sessionPresent && this.lastGoneMs >= this.lostMs + expiryMs) {
       for (const messageId of this.incoming.keys()) this.incomingInDoubt.add(messageId)
     }
   }

@@ -62,8 +62,8 @@ const fetchPart = (index: number, port: number, token: string | undefined, onSou
   })
 
 /**
- * The parts of all other processes, as of now. They can be read until the scope ends. `areSound` is true once all of them have been read,
- * if none lacks data.
+ * Requests a backup from every other process and returns one stream for each. The streams can be read until the scope ends.
+ * `areSound` returns true after every stream has been read, unless a process has reported missing or damaged data.
  */
 export const processBackups = Effect.gen(function* () {
   const settings = (yield* ServerSettings).live.current
