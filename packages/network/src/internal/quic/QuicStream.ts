@@ -16,6 +16,8 @@ const streamId = 0
 const noBytes = Buffer.alloc(0)
 const connectionRefused = 0x2
 const firstCryptoError = 0x100
+/** More than a full window of data. quiche 0.18 has states in which it offers acknowledgements without end. */
+const datagramsPerTurnMax = 1024
 
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
 /** The unused rest of a slab for datagrams. The system may hold on to a datagram, so none is overwritten. */
@@ -138,8 +140,9 @@ export class QuicStream extends Duplex implements TurnTaker {
     clearTimeout(this.timer)
     try {
       const isOpen = this.quic.isEstablished()
-      // A client can read the refusal only with the keys from our part of the handshake.
-      if (!isOpen) this.sendPackets()
+      // A client can read a refusal only with the keys from our part of the handshake. And while a probe of the handshake is due,
+      // a closing connection of quiche sends acknowledgements instead of its CONNECTION_CLOSE.
+      this.sendPackets()
       this.quic.close(isOpen, isOpen ? 0 : connectionRefused, noBytes)
       this.sendPackets()
     } catch {
@@ -244,7 +247,7 @@ export class QuicStream extends Duplex implements TurnTaker {
     this.mustSend = false
     this.datagrams = 0
     this.memory?.onSent()
-    for (;;) {
+    for (let count = 0; count < datagramsPerTurnMax; count++) {
       if (sendSlab.length < datagramBytesMax) sendSlab = Buffer.allocUnsafeSlow(64 * 1024)
       const sent = this.quic.send(sendSlab)
       if (sent === null) return
@@ -252,6 +255,7 @@ export class QuicStream extends Duplex implements TurnTaker {
       this.udp.send(sendSlab, 0, length, to.port, to.host)
       sendSlab = sendSlab.subarray(length)
     }
+    this.schedule()
   }
 
   /** The deadline moves with nearly every packet, mostly later: the timer is only ever brought forward. */
