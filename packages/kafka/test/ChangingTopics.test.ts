@@ -1,14 +1,17 @@
 /**
  * Topics that are changed or deleted while requests for them are under way.
  */
+import { keyOf, replayState } from "@effectmq/eventsource/replayState"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { afterEach, beforeEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
+import { decodeProducerSnapshot, type ProducerSnapshot } from "../src/producers/ProducerRecords.js"
 import { batchOf, KafkaWorld, until } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld
@@ -89,4 +92,24 @@ it("a deleted topic takes no records for its successor while another partition i
   finish()
   await other
   expect(await answer).toMatchObject({ errorCode: ErrorCode.none, baseOffset: 0 })
+})
+
+it.each(["retention.ms", "retention.bytes"])("a change of %s first stores a snapshot of the producers", async (name) => {
+  await world.createTopic("t")
+  const client = world.connect()
+  await client.produce("t", ["a", "b"], { producerId: 7, producerEpoch: 0, baseSequence: 0 })
+  await client.call("IncrementalAlterConfigs", 1, {
+    validateOnly: false,
+    resources: [{ resourceType: 2, resourceName: "t", configs: [{ name, configOperation: 0, value: "1" }] }]
+  })
+  const newestSnapshot = Effect.gen(function* () {
+    const engine = yield* (yield* ShardEngines).engine("memory")
+    const id = { tenant: "default", topic: "__producers", partition: 0 }
+    let snapshot: ProducerSnapshot | undefined
+    yield* replayState(yield* engine.open(id, { durability: "fsync", cleanup: "compact" }), (record) => {
+      if (keyOf(record) === "t/0") snapshot = record.value && decodeProducerSnapshot(record.value)
+    })
+    return snapshot
+  })
+  await expect.poll(() => world.run(newestSnapshot)).toMatchObject({ offset: 2, producers: [{ producerId: 7 }] })
 })

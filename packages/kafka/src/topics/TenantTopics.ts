@@ -31,6 +31,9 @@ export const isOwn = isReservedTopic
 
 const moved = new StorageError({ reason: "not-owner", message: "the partition has moved to another node, or was deleted" })
 
+const retainsAlike = (before: Topic, after: Topic): boolean =>
+  before.cleanup === after.cleanup && before.retentionMs === after.retentionMs && before.retentionBytes === after.retentionBytes
+
 export class TenantTopics {
   private readonly partitionsByTopic = new Map<string, Array<Partition | undefined>>()
   private readonly groupByPartition = new WeakMap<Partition, PartitionGroup>()
@@ -245,6 +248,8 @@ export class TenantTopics {
           const topic = this.latest(partition.topic)
           if (topic === undefined || partition.topic === topic) continue
           const group = this.groupByPartition.get(partition) as PartitionGroup
+          // The engine applies a new retention at once, and cannot wait for the next regular snapshot of the producers.
+          if (!retainsAlike(partition.topic, topic)) partition.producers.beforeTrim(partition.shard.committedOffset())
           partition.topic = topic
           const engine = yield* group.engines.engine(topic.engine)
           partition.leaderEpoch = this.leaderEpoch(topic, partition.index)
