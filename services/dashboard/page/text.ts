@@ -24,6 +24,12 @@ export const short = (text: string): string => {
   return shown.length > shortMax || text.length > 2 * shortMax ? `${shown.slice(0, shortMax)}…` : shown
 }
 
+const listedMax = 10
+
+/** The first few of many names, each shortened. */
+export const shortList = (names: ReadonlyArray<string>): string =>
+  names.slice(0, listedMax).map(short).join(", ") + (names.length > listedMax ? ", …" : "")
+
 export const bytes = formatSize
 
 export const number = (value: number): string => value.toLocaleString("en")

@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from "vitest"
 import { changeWords } from "../page/node/changeWords.js"
-import { ago, bytes, csvOf, duration, lineOf, milliseconds, payloadText, rate, short, visible } from "../page/text.js"
+import { ago, bytes, csvOf, duration, lineOf, milliseconds, payloadText, rate, short, shortList, visible } from "../page/text.js"
 
 describe("names of others", () => {
   it("show control characters and marks that turn the direction of writing", () => {
@@ -17,6 +17,11 @@ describe("names of others", () => {
     expect(short("a".repeat(120))).toBe("a".repeat(120))
     expect(short("a".repeat(65_536))).toBe(`${"a".repeat(120)}…`)
     expect(short("\u0000".repeat(65_536)).length).toBe(121)
+  })
+
+  it("make a short list, however many and long they are", () => {
+    expect([shortList([]), shortList(["a", "b"])]).toEqual(["", "a, b"])
+    expect(shortList(Array.from({ length: 120 }, () => "a".repeat(32_000)))).toBe(`${`${"a".repeat(120)}…, `.repeat(10)}…`)
   })
 })
 

@@ -8,7 +8,7 @@ import { SaveCsv } from "../SaveCsv.js"
 import { useLive } from "../live.js"
 import { Delete } from "../ask.js"
 import { Figures } from "../details.js"
-import { number, short } from "../text.js"
+import { number, short, shortList } from "../text.js"
 import { actionsColumn, Ago, ItemHead, Name, NameLink, pageOf, Problem, SearchTable, Table, TextLine, useSearch } from "../ui.js"
 
 const lagOf = ({ lag, unavailable }: GroupSummary): string => `${number(lag)}${unavailable ? " or more" : ""}`
@@ -50,7 +50,7 @@ const One = ({ name }: { readonly name: string }) => {
           { head: "End offset", cell: ({ progress }) => orDash(progress?.endOffset), right: true },
           { head: "Lag", cell: ({ progress }) => orDash(progress?.lag), right: true },
           { head: "Committed", cell: ({ progress }) => (progress ? <Ago ms={progress.committedAtMs} /> : "–") },
-          { head: "Assigned to", cell: ({ members }) => <Name text={members.map(({ clientId }) => clientId).join(", ")} /> }
+          { head: "Assigned to", cell: ({ members }) => <Name text={shortList(members.map(({ clientId }) => clientId))} /> }
         ]}
       />
       <h2>Members</h2>
