@@ -16,6 +16,7 @@ export const safety = [
   "packages/raft/test/StoreFaultSweep.test.ts",
   "packages/storage/test/FaultSweep.test.ts",
   "test/chaos/compoundFaults.test.ts",
+  "test/chaos/formerLeader.test.ts",
   "test/chaos/replicatedTopics.test.ts",
   "test/sim/Mutants.test.ts",
   "test/sim/NodeMutants.test.ts"
@@ -38,6 +39,7 @@ export const longest = [
   "test/chaos/debuggingCluster.test.ts",
   "test/chaos/disasterRecovery.test.ts",
   "test/chaos/encryption.test.ts",
+  "test/chaos/formerLeader.test.ts",
   "test/chaos/full-disk-cluster.test.ts",
   "test/chaos/serving.test.ts",
   "test/chaos/fuzzCluster.test.ts",

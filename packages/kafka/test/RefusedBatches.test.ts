@@ -2,7 +2,9 @@
  * An idempotent producer with several batches in flight, of which the first fails.
  */
 import type { Shard } from "@effectmq/storage/Shard"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { batchOf, KafkaWorld, produceOf, type TestClient } from "./support/KafkaWorld.js"
@@ -76,4 +78,17 @@ it("an unknown outcome is a time-out, and no later batch is called out of order 
   expect(await send(1)).toEqual([requestTimedOut])
   client = world.connect()
   expect(await send(2, 0)).toEqual([requestTimedOut, none])
+})
+
+it("a gap gets a retriable error while the broker cannot confirm that it is the leader", async () => {
+  await world.createTopic("t")
+  await send(0)
+  const producersShard = Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")).pipe(
+    Effect.flatMap((engine) =>
+      engine.open({ tenant: "default", topic: "__producers", partition: 0 }, { durability: "fsync", cleanup: "compact" })
+    )
+  )
+  refuseOnce(await world.run(producersShard), new StorageError({ reason: "not-owner", message: "refused" }))
+  expect(await send(2)).toEqual([notLeaderOrFollower])
+  expect(await send(2, 4, 6, 1)).toEqual([outOfOrderSequenceNumber, outOfOrderSequenceNumber, outOfOrderSequenceNumber, none])
 })

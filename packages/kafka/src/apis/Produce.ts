@@ -312,7 +312,7 @@ class Production {
     passed?.appending()
     partition.producers.append(asLent(records, partition.shard), (error, baseOffset) => {
       outcome.logStartOffset = partition.shard.startOffset()
-      if (error !== undefined) this.notAppended(attempt, error)
+      if (error !== undefined) this.notAppended(partition, attempt, error)
       else {
         if (numbered !== undefined) session.refusedBatches?.answered(numbered, ErrorCode.none)
         outcome.baseOffset = baseOffset
@@ -327,14 +327,25 @@ class Production {
     if (isBehind()) session.restWhile(isBehind)
   }
 
-  private notAppended(attempt: Attempt, error: StorageError | SequenceRefused): void {
+  private notAppended(partition: Partition, attempt: Attempt, error: StorageError | SequenceRefused): void {
     if (error instanceof StorageError) return this.refuse(attempt, storageErrorCode(error), error.reason)
     // The shard may have refused the batch before this one in the same turn.
     const { numbered } = attempt
     const errorBefore =
       error.reason === "out-of-order" ? numbered && this.call.session.refusedBatches?.errorBefore(numbered) : undefined
-    if (errorBefore === undefined) this.refuse(attempt, codeBySequenceProblem[error.reason], error.reason)
-    else this.refuse(attempt, errorBefore, behindRefused)
+    if (errorBefore !== undefined) this.refuse(attempt, errorBefore, behindRefused)
+    else if (error.reason === "out-of-order") this.refuseGap(partition, attempt)
+    else this.refuse(attempt, codeBySequenceProblem[error.reason], error.reason)
+  }
+
+  /** The missing batches may be with a newer leader, and `OUT_OF_ORDER_SEQUENCE_NUMBER` stops librdkafka for good. */
+  private refuseGap(partition: Partition, attempt: Attempt): void {
+    this.left++
+    partition.confirmLeader((error) => {
+      if (error !== undefined) this.refuse(attempt, storageErrorCode(error), error.reason)
+      else this.refuse(attempt, codeBySequenceProblem["out-of-order"], "out-of-order")
+      this.finishOne()
+    })
   }
 
   private finishOne(): void {

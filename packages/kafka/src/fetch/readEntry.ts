@@ -60,6 +60,14 @@ const open = (entry: FetchEntry, client: Client): Effect.Effect<number> => {
 
 type Reading = Effect.Effect<ReadResult & Pick<EntryRead, "aborted">, StorageError | OffsetOutOfRange>
 
+/** The offset may come from a newer leader, and `OFFSET_OUT_OF_RANGE` makes a consumer skip or repeat records. */
+const codeBeyondEnd = (partition: Partition): Effect.Effect<number> =>
+  Effect.async((resume) =>
+    partition.confirmLeader((error) =>
+      resume(Effect.succeed(error === undefined ? ErrorCode.offsetOutOfRange : ErrorCode.notLeaderOrFollower))
+    )
+  )
+
 const isEmpty = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0
 
 /** Passes over batches that compaction has emptied: kafkajs does not move on from an answer that holds only those. */
@@ -96,8 +104,8 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
   const endOffset = shard.committedOffset()
   const epochError = epochErrorCode(partition.leaderEpoch, entry.leaderEpoch)
   if (epochError !== ErrorCode.none) return Effect.succeed(failed(epochError, startOffset, endOffset))
-  if (offset < startOffset || offset > endOffset)
-    return Effect.succeed(failed(ErrorCode.offsetOutOfRange, startOffset, endOffset))
+  if (offset < startOffset) return Effect.succeed(failed(ErrorCode.offsetOutOfRange, startOffset, endOffset))
+  if (offset > endOffset) return Effect.map(codeBeyondEnd(partition), (errorCode) => failed(errorCode, startOffset, endOffset))
   const stableOffset = partition.stableOffset()
   const limit = entry.isCommittedOnly ? stableOffset : endOffset
   if (offset >= limit || bytesMax <= 0) {

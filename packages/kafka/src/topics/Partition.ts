@@ -5,12 +5,15 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
+import { StorageError } from "@effectmq/storage/StorageError"
 import type { ProducerTable } from "../producers/ProducerTable.js"
 
 /** Told when there is more to read, or nothing any more. */
 export interface PartitionWatcher {
   changed(partition: Partition): void
 }
+
+const closed = new StorageError({ reason: "not-owner", message: "the partition has left this node" })
 
 export class Partition {
   private readonly watchers = new Set<PartitionWatcher>()
@@ -48,6 +51,11 @@ export class Partition {
       if (error === undefined) this.tell()
       done(error, offset)
     })
+  }
+
+  /** Calls `done` with an error if another node may lead the partition by now, and may have stored more records. */
+  confirmLeader(done: (error: StorageError | undefined) => void): void {
+    this.producers.confirmLeader((error) => done(error ?? (this.isClosed ? closed : undefined)))
   }
 
   watch(watcher: PartitionWatcher): void {
