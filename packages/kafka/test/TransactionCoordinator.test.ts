@@ -69,3 +69,27 @@ it("takes 20,000 partitions in a transaction, and refuses far more", () => {
   const { submit } = coordinating()
   expect([submit(adding(20_000)), submit(adding(40_000))]).toEqual([["Ongoing"], ["policyViolation"]])
 })
+
+it("gives no final answer while it cannot write, because a successor may have a newer state", () => {
+  const { coordinator, deliveries, store, submit } = coordinating()
+  const commit: Command = { kind: "end", producer, isCommit: true, protocol: 1 }
+  submit(adding(1))
+  submit(commit)
+  deliveries[0]()
+  store()
+  const finals: ReadonlyArray<Command> = [
+    commit,
+    { ...commit, isCommit: false },
+    { ...commit, producer: { producerId: 1, producerEpoch: 1 } },
+    { ...commit, producer: { producerId: 2, producerEpoch: 0 } }
+  ]
+  const before = coordinator.get("a")
+  expect(finals.flatMap((command) => submit(command, false))).toEqual(finals.map(() => "coordinatorNotAvailable"))
+  expect(finals.flatMap((command) => submit(command))).toEqual([
+    "CompleteCommit",
+    "invalidTxnState",
+    "producerFenced",
+    "invalidProducerIdMapping"
+  ])
+  expect(coordinator.get("a")).toBe(before)
+})

@@ -3,6 +3,7 @@
  *
  * Invariants
  * - A command is decided on the newest state, and answered when that is durable. If its write fails, the id returns to its durable state.
+ * - A final answer always follows a write, if only of the unchanged state. A coordinator that is cut off may have a successor with a newer state.
  * - Only a durable outcome is delivered, and it is delivered until every participant has it, also after a restart.
  * - A command that finds the previous transaction still ending waits for that, since clients would back off for far longer.
  */
@@ -64,6 +65,10 @@ const storedOf = (id: string, state: Transaction, value: Uint8Array): Stored => 
   state,
   sizeBytes: 512 + id.length + 2 * value.length + 128 * state.participants.size
 })
+
+/** Whether the answer tells a producer that its transaction has ended, or that it cannot go on. */
+const isFinal = ({ kind }: Command, refusal: Refusal | undefined): boolean =>
+  refusal === undefined ? kind === "end" : refusal !== "concurrentTransactions"
 
 export class TransactionCoordinator {
   private readonly entriesById = new Map<string, Entry>()
@@ -140,6 +145,9 @@ export class TransactionCoordinator {
       if (!this.allows(entry, command, stored)) return reply("policyViolation")
       if (next.producer.producerId === spareProducerId) request.spareProducerId = undefined
       this.write(entry, stored, value)
+    } else if (isFinal(command, refusal)) {
+      const { newest } = entry
+      this.write(entry, newest, newest.state && encodeTransaction(newest.state))
     }
     if (refusal === "concurrentTransactions" && mayWait) return this.block(entry, request)
     if (refusal === undefined) entry.connectionId = Math.max(entry.connectionId, connectionId)
